@@ -226,7 +226,7 @@ class Connector:
                     sock=sock,
                     tunnel=self._tunnel,
                     client_factory=lambda: login,
-                    known_hosts=lambda *_: (_public_keys(known.trusted), _public_keys(known.authorities), ()),
+                    known_hosts=lambda *_: ((), (), ()),  # `login` is asked; given keys, asyncssh offers no other kind
                     server_host_key_algs=_host_key_algorithms(known, certificates=certificates),
                     **_arguments(self._target),
                 )
@@ -360,7 +360,7 @@ class Connector:
         return AuthenticationError(what, node=self._node, stage="authenticate", next_step=step)
 
 
-def _arguments(target: SshTarget) -> dict[str, object]:
+def _arguments(target: SshTarget) -> dict[str, Any]:
     """Returns the arguments for asyncssh that depend on the configuration of a target alone."""
     preferred = target.setting("preferredauthentications")
     # asyncssh takes the stderr of a ProxyCommand for a part of the connection, and its end for the connection's end.
@@ -408,14 +408,3 @@ def _host_key_algorithms(known: HostKeys, *, certificates: bool) -> list[str]:
     )
     with_authority = certificates and known.authorities
     return [*(f"{name}-cert-v01@openssh.com" for name in ordered if with_authority), *ordered]
-
-
-def _public_keys(texts: Sequence[str]) -> list[asyncssh.SSHKey]:
-    """Returns the keys of known_hosts that asyncssh can read. A host cannot show it a key of another kind, either."""
-    keys = []
-    for text in texts:
-        try:
-            keys.append(asyncssh.import_public_key(text))
-        except ValueError:
-            continue
-    return keys

@@ -29,7 +29,7 @@ _DEFAULT_KEY = re.compile(r"id_(rsa|dsa|ecdsa|ed25519|xmss)(_sk)?")  # ssh names
 class LoginClient(asyncssh.SSHClient):
     """Answers asyncssh during the handshake.
 
-    asyncssh accepts the host keys that known_hosts trusts. With any other key the handshake fails; `presented` has it.
+    The host keys that known_hosts trusts are accepted. With any other key the handshake fails; `presented` has it.
     """
 
     def __init__(
@@ -77,15 +77,21 @@ class LoginClient(asyncssh.SSHClient):
         self.has_connection = True
         accept = conn.validate_server_host_key
 
-        def validate(key_data: bytes) -> asyncssh.SSHKey:
+        def validate(key_data: bytes, *signature: bytes) -> asyncssh.SSHKey:  # with a signature since asyncssh 2.25
             self.presented = public_key_text(key_data)
             self.revoked_because = revocation(self._target, self._known, key_data)
             if self.revoked_because:
                 raise asyncssh.HostKeyNotVerifiable(self.revoked_because)
-            return accept(key_data)
+            return accept(key_data, *signature)
 
         # asyncssh shows a certificate to no callback, and knows no revocation files
-        conn.validate_server_host_key = validate  # type: ignore[method-assign]
+        conn.validate_server_host_key = validate  # type: ignore[method-assign, assignment]
+
+    def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
+        return public_key_text(key.public_data) in self._known.trusted
+
+    def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
+        return public_key_text(key.public_data) in self._known.authorities
 
     def begin_auth(self, username: str) -> None:
         if not self.presented:
