@@ -222,11 +222,13 @@ def new(parser: Parser) -> None:
     """Create a cluster directory from a running cluster: its corosync.conf unchanged, its nodes from the nodelist.
 
 Asks one node and changes nothing on it. The other nodes' host keys are verified when they are first contacted, with
---accept-new-host-keys at once.""",
+--accept-new-host-keys at once.
+
+HOST may also stand before DIR. Of two plain names the first is the host if it resolves: write ./db to be sure.""",
 )
 def adopt(parser: Parser) -> None:
-    parser.add_argument("host", metavar="[USER@]HOST[:PORT]", help="any node of the cluster")
     parser.add_argument("directory", metavar="DIR", help="a directory that does not exist yet or is empty")
+    parser.add_argument("host", metavar="[USER@]HOST[:PORT]", help="any node of the cluster")
     flag(parser, "--sudo", help="the user becomes root by sudo")
     parser.add_argument("--key", metavar="FILE", help="private key for ssh")
     connection_arguments(parser)
@@ -733,8 +735,9 @@ def qdevice(parser: Parser) -> None:
     change = Parser(add_help=False)
     agreement_arguments(change)
     add = actions.add_parser("add", parents=[common, change], help="add the quorum device of a qnetd host")
-    add.add_argument("host", metavar="[USER@]HOST[:PORT]", help="the qnetd host, by the address that the nodes use")
-    directory_argument(add)  # before or behind the host
+    add.usage = "%(prog)s [options] [DIR] [USER@]HOST[:PORT]"
+    add.add_argument("host", metavar="DIR|HOST", help="the qnetd host, by the address that the nodes use")
+    directory_argument(add)  # argparse knows the earlier order, with DIR behind the host
     add.add_argument(
         "--algorithm",
         choices=("ffsplit", "lms"),

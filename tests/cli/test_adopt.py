@@ -14,7 +14,7 @@ from corotui.cli.main import main
 from corotui.cluster.model import Node, Ssh, name_fault
 from corotui.conf.constants import CONF_PATH, MAX_NODES
 from corotui.directory import Directory
-from corotui.errors import UsageError, WorkError
+from corotui.errors import NodeUnreachableError, UsageError, WorkError
 from corotui.facts.model import NodeFacts
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import _adopted, adopt
@@ -91,9 +91,11 @@ def test_a_file_that_is_missing_cut_or_beyond_a_ring_is_refused(node_facts: Node
 
 
 def use_node(monkeypatch: pytest.MonkeyPatch, told: NodeFacts) -> None:
-    """What `adopt` asks says this."""
+    """What `adopt` asks says this. There is no host db."""
 
-    async def ask(*_: object) -> NodeFacts:
+    async def ask(node: Node, *_: object) -> NodeFacts:
+        if node.host == "db":
+            raise NodeUnreachableError("its name is not known", node="db", stage="resolve")
         return told
 
     monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
@@ -110,9 +112,21 @@ def test_the_directory_may_be_the_one_in_which_the_operator_stands(
 
     use_node(monkeypatch, facts("node1", conf=conf_of(2).replace("cluster_name: db", "")))
     monkeypatch.chdir(here)
-    assert main(["adopt", "root@10.77.0.1", where]) == 0
+    assert main(["adopt", where, "root@10.77.0.1"]) == 0
     assert [node.name for node in Directory.open(Path(where)).read_cluster().nodes] == ["n1", "n2"]
     assert [path.name for path in tmp_path.iterdir()] == ["ring"]
+
+
+@pytest.mark.parametrize(
+    "words", ["db root@n1", "root@n1 db", "db 10.77.0.1", "10.77.0.1 db", "db n1", "n1 db", "./db n1"]
+)
+def test_the_directory_stands_before_or_behind_the_host(
+    words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_node(monkeypatch, WHOLE)
+    monkeypatch.chdir(tmp_path)
+    assert main(["adopt", *words.split()]) == 0
+    assert [path.name for path in tmp_path.iterdir()] == ["db"]
 
 
 async def test_the_key_file_is_the_one_beside_the_operator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

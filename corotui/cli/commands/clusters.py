@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 from pathlib import Path
 
 from corotui.cli.output import Output
@@ -15,7 +16,7 @@ from corotui.cluster.model import Node, Ssh, name_from_host
 from corotui.cluster.phrasing import format_count
 from corotui.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.errors import UsageError
+from corotui.errors import NodeUnreachableError, UsageError
 from corotui.workflow import clusters
 
 
@@ -32,6 +33,26 @@ async def new(args: argparse.Namespace, out: Output) -> int:
 
 async def adopt(args: argparse.Namespace, out: Output) -> int:
     """Reads the running cluster through one node and writes the cluster directory. Returns the exit code."""
+    first, second = args.directory, args.host
+    if _directory_hint(first) <= _directory_hint(second):
+        args.directory, args.host = second, first  # the earlier order, which scripts have
+    try:
+        return await _adopt(args, out)
+    except NodeUnreachableError as error:
+        if error.stage != "resolve" or _directory_hint(first) != _directory_hint(second):
+            raise
+    args.directory, args.host = first, second
+    return await _adopt(args, out)
+
+
+def _directory_hint(word: str) -> int:
+    """1 for a word that is a path, -1 for one with a user, a port or an address, 0 for a name that may be either."""
+    if "/" in word or word.startswith("."):
+        return 1
+    return -1 if re.search(r"[@:=]|^[0-9.]+$", word) else 0
+
+
+async def _adopt(args: argparse.Namespace, out: Output) -> int:
     target = Path(args.directory)
     asked = parse_node(args.host, sudo=args.sudo, key=args.key)
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
