@@ -11,7 +11,10 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
+import tempfile
 from collections.abc import Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from typing import NoReturn
 
@@ -21,6 +24,7 @@ CHECKOUT = Path(__file__).resolve().parent.parent
 VENV = CHECKOUT / ".venv"
 SMALL_LIBRARY = "tomlkit"
 """One of corotui's own: whether pip gets it soon shows whether a registry can be reached."""
+_PIP = ("-m", "pip", "--disable-pip-version-check")
 
 
 def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packages: Sequence[str] = ()) -> NoReturn:
@@ -45,19 +49,20 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
     is_made = (VENV / "bin" / "pip").exists()  # pip comes last, so a half made one is made again
     if not is_made and not _can_make_environments():
         wanted.insert(0, "python3-venv")
+    has_pip = "python3-venv" not in wanted
+    if has_pip and not is_ready:
+        _require_registry(python if is_made else Path(sys.executable))
     if wanted:
         _install_packages(wanted, yes="--yes" in arguments)
+    if not has_pip:
+        _require_registry(Path(sys.executable))
     if not is_made:
         _say(f"Making {VENV} …")
         _run([sys.executable, "-m", "venv", str(VENV)], "the virtual environment could not be made")
     if not is_ready:
         _say("Installing corotui's libraries into it; this may take a minute …")
         target = f"{CHECKOUT}[{extra}]" if extra else str(CHECKOUT)
-        pip = [str(python), "-m", "pip", "--disable-pip-version-check", "install", "-q"]
-        first = [*pip, "--retries=0", "--timeout=3", SMALL_LIBRARY]
-        if "No matching distribution" in subprocess.run(first, capture_output=True, text=True, check=False).stderr:
-            _stop(1, "pip reaches no package registry: run .ci/package where it does, and bring dist/corotui.pyz here.")
-        _run([*pip, "-e", target], "the libraries could not be installed")
+        _run([str(python), *_PIP, "install", "-q", "-e", target], "the libraries could not be installed")
         _install_stamp(extra).write_text(_pyproject_digest())
         if os.geteuid() == 0:  # by sudo: else the owner of the clone could not update it
             owner = CHECKOUT.stat()
@@ -68,6 +73,22 @@ def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packa
 def is_running_in_venv(extra: str = "") -> bool:
     """Whether this Python is the checkout's .venv and has all that pyproject.toml asks for."""
     return Path(sys.prefix) == VENV and _is_up_to_date(extra)
+
+
+def _require_registry(python: Path) -> None:
+    """Exits unless pip gets a small library within seconds. Only pip knows its indexes, proxies and folders.
+
+    A Python without pip runs the wheel from which it would put pip into a new environment.
+    """
+    folder = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
+    wheels = () if find_spec("pip") else Path(folder).glob("pip-*.whl")
+    # RES_OPTIONS: a name server that does not answer is waited for 10 s otherwise, whatever pip is told.
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, wheels)), "RES_OPTIONS": "timeout:2 attempts:1"}
+    with tempfile.TemporaryDirectory() as target:
+        words = [str(python), *_PIP, "download", "--retries=0", "--timeout=3", "--dest", target, SMALL_LIBRARY]
+        done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
+    if "No matching distribution" in done.stderr:
+        _stop(1, "pip reaches no package registry: run .ci/package where it does, and bring dist/corotui.pyz here.")
 
 
 def _is_up_to_date(extra: str) -> bool:

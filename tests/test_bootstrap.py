@@ -44,6 +44,19 @@ runpy.run_module("corotui", run_name="__main__", alter_sys=True)
     assert "Traceback" not in done.stderr
 
 
+def test_without_a_registry_nothing_is_made(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(bootstrap, "VENV", tmp_path / ".venv")
+    monkeypatch.setattr(bootstrap, "_run", lambda *_: pytest.fail("too late"))
+    monkeypatch.setattr(bootstrap, "_can_make_environments", lambda: True)
+    for name, value in (("PIP_CONFIG_FILE", os.devnull), ("PIP_NO_INDEX", "1"), ("PIP_FIND_LINKS", str(tmp_path))):
+        monkeypatch.setenv(name, value)
+    with pytest.raises(SystemExit):
+        bootstrap.run_in_venv("corotui", ["--yes"], packages=["one-that-is-missing"])
+    assert "pip reaches no package registry" in capsys.readouterr().err
+
+
 def test_an_environment_that_was_left_without_pip_needs_the_package_too(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
