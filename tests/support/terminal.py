@@ -7,6 +7,7 @@ import fcntl
 import os
 import pty
 import select
+import signal
 import struct
 import subprocess
 import sys
@@ -32,6 +33,13 @@ KEYS = {
 }
 
 
+def _take_terminal() -> None:
+    """As a shell starts a job in the foreground. Tests that a script starts with `&` would pass on that SIGINT is
+    ignored, and Python then raises no KeyboardInterrupt."""
+    fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+
+
 class Terminal:
     """`presses` counts keys. `read_at`: when the last bytes came, in seconds of perf_counter. `controlling`: the
     process gets SIGHUP when the terminal goes."""
@@ -55,7 +63,7 @@ class Terminal:
             stderr=slave,
             env=environment,
             start_new_session=True,
-            preexec_fn=(lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0)) if controlling else None,
+            preexec_fn=_take_terminal if controlling else None,
         )
         os.close(slave)
         self.output = b""
