@@ -78,8 +78,9 @@ def _without_pacemaker(node: str, facts: NodeFacts) -> Finding:
     commands = install_service(facts, "pacemaker")
     if commands and facts.service_manager is ServiceManager.SYSTEMD:
         commands = (*commands, "systemctl enable pacemaker")
+    planned = Severity.WARNING if facts.corosync.running else Severity.INFO  # `apply` installs it
     return Finding(
-        Severity.ERROR,
+        planned if commands else Severity.ERROR,
         "pacemaker-missing",
         f"Pacemaker is not installed on {node}, and cluster.toml wants it.",
         node=node,

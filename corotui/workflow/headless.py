@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from corotui.cluster.finding import Severity
 from corotui.errors import NOTHING_CHANGED, RefusedError, UsageError, WorkError, raise_all
 from corotui.rollout.model import Consent, Outcome, Plan, RolloutStatus, consented_key
-from corotui.workflow.next_action import describe_replaced, fixable_errors, prerequisite_errors, remedy_commands
+from corotui.workflow.next_action import fixable_errors, installed_besides, prerequisite_errors, remedy_commands
 from corotui.workflow.state import WorkflowState
 from corotui.workflow.workflow import Workflow
 
@@ -61,9 +61,8 @@ def build_preview(state: WorkflowState, proposed_conf: bytes | None) -> RunPrevi
         sentences.append("A corosync.conf is proposed; `apply` writes it into the directory.")
     if state.plan is not None and not state.plan.is_empty:
         sentences += state.plan.summary
-    if replaced := describe_replaced(state):
-        sentences.append(replaced)
-    return RunPreview(tuple(sentences), remedy_commands((*fixable, *state.corosync_missing)), proposed_conf, state.plan)
+    sentences += installed_besides(state)
+    return RunPreview(tuple(sentences), remedy_commands((*fixable, *state.packages_missing)), proposed_conf, state.plan)
 
 
 def restore_preview(plan: Plan | None) -> RunPreview:
@@ -97,7 +96,7 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
                 changed="",
                 next_step="`corotui check` shows what remains.",
             )
-    if workflow.state.nodes_without_corosync:
+    if workflow.state.awaited:
         await workflow.nodes.install()
         if workflow.stop_requested():
             return _STOPPED
@@ -145,7 +144,7 @@ def _refuse_unfixable_errors(state: WorkflowState, *, changed: str = NOTHING_CHA
     """Raises RefusedError for missing prerequisites that corotui cannot fix, or a corosync that it cannot install."""
     errors = [
         finding
-        for finding in (*prerequisite_errors(state), *state.corosync_missing)
+        for finding in (*prerequisite_errors(state), *state.packages_missing)
         if finding.severity is Severity.ERROR and not any(remedy.commands for remedy in finding.remedies)
     ]
     if errors:

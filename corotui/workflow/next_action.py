@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
@@ -111,11 +111,11 @@ def _software(state: WorkflowState) -> Action:
 def _install(state: WorkflowState) -> Action:
     if not _all_live(state):
         return Action(f"Connect to {format_count(len(state.cluster.nodes), 'node')}", ActionKind.DISCOVER)
-    missing = state.nodes_without_corosync
-    if not missing:
+    missing, awaited = state.nodes_without_corosync, state.awaited
+    if not awaited:
         return Action("Go on", ActionKind.NEXT)
     method = state.cluster.install.method
-    if method is InstallMethod.PRESENT:
+    if missing and method is InstallMethod.PRESENT:
         return Action(
             "Install",
             ActionKind.INSTALL,
@@ -123,19 +123,21 @@ def _install(state: WorkflowState) -> Action:
             reason=f"corosync is not on {', '.join(missing)}, and cluster.toml says it is present.",
         )
     how = "from its package" if method is InstallMethod.PACKAGE else "by a build from source"
-    sentences = (f"corosync is installed on {', '.join(missing)} {how}.", describe_replaced(state))
+    corosync = [f"corosync is installed on {', '.join(missing)} {how}."] if missing else []
     return Action(
-        f"Install corosync on {format_count(len(missing), 'node')}",
+        f"Install {' and '.join(awaited)} on {format_count(len(set().union(*awaited.values())), 'node')}",
         ActionKind.INSTALL,
-        confirmation=" ".join(filter(None, sentences)),
-        commands=remedy_commands(state.corosync_missing),
+        confirmation=" ".join((*corosync, *installed_besides(state))),
+        commands=remedy_commands(state.packages_missing),
     )
 
 
-def describe_replaced(state: WorkflowState) -> str:
-    """Returns where an installation replaces a corosync that is there, as a sentence; "" if nowhere."""
-    replaced = [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]
-    return f"The same build replaces corosync where it does not run: {', '.join(replaced)}." if replaced else ""
+def installed_besides(state: WorkflowState) -> Iterator[str]:
+    """Yields what an installation does besides bringing a missing corosync, a sentence each."""
+    if replaced := [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]:
+        yield f"The same build replaces corosync where it does not run: {', '.join(replaced)}."
+    if nodes := state.awaited.get("Pacemaker"):
+        yield f"Pacemaker is installed on {', '.join(nodes)}."
 
 
 def _network(state: WorkflowState) -> Action:
@@ -184,7 +186,7 @@ def _rollout(state: WorkflowState) -> Action:
         return Action("Roll out", ActionKind.APPLY, enabled=False, reason=reason)
     if plan.is_empty:
         return Action("Go on", ActionKind.NEXT)
-    if state.nodes_without_corosync:  # such as a node that is to join the ring
+    if state.awaited:  # such as a node that is to join the ring
         install = _install(state)
         return replace(install, confirmation=f"{install.confirmation} The rollout then has a question of its own.")
     label = f"Roll out to {format_count(len(state.cluster.nodes), 'node')}"
@@ -242,7 +244,7 @@ async def run_action(workflow: Workflow, action: Action) -> None:
             await workflow.nodes.fix(fixable_errors(workflow.state))
         case ActionKind.INSTALL:
             await workflow.nodes.install()
-            if workflow.state.step is Step.ROLLOUT and not workflow.state.nodes_without_corosync:
+            if workflow.state.step is Step.ROLLOUT and not workflow.state.awaited:
                 await workflow.rollout.plan()
         case ActionKind.USE_LINKS:
             await _use_links(workflow)

@@ -101,14 +101,13 @@ class NodeShells:
         except CorotuiError as error:
             if error is not kept:
                 self.keep_errors({name: error})
-            self._store.node_errors[name] = error
-            self._store.update_node(name, connection=Connection.FAILED, error=error.what)
+            self._store.fail_node(name, error)
             raise
         except asyncio.CancelledError:
             self._store.update_node(name, connection=Connection.FAILED, error="the attempt to connect was given up")
             raise
         self._store.node_errors.pop(name, None)
-        self._store.update_node(name, connection=Connection.CONNECTED, error="")
+        self._store.update_node(name, connection=Connection.CONNECTED, error="", next_step="")
         return shell
 
     @asynccontextmanager

@@ -83,8 +83,7 @@ class Nodes(Operations):
             if shells.ok:
                 self.shells.keep_errors(results.errors)
             if error := results.errors.get(name):
-                self.workflow.node_errors[name] = error
-                self.workflow.update_node(name, connection=Connection.FAILED, error=error.what, live=False)
+                self.workflow.fail_node(name, error, live=False)
                 raise error
             self.workflow.update_node(name, facts=results.ok[name], live=True)
             return results.ok[name]
@@ -141,35 +140,28 @@ class Nodes(Operations):
                 raise WorkError(" ".join([*(str(error) for _, error in errors), *skipped]), changed="")
 
     async def install(self) -> None:
-        """Installs corosync on the nodes without it, by the method that cluster.toml names.
+        """Installs corosync on the nodes without it, by the method that cluster.toml names, then a planned Pacemaker.
 
-        Raises RefusedError if cluster.toml says that corosync is present.
+        Raises RefusedError if cluster.toml says that a corosync is present that is missing.
         """
-        async with self.workflow.busy("installing corosync"):
+        async with self.workflow.busy("installing"):
             state = self.state
-            missing = state.nodes_without_corosync
-            if not missing:
-                return
-            method = state.cluster.install.method
-            if method is InstallMethod.PRESENT:
+            missing, method = state.nodes_without_corosync, state.cluster.install.method
+            if missing and method is InstallMethod.PRESENT:
                 raise RefusedError(
                     f"corosync is not on {', '.join(missing)}, and cluster.toml says it is present.",
                     next_step='Install it there, or say method = "package".',
                 )
-            async with self.locked("install", state.nodes_to_install) as lock:
-                if method is InstallMethod.SOURCE:
+            nodes = tuple(dict.fromkeys((*state.nodes_to_install, *state.awaited.get("Pacemaker", ()))))
+            async with self.locked("install", nodes) as lock:
+                if missing and method is InstallMethod.SOURCE:
                     await self.workflow.builds.install_missing()
                     await self.refresh_facts()
-                else:
-                    remedies = runnable_remedies(state.corosync_missing)
-                    await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
-            remaining = self.state.nodes_without_corosync
-            if remaining:
-                raise WorkError(
-                    f"corosync is still not on {', '.join(remaining)}.",
-                    changed="",
-                    next_step="The log shows what the nodes printed.",
-                )
+                remedies = runnable_remedies(self.state.packages_missing)
+                await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
+            left = [f"{name} is still not on {', '.join(nodes)}." for name, nodes in self.state.awaited.items()]
+            if left:
+                raise WorkError(" ".join(left), changed="", next_step="The log shows what the nodes printed.")
 
     async def probe(self) -> None:
         """Sends UDP between all pairs of nodes on all links of the ring. What blocks the packets becomes a finding."""

@@ -86,6 +86,8 @@ class NodeStatus:
     """The last facts, None before the node was asked. They may be old: see `facts.taken_at`."""
     live: bool = False
     """Whether `facts` were gathered in this session; False where they were read from state.db."""
+    next_step: str = ""
+    """What the operator can do about `error`, "" if nothing is known."""
 
 
 class ProgressKind(StrEnum):
@@ -265,9 +267,20 @@ class WorkflowState:
         return tuple(name for name, facts in self.facts.items() if not facts.corosync.running)
 
     @property
-    def corosync_missing(self) -> tuple[Finding, ...]:
-        """The findings of the nodes without corosync."""
-        return tuple(finding for finding in self.findings_of(Step.SOFTWARE) if finding.code == COROSYNC_MISSING)
+    def awaited(self) -> dict[str, tuple[str, ...]]:
+        """ "corosync" and "Pacemaker", if they are still to be installed -> the names of the nodes that lack it."""
+        pacemaker = tuple(each.node or "" for each in self.packages_missing if each.code != COROSYNC_MISSING)
+        lacking = {"corosync": self.nodes_without_corosync, "Pacemaker": pacemaker}
+        return {package: nodes for package, nodes in lacking.items() if nodes}
+
+    @property
+    def packages_missing(self) -> tuple[Finding, ...]:
+        """The findings that an installation ends: of nodes without corosync, or without a Pacemaker that is planned."""
+        return tuple(
+            each
+            for each in self.findings_of(Step.SOFTWARE)
+            if each.code == COROSYNC_MISSING or (each.code == "pacemaker-missing" and each.chosen_remedies)
+        )
 
     @property
     def known_links(self) -> tuple[LinkProposal, ...]:

@@ -14,6 +14,7 @@ from typing import Any
 from corotui.cluster.events import (
     CommandEnded,
     CommandStarted,
+    Connection,
     Event,
     EventSink,
     NodeState,
@@ -72,6 +73,11 @@ class StateStore:
         nodes = tuple(replace(node, **changes) if node.name == name else node for node in self.state.nodes)
         if nodes != self.state.nodes:
             self.update(nodes=nodes)
+
+    def fail_node(self, name: str, error: CorotuiError, **changes: Any) -> None:
+        """Keeps why a node cannot be asked, with the way out."""
+        self.node_errors[name] = error
+        self.update_node(name, connection=Connection.FAILED, error=error.what, next_step=error.next_step, **changes)
 
     def report(self, event: Event) -> None:
         """Passes an event on to all listeners, and updates connections and progress of the state from it.

@@ -56,9 +56,8 @@ def _software(state: WorkflowState) -> StateAndSummary:
     errors = [each for each in _errors(state.findings_of(Step.SOFTWARE)) if each.code != COROSYNC_MISSING]
     if errors:
         return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
-    missing = state.nodes_without_corosync
-    if missing:
-        return StepState.TODO, f"corosync is missing on {len(missing)} of {len(state.nodes)}"
+    if awaited := [f"{package} on {len(nodes)} of {len(state.nodes)}" for package, nodes in state.awaited.items()]:
+        return StepState.TODO, f"to install: {', '.join(awaited)}"
     versions = {facts.corosync.version for facts in state.facts.values()}
     if len(versions) > 1:
         return StepState.NEEDS_ATTENTION, f"different versions: {', '.join(sorted(versions))}"

@@ -683,14 +683,18 @@ async def test_a_key_of_the_ring_shows_the_price_and_asks_with_the_focus_on_no(
 
 async def test_resources_that_would_run_on_can_move_instead() -> None:
     async with console(console_states.ring()) as it:
-        it.workflow.service_plan = kept = replace(SERVICE_PLAN, kept_resources=("db",))
+        it.workflow.service_plan = all_stop = replace(SERVICE_PLAN, kept_resources=("db",))
+        await it.press("R")
+        assert "move resources first" not in it.text, "no node could take them"
+        await it.press("n")
+        it.workflow.service_plan = kept = replace(all_stop, keeps_quorum=True)
         await it.press("R", "m")
         assert "move resources first" not in it.text
         await it.press("y")
         assert ("change_services", replace(kept, kept_resources=()), frozenset({Consent.QUORUM})) in it.workflow.calls
     planned = console_states.planned()
     assert planned.plan is not None
-    async with console(replace(planned, plan=replace(planned.plan, kept_resources=("db",)))) as it:
+    async with console(replace(planned, plan=replace(planned.plan, kept_resources=("db",), keeps_quorum=True))) as it:
         await it.press("enter", "m")
         assert it.did[-1] == "plan"
         assert it.workflow.state.moves_resources

@@ -53,7 +53,7 @@ def _loading(step: Step) -> WorkflowState:
 
 def _lost(base: WorkflowState) -> WorkflowState:
     """The same with the connection to node3 lost; what is known of it is 42 s old."""
-    gone = NodeStatus("node3", Connection.LOST, SILENT, facts("node3", corosync="3.1.7", age=42.0))
+    gone = NodeStatus("node3", Connection.LOST, SILENT, facts("node3", age=42.0), next_step="Look whether it runs.")
     return replace(base, nodes=(*base.nodes[:2], gone))
 
 

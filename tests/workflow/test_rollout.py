@@ -382,6 +382,14 @@ async def test_a_build_locks_each_node_that_it_changes_and_is_checked(
     assert state_of_step(workflow.state, Step.SOFTWARE) is StepState.DONE
 
 
+async def test_pacemaker_that_is_wanted_is_planned_work_and_no_error(workflow: Workflow) -> None:
+    workflow.edit.set_install(Install(pacemaker=True))
+    assert "Pacemaker is installed on node1, node2, node3." in (await headless.preview(workflow)).sentences
+    workflow.go_to(Step.SOFTWARE)
+    assert state_of_step(workflow.state, Step.SOFTWARE) is StepState.TODO
+    assert main_action(workflow.state).label == "Install Pacemaker on 3 nodes"
+
+
 async def test_a_build_that_is_stopped_ends_at_once(directory: Directory, machines: dict[str, Machine]) -> None:
     cleaned: list[bool] = []
 

@@ -19,6 +19,7 @@ from corotui.console.render.progress import format_wait
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.errors import UsageError
+from corotui.rollout.model import Plan
 from corotui.workflow.next_action import Action, ActionKind, main_action, run_action
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
@@ -32,6 +33,11 @@ _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number
 def why_not_interrupted(state: WorkflowState) -> str:
     """Returns why no rollout can be finished or undone; "" if one was interrupted."""
     return "" if state.interrupted else state.lost_journal or "No rollout was interrupted."
+
+
+def can_move(plan: Plan) -> bool:
+    """Whether resources that would run on could move first. Without quorum there is no node that may take them."""
+    return bool(plan.kept_resources) and plan.keeps_quorum
 
 
 class StepPane(ConsolePart, Vertical):
@@ -201,7 +207,7 @@ class StepPane(ConsolePart, Vertical):
         run = partial(self.start, run_action, self.workflow, action)
         if action.confirmation or action.commands:
             plan = self.state.plan if action.kind is ActionKind.APPLY else None
-            move = partial(self.start, self._move_resources) if plan and plan.kept_resources else None
+            move = partial(self.start, self._move_resources) if plan and can_move(plan) else None
             text, commands = action.confirmation, action.commands
             self.console.confirm(action.label, run, text=text, commands=commands, on_move=move)
         else:

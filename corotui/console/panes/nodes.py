@@ -51,7 +51,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
     for row, status in zip(table, state.nodes, strict=True):
         below: list[Row] = []
         if status.error and status.connection.is_down:
-            below += context.text(status.error, first="    ")
+            below += context.text(*filter(None, (status.error, status.next_step)), first="    ")
         if status.facts is not None and not is_wide:
             below += context.note(system_summary(status.facts), first="    ")
         rows += item(row.about, [row], below)

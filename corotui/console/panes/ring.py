@@ -18,7 +18,7 @@ from corotui.cluster.phrasing import format_age, format_clock, format_count, for
 from corotui.console.activity_log import render_meaning
 from corotui.console.dialogs import NodeForm, Sheet
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.panes.base import StepPane
+from corotui.console.panes.base import StepPane, can_move
 from corotui.console.render.layout import (
     GLYPHS,
     SPARKS,
@@ -467,7 +467,7 @@ class RingPane(StepPane):
             consents = frozenset(refusal.consent for refusal in plan.refusals if refusal.consent is not None)
             text = "\n".join((*plan.summary, *(refusal.sentence for refusal in plan.refusals), *plan.warnings))
             change = partial(self.start, workflow.rollout.change_services, plan, consents)
-            move = partial(self.start, self._ask_to_change, request, True) if plan.kept_resources else None
+            move = partial(self.start, self._ask_to_change, request, True) if can_move(plan) else None
             self.console.confirm(plan.title, change, text=text, on_move=move)
 
     def _change_device(self) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity, by_severity
+from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
@@ -38,7 +38,7 @@ def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bo
     for status in state.nodes:
         nodes += _render_node(status, state, context, show_ok=show_ok)
     methods = [row for method in _METHODS for row in _render_method(method, state, context)]
-    is_install_next = state.nodes_without_corosync and not fixable_errors(state)
+    is_install_next = state.awaited and not fixable_errors(state)
     return sections(
         render_progress(progress, context) if progress is not None and is_told else [],
         *((methods, nodes) if is_install_next else (nodes, methods)),
@@ -55,7 +55,9 @@ def _render_node(status: NodeStatus, state: WorkflowState, context: RenderContex
         error = context.text(status.error or "It has not answered.", first=" ") if is_down else []
         return item(about, [Row(spread(name, right, context.measure))], error)
     findings = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node == status.name]
-    told = [finding for finding in findings if finding.code != COROSYNC_MISSING]  # which the heading says
+    told = [
+        finding for finding in findings if finding not in state.packages_missing
+    ]  # planned work, which the title says
     counts = faint(f"{summarize_findings(told)}  ")
     left = StyledLine(name, (f"  {system_summary(status.facts)}", "context"))
     heading = spread(left, StyledLine(counts, render_age(status, context)), context.measure)
