@@ -51,10 +51,17 @@ class Parser(argparse.ArgumentParser):
         raise UsageError(f"{self.prog}: {message}", changed="", next_step=f"`{self.prog} --help` names the arguments.")
 
     def parse_words(self, words: Sequence[str]) -> argparse.Namespace:
-        """Parses a command line with options at any place. argparse cannot do that for a verb with subcommands."""
-        if any(map(subcommands, self.positionals)):
-            return self.parse_args(words)
-        return self.parse_intermixed_args(words)
+        """Parses a command line with options at any place, also between DIR and what follows it.
+
+        argparse cannot do that for a verb with subcommands, so one that takes DIR is asked by itself.
+        """
+        choice = next(filter(subcommands, self.positionals), None)
+        if choice is None:
+            return self.parse_intermixed_args(words)
+        chosen = subcommands(choice).get(words[0]) if words else None
+        if chosen and chosen.get_default("directory") == ".":
+            return chosen.parse_intermixed_args(words[1:], argparse.Namespace(**{choice.dest: words[0]}))
+        return self.parse_args(words)
 
     def _get_values(self, action: argparse.Action, words: list[str]) -> Any:  # Any: the type of that argument
         if CURSOR in (words[:1] if subcommands(action) else words):
