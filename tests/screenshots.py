@@ -35,11 +35,11 @@ from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support import console_states
 
-_OVERVIEW = ClusterOverview(Path(), "", 0.0, 3)
+_OVERVIEW = ClusterOverview(Path(), "", 0.0)
 LISTED = {
     "db": replace(_OVERVIEW, ring=console_states.ring().ring),
     "mail": replace(_OVERVIEW, ring=console_states.ring(healthy=False).ring),
-    "new": replace(_OVERVIEW, node_count=0),
+    "new": _OVERVIEW,
     "web": replace(_OVERVIEW, error=NodeUnreachableError("no route to 10.0.3.11", node="web1", stage="connect")),
 }
 NAME = "screenshots"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,7 +20,6 @@ Candidate = tuple[str, str]
 """A word and what it means. A word that begins with a colon asks the shell to complete names of files itself."""
 SHELLS = ("bash", "zsh", "fish")
 DIRECTORY: Candidate = (":directory", "")
-FILE: Candidate = (":file", "")
 
 
 def shell_script(shell: str) -> str:
@@ -89,13 +88,8 @@ def _values(argument: argparse.Action, directory: str) -> list[Candidate]:
         return [(each.dest, each.help or "") for each in getattr(argument, "_choices_actions", ())]
     if argument.choices:
         return [(str(choice), "") for choice in argument.choices]
-    return [value for kind in _kinds(argument) if kind in _VALUES for value in _VALUES[kind](directory)]
-
-
-def _kinds(action: argparse.Action) -> list[str]:
-    """The words that stand for the value of an argument in the help, such as NODE."""
-    metavar = action.metavar if isinstance(action.metavar, str) else ""
-    return metavar.replace("|", " ").split()
+    kinds = str(argument.metavar).replace("|", " ").split()
+    return [value for kind in kinds for value in _values_of(kind, directory)]
 
 
 def _nodes(directory: str) -> list[Candidate]:
@@ -110,38 +104,26 @@ def _nodes(directory: str) -> list[Candidate]:
     return [(name, host if host.isprintable() else "") for name, host in names if not name_fault(name)]
 
 
-def _option_names(_: str) -> list[Candidate]:
-    from corotui.conf import options
+def _values_of(kind: str, directory: str) -> list[Candidate]:
+    """The candidates for a word of the help, such as NODE. Only what that word needs is imported."""
+    match kind:
+        case "DIR":
+            return [DIRECTORY]
+        case "FILE":
+            return [(":file", "")]
+        case "NODE" | "OLD":
+            return _nodes(directory)
+        case "KEY":
+            from corotui.conf import options
 
-    return [(option.key, option.doc) for option in options.ALL]
+            return [(option.key, option.doc) for option in options.ALL]
+        case "FAULT":
+            from corotui.practice.faults import FAULTS
 
+            return [(fault.name, fault.title) for fault in FAULTS]
+        case "CODE" | "WORD":
+            from corotui.messages.glossary import load_finding_codes, load_glossary
 
-def _faults(_: str) -> list[Candidate]:
-    from corotui.practice.faults import FAULTS
-
-    return [(fault.name, fault.title) for fault in FAULTS]
-
-
-def _finding_codes(_: str) -> list[Candidate]:
-    from corotui.messages.glossary import load_finding_codes
-
-    return list(load_finding_codes().items())
-
-
-def _words(_: str) -> list[Candidate]:
-    from corotui.messages.glossary import load_glossary
-
-    return [(word, means) for word, means in load_glossary().items() if " " not in word]
-
-
-_VALUES: dict[str, Callable[[str], list[Candidate]]] = {
-    "DIR": lambda _: [DIRECTORY],
-    "FILE": lambda _: [FILE],
-    "NODE": _nodes,
-    "OLD": _nodes,
-    "KEY": _option_names,
-    "FAULT": _faults,
-    "CODE": _finding_codes,
-    "WORD": _words,
-}
-"""What a word of the help stands for -> its candidates in a cluster directory."""
+            known = load_finding_codes() if kind == "CODE" else load_glossary()
+            return [(word, means) for word, means in known.items() if " " not in word]
+    return []

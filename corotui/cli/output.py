@@ -45,7 +45,8 @@ class Output:
         self._status = ""
         self._question = ""  # the open question, which stays the last line of the terminal
         self.is_declining = False
-        """Whether questions are declined, because the work was asked to stop."""
+        """Whether the open question and all later ones end as if the input had, because the work was asked to stop. An
+        undo has the passwords that were given before; if it needs another one, `corotui recover` asks for it."""
         self.ignores_loss = False
         """Whether a lost terminal or pipe ends only the output. Work on nodes must not end half way."""
 
@@ -126,13 +127,13 @@ class Output:
 
     async def ask_secret(self, prompt: str) -> Secret | None:
         """Asks on the terminal without showing what is typed."""
-        return None if self.is_declining else await self._ask(prompt, hidden_typing())
+        return await self._ask(prompt, hidden_typing())
 
     async def _ask(self, question: str, typing: AbstractContextManager[bool]) -> Secret | None:
         """Asks without blocking the event loop. Messages that come before the answer are written above the question."""
         if self.is_declining:
             return None
-        self._clear_status()
+        self.show_status("")
         self._question, answer = outgoing_line(question), None
         with typing as is_hidden:
             try:
@@ -149,17 +150,10 @@ class Output:
 
     def ask_blocking(self, question: str) -> str:
         """For work without an event loop: asks on stderr and returns the line that is typed, "" at its end."""
-        self._clear_status()
+        self.show_status("")
         sys.stderr.write(outgoing_line(question))
         sys.stderr.flush()
         return sys.stdin.readline()
-
-    def decline_questions(self) -> None:
-        """Ends the open question, if there is one, and all later ones as if the input had ended.
-
-        An undo has the passwords that were given before. If it needs another password, `corotui recover` asks for it.
-        """
-        self.is_declining = True
 
     def _write_data(self, text: str) -> None:
         with self._to_stdout():
@@ -184,9 +178,8 @@ class Output:
 
     def _write_lines(self, text: str, stream: TextIO) -> None:
         """Writes lines in place of the status line, and on a terminal above an open question."""
-        self._clear_status()
-        encoding = stream.encoding or "ascii"
-        text = text if can_encode(text, encoding) else to_ascii(text)
+        self.show_status("")
+        text = text if can_encode(text, stream.encoding) else to_ascii(text)
         lines = colour_marks(text, stream) + "\n"
         if self._question and stream.isatty():
             lines = f"\r{' ' * _last_column()}\r{lines}{self._question}"
@@ -210,9 +203,7 @@ class Output:
 
         Nothing without a terminal on stderr, with --json and with --quiet, and while a question is open.
         """
-        if self.json or self.quiet or self._question or not sys.stderr.isatty():
-            return
-        if text == self._status:
+        if text == self._status or self.json or self.quiet or self._question or not sys.stderr.isatty():
             return
         with suppress(OSError):
             sys.stderr.write(f"\r{StyledLine(text).pad(_last_column()).plain}\r")
@@ -233,10 +224,6 @@ class Output:
                 self.data()
             self.lines(lines)
             previous = len(lines)
-
-    def _clear_status(self) -> None:
-        if self._status:
-            self.show_status("")
 
     def mark(self, severity: str) -> str:
         """The character that stands for a severity."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import signal
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
@@ -186,37 +186,26 @@ def take_directory(args: argparse.Namespace, words: Sequence[str]) -> tuple[str,
     return tuple(words)
 
 
-def errors_exit_code(errors: Iterable[CorotuiError]) -> int:
-    """The exit code for these errors of nodes: UNREACHABLE outweighs all others; DONE without errors."""
-    codes = {error.exit_code for error in errors}
-    return exit_codes.UNREACHABLE if exit_codes.UNREACHABLE in codes else max(codes, default=exit_codes.DONE)
-
-
 Work = Callable[[], Awaitable[Outcome | None]]
 """What a verb does after the operator has agreed. If it returns None, the workflow has the outcome."""
 
 
-async def run_rollout(
-    args: argparse.Namespace, out: Output, prepare: Callable[[Workflow], Awaitable[Work | None]]
-) -> int:
+async def run_rollout(args: argparse.Namespace, out: Output, prepare: Callable[[Workflow], Awaitable[Work]]) -> int:
     """Prepares work on the cluster of `args.directory` (connects, asks) and does it. Returns the exit code.
 
     A signal ends the preparation at once, since nothing has changed yet; it ends the work at a safe point. Nothing is
-    done with --dry-run, or if the preparation returns None. In all other cases the last line with --json is
+    done with --dry-run. In all other cases the last line with --json is
     {"event": "done", …}, also after an error.
     """
     try:
         async with open_workflow(args, out) as workflow:
-            workflow.rollout.move_resources(vars(args).get("move_resources", False))
+            workflow.update(moves_resources=vars(args).get("move_resources", False))
             with report_steps(workflow, args, out):
                 work = await prepare(workflow)
-                if work is None or vars(args).get("dry_run"):
+                if vars(args).get("dry_run"):
                     return exit_codes.DONE
                 with stop_on_signals(workflow.stop, out) as interrupted:
-                    outcome = await work()
-                    if outcome is None:
-                        headless.raise_failures(workflow)
-                        outcome = headless.outcome_of(workflow)
+                    outcome = await work() or headless.outcome_of(workflow)
             print_outcome(out, outcome)
             return exit_codes.INTERRUPTED if interrupted() else exit_code(outcome)
     except (CorotuiError, ExceptionGroup) as error:
@@ -283,7 +272,7 @@ def stop_on_signals(request_stop: Callable[[], None], out: Output) -> Iterator[C
         if not received:
             out.say("Stopping at the next safe point.")
         received.append(number)
-        out.decline_questions()
+        out.is_declining = True
         request_stop()
 
     for number in _SIGNALS:

@@ -124,6 +124,12 @@ def cluster_arguments(parser: Parser) -> None:
     connection_arguments(parser)
 
 
+def login_arguments(parser: Parser) -> None:
+    """Adds how ssh gets into a host that cluster.toml does not name yet."""
+    flag(parser, "--sudo", help="the user becomes root there by sudo")
+    parser.add_argument("--key", metavar="FILE", help="private key for ssh")
+
+
 def agreement_arguments(parser: Parser, yes: str = "do not ask") -> None:
     """Adds --yes and --dry-run."""
     flag(parser, "--yes", help=yes)
@@ -155,13 +161,11 @@ def seconds(text: str) -> float:
 def practice(parser: Parser) -> None:
     common = Parser(add_help=False)
     common.add_argument("--name", default=argparse.SUPPRESS, help="which practice cluster (default: practice)")
-    shape = Parser(add_help=False)
-    _shape_arguments(shape)
     _shape_arguments(parser)
     parser.add_argument("--name", default="practice", help="which practice cluster (default: practice)")
     verbs = parser.add_subparsers(dest="action", metavar="tour|up|status|exec|fault|drill|heal|down")
     verbs.add_parser("tour", parents=[common], help="open the console with a guide, on a practice cluster")
-    verbs.add_parser("up", parents=[common, shape], help="start it")
+    _shape_arguments(verbs.add_parser("up", parents=[common], help="start it"))
     verbs.add_parser("status", parents=[common], help="show what runs")
     execute = verbs.add_parser("exec", parents=[common], help="run a command on a node, as root")
     execute.add_argument("node", metavar="NODE")
@@ -229,8 +233,7 @@ HOST may also stand before DIR. Of two plain names the first is the host if it r
 def adopt(parser: Parser) -> None:
     parser.add_argument("directory", metavar="DIR", help="a directory that does not exist yet or is empty")
     parser.add_argument("host", metavar="[USER@]HOST[:PORT]", help="any node of the cluster")
-    flag(parser, "--sudo", help="the user becomes root by sudo")
-    parser.add_argument("--key", metavar="FILE", help="private key for ssh")
+    login_arguments(parser)
     connection_arguments(parser)
 
 
@@ -295,7 +298,6 @@ def conf(parser: Parser) -> None:
     flag(check, "--fix", help="write what certainly mends an error or a warning into the file")
     check.add_argument("--as", dest="node", metavar="NODE", help="check for the machine of that host name")
     check.add_argument("--facts", metavar="FILE", help="JSON file with what is known about that machine")
-    check.add_argument("--cloud", default="", metavar="NAME", help="the nodes are in a cloud (ec2, azure, google, …)")
     check.add_argument("--latency", type=float, metavar="MS", help="longest round trip between two nodes")
     get = verbs.add_parser("get", help="print an option, or all whose names begin with KEY")
     set_ = verbs.add_parser("set", help="set an option; everything else in the file stays as it is")
@@ -313,7 +315,6 @@ def conf(parser: Parser) -> None:
     new.add_argument("nodes", nargs="+", metavar="NAME=ADDRESS[,ADDRESS]", help="a node with its address on each link")
     new.add_argument("--cluster", default="cluster", metavar="NAME", help="name of the cluster")
     flag(new, "--no-crypto", help="do not encrypt the ring")
-    new.add_argument("--cloud", default="", metavar="NAME", help="the nodes are in a cloud (ec2, azure, google, …)")
     new.add_argument("--network", action="append", default=[], metavar="NETWORK", help="1.x: network of each ring")
     diff = verbs.add_parser("diff", help="show which settings differ, and whether corosync needs a reload or a restart")
     diff.add_argument("files", nargs=2, metavar="FILE")
@@ -325,9 +326,12 @@ def conf(parser: Parser) -> None:
     convert.add_argument("--name", action="append", default=[], metavar="ADDRESS=NAME", help="name of a node")
     layout = verbs.add_parser("format", help="write the file with a uniform layout to standard output")
     layout.add_argument("files", nargs=1, metavar="FILE")
-    for verb in (check, get, set_, unset, explain, new, diff, convert, layout):
-        if verb is not layout:
-            verb.add_argument("--corosync", metavar="VERSION", help="release to check for (default 3.1.7)")
+    for verb in (check, new):
+        verb.add_argument(
+            "--cloud", default="", metavar="NAME", help="the nodes are in a cloud (ec2, azure, google, …)"
+        )
+    for verb in (check, get, set_, unset, explain, new, diff, convert):
+        verb.add_argument("--corosync", metavar="VERSION", help="release to check for (default 3.1.7)")
 
 
 @verb(
@@ -494,14 +498,17 @@ def member(parser: Parser) -> None:
     add = verbs.add_parser("add", help="add a node")
     add.set_defaults(replaced="", dead=False)
     replace = verbs.add_parser("replace", help="put a new node in the place of one that leaves")
-    for verb in (add, replace):
+    remove = verbs.add_parser("remove", help="remove a node")
+    rename = verbs.add_parser("rename", help="give a node another name")
+    for verb in (add, replace, remove, rename):
         directory_argument(verb)
-        if verb is replace:
-            replace.add_argument("replaced", metavar="OLD", help="name of the node that leaves")
-            flag(replace, "--dead", help="it is dead for ever: it is not asked any more")
+        change_arguments(verb)
+    replace.add_argument("replaced", metavar="OLD", help="name of the node that leaves")
+    for verb in (replace, remove):
+        flag(verb, "--dead", help="it is dead for ever: it is not asked any more")
+    for verb in (add, replace):
         verb.add_argument("host", metavar="[NAME=][USER@]HOST[:PORT]", help="how ssh reaches the new node")
-        flag(verb, "--sudo", help="its user becomes root by sudo")
-        verb.add_argument("--key", metavar="FILE", help="private key for ssh")
+        login_arguments(verb)
         verb.add_argument(
             "--address",
             action="append",
@@ -509,22 +516,15 @@ def member(parser: Parser) -> None:
             metavar="ADDRESS",
             help="its address on a link, link 0 first; default: those in the networks of the links",
         )
-    remove = verbs.add_parser("remove", help="remove a node")
-    directory_argument(remove)
     remove.add_argument("node", metavar="NODE", help="name of the node")
     remove.add_argument("others", metavar="NODE", nargs="*", help="more nodes that are --dead")
-    flag(remove, "--dead", help="it is dead for ever: it is not asked any more")
     flag(
         remove,
         "--new-key",
         help="with --dead: then a new key for the others, by a restart of all daemons, so that its old one is refused",
     )
-    rename = verbs.add_parser("rename", help="give a node another name")
-    directory_argument(rename)
     rename.add_argument("node", metavar="OLD", help="name of the node")
     rename.add_argument("new_name", metavar="NEW", help="its new name")
-    for verb in (add, replace, remove, rename):
-        change_arguments(verb)
 
 
 def change_arguments(verb: Parser) -> None:
@@ -590,10 +590,7 @@ def restore(parser: Parser) -> None:
         "positionals", nargs="*", metavar="DIR GENERATION", help="cluster directory; number of a generation"
     )
     flag(parser, "--list", help="list the generations")
-    agreement_arguments(parser)
-    connection_arguments(parser)
-    consent_arguments(parser)
-    key_arguments(parser)
+    change_arguments(parser)
 
 
 def service_arguments(parser: Parser) -> None:
@@ -694,10 +691,7 @@ upgraded too early. Exit code 1: one is not ready.""",
 def ready(parser: Parser) -> None:
     parser.add_argument("directories", nargs="*", metavar="DIR", help="cluster directories (default: all known ones)")
     flag(parser, "--apply", help="make this cluster ready (default: the one in this directory)")
-    agreement_arguments(parser)
-    connection_arguments(parser)
-    consent_arguments(parser)
-    key_arguments(parser)
+    change_arguments(parser)
 
 
 @verb(
@@ -730,25 +724,21 @@ of the same host sets the device up on the new node.""",
 )
 def qdevice(parser: Parser) -> None:
     actions = parser.add_subparsers(dest="action", metavar="add|remove|status", required=True)
-    common = Parser(add_help=False)
-    connection_arguments(common)
-    change = Parser(add_help=False)
-    agreement_arguments(change)
-    add = actions.add_parser("add", parents=[common, change], help="add the quorum device of a qnetd host")
+    add = actions.add_parser("add", help="add the quorum device of a qnetd host")
     add.usage = "%(prog)s [options] [DIR] [USER@]HOST[:PORT]"
     add.add_argument("host", metavar="DIR|HOST", help="the qnetd host, by the address that the nodes use")
-    directory_argument(add)  # argparse knows the earlier order, with DIR behind the host
     add.add_argument(
         "--algorithm",
         choices=("ffsplit", "lms"),
         help="how it votes (default: ffsplit for an even number of nodes, else lms)",
     )
-    flag(add, "--sudo", help="the user becomes root on the qnetd host by sudo")
-    add.add_argument("--key", metavar="FILE", help="private key for ssh to the qnetd host")
-    remove = actions.add_parser("remove", parents=[common, change], help="take the quorum device out")
-    directory_argument(remove)
-    status = actions.add_parser("status", parents=[common], help="show the quorum device as every node sees it")
-    directory_argument(status)
+    login_arguments(add)
+    remove = actions.add_parser("remove", help="take the quorum device out")
+    status = actions.add_parser("status", help="show the quorum device as every node sees it")
+    for each in (add, remove, status):
+        cluster_arguments(each)  # to argparse, DIR of `add` stands in its earlier place behind the host
+    agreement_arguments(add)
+    agreement_arguments(remove)
 
 
 def watch_arguments(parser: Parser, *, interval: float) -> None:
@@ -955,7 +945,9 @@ def completion(parser: Parser) -> None:
 An installed corotui also has its pages where `man` finds them: man corotui, man corotui-apply.""",
 )
 def man(parser: Parser) -> None:
-    parser.add_argument("verb", nargs="?", metavar="VERB", help="a verb (default: corotui as a whole)")
+    parser.add_argument(
+        "verb", nargs="?", choices=VERBS.keys(), metavar="VERB", help="a verb (default: corotui as a whole)"
+    )
 
 
 @verb(
@@ -966,4 +958,4 @@ Each object has the number of the schema as "schema". Keys can be added without 
 or means something else, the number rises. Verbs that work print a line for each event, and the outcome as the last.""",
 )
 def schema(parser: Parser) -> None:
-    parser.add_argument("verb", metavar="VERB", help="the verb whose output is described")
+    parser.add_argument("verb", choices=VERBS.keys(), metavar="VERB", help="the verb whose output is described")

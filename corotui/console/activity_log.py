@@ -5,6 +5,7 @@ The same command on several nodes is one entry.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Literal
@@ -14,7 +15,6 @@ from corotui.cluster.events import (
     CommandOutput,
     CommandStarted,
     Event,
-    FindingRaised,
     NodeState,
     Note,
     ProgressState,
@@ -39,7 +39,7 @@ _SCRIPTS = {
 }
 """Name of a script that only reads -> what it does with the nodes that are named behind it. Enter shows the script."""
 
-EntryKind = Literal["command", "output", "note", "needs", "bad"]
+EntryKind = Literal["command", "output", "note", "bad"]
 
 
 @dataclass(slots=True, eq=False)
@@ -47,7 +47,7 @@ class LogEntry:
     """A command on one or more nodes, a line of its output, or a message."""
 
     kind: EntryKind
-    """ "needs" and "bad" are messages that want attention, and that tell of a failure."""
+    """ "bad" is a message that tells of a failure."""
     timestamp: float
     """When it started, in Unix seconds."""
     text: str
@@ -68,8 +68,6 @@ class LogEntry:
     @property
     def failed(self) -> str:
         """How the command failed, and on which of its nodes unless it was the same on all; "" if it did not."""
-        if not self.failures:  # as nearly always; each frame asks all entries
-            return ""
         nodes_by_outcome: dict[str, list[str]] = {}
         for node, outcome in self.failures.items():
             nodes_by_outcome.setdefault(outcome, []).append(node)
@@ -80,11 +78,8 @@ class LogEntry:
 
 def summarize_command(command: str) -> str:
     """Returns the first line of a command, and how many more there are."""
-    lines = [line for line in lines_of(command.strip()) if line.strip()]
-    if not lines:
-        return ""
-    more = len(lines) - 1
-    return f"{lines[0][:500]}  (+{more} lines)" if more else lines[0][:2000]
+    first, *more = [line for line in lines_of(command.strip()) if line.strip()] or [""]
+    return f"{first[:500]}  (+{len(more)} lines)" if more else first[:2000]
 
 
 def command_with_script(command: str, script: str) -> str:
@@ -100,9 +95,8 @@ def command_with_script(command: str, script: str) -> str:
 class ActivityLog:
     """Turns events into entries and keeps the newest ones."""
 
-    def __init__(self, capacity: int = CAPACITY) -> None:
+    def __init__(self) -> None:
         self.entries: list[LogEntry] = []
-        self._capacity = capacity
         self._running: dict[tuple[str, int], LogEntry] = {}
 
     def add_event(self, event: Event) -> None:
@@ -111,24 +105,19 @@ class ActivityLog:
             case CommandStarted():
                 self._command_started(event)
             case CommandOutput(node=node, text=text, at=at):
-                self._append(LogEntry("output", at, text, (node,)))
+                self.append(LogEntry("output", at, text, (node,)))
             case CommandEnded():
                 self._command_ended(event)
             case Note(text=text, node=node, at=at):
-                self._append(LogEntry("note", at, text, (node,) if node else ()))
+                self.append(LogEntry("note", at, text, (node,) if node else ()))
             case NodeState(node=node, state=state, detail=detail, at=at):
                 kind: EntryKind = "bad" if state.is_down else "note"
                 text = f"{state.value}: {detail}" if detail else state.value
                 if not self._merge_into_recent(kind, text, node, at):
-                    self._append(LogEntry(kind, at, text, (node,)))
-            case StepChanged():
-                self._step_changed(event)
-            case FindingRaised(finding=finding, at=at):
-                self._append(LogEntry("needs", at, finding.what, (finding.node,) if finding.node else ()))
-
-    def add_message(self, text: str, timestamp: float, kind: EntryKind = "note") -> None:
-        """Adds a sentence that the console showed. `timestamp` in Unix seconds."""
-        self._append(LogEntry(kind, timestamp, text))
+                    self.append(LogEntry(kind, at, text, (node,)))
+            case StepChanged(state=ProgressState.FAILED, step=step, detail=detail, node=node, at=at):
+                text = f"{step} failed: {detail}" if detail else f"{step} failed"
+                self.append(LogEntry("bad", at, text, (node,) if node else ()))
 
     def commands(self) -> list[LogEntry]:
         """Returns the commands, and the newest line of output while one runs. The screen shows messages elsewhere."""
@@ -137,12 +126,13 @@ class ActivityLog:
             kept.append(self.entries[-1])
         return kept
 
-    def _append(self, entry: LogEntry) -> None:
+    def append(self, entry: LogEntry) -> None:
+        """Adds an entry, and drops old ones if the log is full."""
         self.entries.append(entry)
-        if len(self.entries) <= self._capacity:
+        if len(self.entries) <= CAPACITY:
             return
         # Output is dropped first, so that the commands stay readable when a build prints thousands of lines.
-        drop_count = self._capacity // 4
+        drop_count = CAPACITY // 4
         outputs = [index for index, old in enumerate(self.entries[:-1]) if old.kind == "output"][:drop_count]
         dropped = frozenset(outputs or range(drop_count))
         self.entries = [old for index, old in enumerate(self.entries) if index not in dropped]
@@ -159,7 +149,7 @@ class ActivityLog:
                 text = "$ " + summarize_command(event.command)
                 text += f"  (+{len(lines_of(event.script))} lines)" if event.script else ""
             entry = LogEntry("command", event.at, text, (event.node,), full_command=full_command, merge_key=merge_key)
-            self._append(entry)
+            self.append(entry)
         entry.running.add(run)
         self._running[run] = entry
 
@@ -188,18 +178,15 @@ class ActivityLog:
             outcome = event.error or ("interrupted" if event.exit_code is None else f"returned {event.exit_code}")
             entry.failures[event.node] = outcome
 
-    def _step_changed(self, event: StepChanged) -> None:
-        if event.state is ProgressState.FAILED:
-            text = f"{event.step} failed" + (f": {event.detail}" if event.detail else "")
-            self._append(LogEntry("bad", event.at, text, (event.node,) if event.node else ()))
-
 
 # Its rows
 
 
-def render_log_entry(entry: LogEntry, context: RenderContext, *, node_count: int, name_width: int) -> Row:
-    """Returns one row. `node_count`: nodes of the cluster; `name_width`: cells of the column of node names."""
-    return LazyRow(partial(_render_line, entry, context, node_count, name_width), entry)
+def render_log(entries: Sequence[LogEntry], context: RenderContext, node_count: int) -> list[Row]:
+    """Returns a row for each entry. `node_count`: nodes of the cluster."""
+    names = [format_node_names(entry.nodes, node_count) for entry in entries[-200:]]
+    width = min(max([4, *map(len, names)]), 16)
+    return [LazyRow(partial(_render_line, entry, context, node_count, width), entry) for entry in entries]
 
 
 def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_width: int) -> StyledLine:
@@ -212,7 +199,7 @@ def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_
         return spread(StyledLine(nodes, entry.text), _render_outcome(entry, context), context.width)
     if entry.kind == "output":
         return StyledLine(nodes, "  ", (entry.text.expandtabs(4), "context"))
-    first = {"bad": mark("failed"), "needs": mark("needs")}.get(entry.kind, "")
+    first = mark("failed") if entry.kind == "bad" else ""
     clock = faint(format_clock(entry.timestamp))
     return spread(StyledLine(nodes, first, entry.text), clock, context.width)
 
@@ -220,7 +207,7 @@ def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_
 def _render_outcome(entry: LogEntry, context: RenderContext) -> StyledLine:
     if entry.running:
         return StyledLine(mark("running"), (format_age(context.now - entry.timestamp), "accent"))
-    if entry.failed:
+    if entry.failures:
         return StyledLine(mark("failed"), (entry.failed, "broken"))
     return faint(format_duration(entry.seconds or 0.0))
 
@@ -252,12 +239,10 @@ class LogPane(RowList):
 
     DEFAULT_CSS = "LogPane { height: 1; }"
 
+    follows = True
     _size_level = 0
     tells_failure = False
     """Whether the last command failed."""
-
-    def __init__(self) -> None:
-        super().__init__(follow=True)
 
     @property
     def is_enlarged(self) -> bool:
@@ -290,8 +275,4 @@ class LogPane(RowList):
             entries = activity_log.entries if self.is_enlarged or self.has_focus else activity_log.commands()
             last = next((entry for entry in reversed(entries) if entry.kind == "command"), None)
             self.tells_failure = last is not None and bool(last.failures)
-            names = [format_node_names(entry.nodes, node_count) for entry in entries[-200:]]
-            width = min(max([4, *map(len, names)]), 16)
-            self.set_rows(
-                [render_log_entry(entry, context, node_count=node_count, name_width=width) for entry in entries]
-            )
+            self.set_rows(render_log(entries, context, node_count))

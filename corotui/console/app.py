@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import signal
 
-from corotui.cluster.events import Event, Note, ProgressState, StepChanged
+from corotui.cluster.events import CommandOutput, Event, Note, ProgressState, StepChanged
 from corotui.console.background import BackgroundTasks
 from corotui.console.dialogs import ConsolePrompter
 from corotui.console.main_screen import MainScreen
@@ -62,12 +62,14 @@ def load_workflow(directory: str) -> tuple[Workflow, ConsolePrompter]:
     return workflow, prompter
 
 
-def format_event(event: Event) -> str:
-    """Returns the event as a line of text; "" for events that are too small to report."""
-    if isinstance(event, StepChanged) and event.state in (ProgressState.DONE, ProgressState.FAILED):
-        where = f" on {event.node}" if event.node else ""
-        return f"{event.step}{where}: {event.state.value}" + (f", {event.detail}" if event.detail else "")
-    return f"{event.node}: {event.text}" if isinstance(event, Note) and event.node else getattr(event, "text", "")
+def print_event(event: Event) -> None:
+    """Prints steps that have ended, notes and output; other events are too small to report."""
+    match event:
+        case StepChanged(state=ProgressState.DONE | ProgressState.FAILED):
+            where = f" on {event.node}" if event.node else ""
+            print_line(f"{event.step}{where}: {event.state.value}" + (f", {event.detail}" if event.detail else ""))
+        case Note() | CommandOutput():
+            print_line(f"{event.node}: {event.text}" if event.node else event.text)
 
 
 async def finish(workflow: Workflow, background: BackgroundTasks, *, report: bool) -> None:
@@ -85,11 +87,6 @@ async def finish(workflow: Workflow, background: BackgroundTasks, *, report: boo
         loop.add_signal_handler(signal.SIGINT, workflow.stop)
     await background.stop_watches()  # up to 5 s where a node is gone, in which Ctrl+C would cut the work off
     if is_followed:
-
-        def print_event(event: Event) -> None:
-            if line := format_event(event):
-                print_line(line)
-
         unsubscribe = workflow.subscribe(lambda state: None, print_event)
         await background.join()
         unsubscribe()

@@ -34,9 +34,6 @@ async def import_the_rest() -> None:
 def _import_all() -> None:
     from corotui import workflow
     from corotui.console import panes
-    from corotui.doctor import examine  # noqa: F401
-    from corotui.facts import gather  # noqa: F401
-    from corotui.ssh import connections  # noqa: F401
 
     for package in (panes, workflow):
         for module in iter_modules(package.__path__, f"{package.__name__}."):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
@@ -19,13 +19,13 @@ from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.app import load_workflow, show_to_the_end
 from corotui.console.background import BackgroundTasks
 from corotui.console.command_line import Entry
-from corotui.console.dialogs import ConsolePrompter, HelpDialog, NewClusterForm, NodeForm, PaletteDialog, help_topic
+from corotui.console.dialogs import ConsolePrompter, Form, HelpDialog, NodeForm, PaletteDialog, help_topic
 from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections, spread
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
-from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
+from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError, UsageError
@@ -47,6 +47,7 @@ _FIRST_STEPS = {
     "n": "a new cluster directory, for machines that you reach by ssh",
     "a": "a cluster that runs already: corosync.conf and nodes are read from one of its nodes",
 }
+_NEW = "It holds how to reach the nodes, and their corosync.conf. No node is touched."
 _READONLY = "This console is read-only. Start it without --readonly to make a cluster."
 
 
@@ -150,15 +151,19 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._command = CommandInput()
         reason = _READONLY if readonly else ""
         about_new = "make a cluster directory, for machines that you reach by ssh"
+        new = partial(self._ask_folder, self.create_cluster, _NEW)
+        filter_list = partial(self._command.open, "/", self._rows)
         about_adopt = "make one from a cluster that runs already; nothing changes there"
         keys = (
-            KeyBinding("enter", "open", self._open_selected, "open the selected cluster; q comes back here"),
-            KeyBinding("n", "new", self._new, about_new, reason),
+            KeyBinding(
+                "enter", "open", lambda: self._open(self._rows.selected), "open the selected cluster; q comes back here"
+            ),
+            KeyBinding("n", "new", new, about_new, reason),
             KeyBinding("a", "adopt", self._adopt, about_adopt, reason),
             KeyBinding("p", "practice", self._practise, "a practice cluster on this machine", reason),
             KeyBinding("t", "tour", partial(self._practise, "tour"), "the same with a guide: five minutes", reason),
             KeyBinding("r", "ask again", self._ask_nodes, "ask the nodes of all clusters again"),
-            KeyBinding("slash", "filter", self._filter, "show only clusters with this text; !text: without it"),
+            KeyBinding("slash", "filter", filter_list, "show only clusters with this text; !text: without it"),
             KeyBinding("colon", "commands", self._search, "find a cluster or a command by a few letters"),
             KeyBinding("ctrl+p", "search", self._search, "the same"),
             KeyBinding("ctrl+l", "redraw", app.redraw, "repaint the screen if the terminal shows garbage"),
@@ -255,28 +260,29 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         """Stops asking the operator."""
         self._prompter.detach()
 
-    def create_cluster(self, folder: str) -> None:
+    def create_cluster(self, path: Path) -> None:
         """Makes a cluster directory and opens it."""
-        path = self._typed_path(folder)
         Directory.create(path, path.name)
         self.directories = known_clusters(self._here)
         self._open(path)  # when the form has closed
 
     def _typed_path(self, folder: str) -> Path:
-        """The path that was typed. Raises UsageError for a home directory that there is not."""
+        """The path that was typed. Raises UsageError for none, and for a home directory that there is not."""
+        if not folder:
+            raise UsageError("The folder needs a name.", changed="")
         try:
             return (self._here / Path(folder).expanduser()).absolute()
         except RuntimeError:
             raise UsageError(f"{folder.partition('/')[0]} is no home directory that this machine knows.") from None
 
-    def adopt_cluster(self, node: Node, folder: str) -> None:
+    def adopt_cluster(self, node: Node, path: Path) -> None:
         """Begins to read a running cluster through one of its nodes into a new directory.
 
         It goes on while another cluster is open, and ends with the app.
         """
         from corotui.workflow.clusters import new_directory_path
 
-        path = new_directory_path(self._typed_path(folder))
+        new_directory_path(path)  # the form shows a refusal
         name = f"adopt {path}"
         self.background.cancel_watch(name)  # the operator may have named a node that does not answer
         self.background.start_watch(name, partial(self._read_cluster, node, path))
@@ -325,15 +331,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.practice = ("practice", *arguments)
         self.request_quit()
 
-    def _filter(self) -> None:
-        self._command.open("/", self._rows)
-
-    def _open_selected(self) -> None:
-        if isinstance(selected := self._rows.selected, Path):
-            self._open(selected)
-
-    def _open(self, directory: Path) -> None:
-        self.app.call_later(self.open_cluster, directory)
+    def _open(self, directory: object) -> None:
+        if isinstance(directory, Path):  # a filter may leave none under the cursor
+            self.app.call_later(self.open_cluster, directory)
 
     def _search(self) -> None:
         """Opens the palette with the clusters, and with what the keys do."""
@@ -348,16 +348,18 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         ]
         self.console_app.open_dialog(PaletteDialog(entries, "a cluster or a command"))
 
-    def _new(self) -> None:
-        text = "It holds how to reach the nodes, and their corosync.conf. No node is touched."
-        self.console_app.open_dialog(NewClusterForm(self.create_cluster, text))
+    def _ask_folder(self, create: Callable[[Path], None], text: str) -> None:
+        """Asks for the folder of a new cluster, which `create` makes. `text`: what comes into it."""
+        form = FormFields({"folder": "a new folder, such as db; its name is the cluster's"}, {})
+        dialog = Form("A new cluster", text, "create", form, lambda values: create(self._typed_path(values["folder"])))
+        self.console_app.open_dialog(dialog)
 
     def _adopt(self) -> None:
         """Asks for a node, then for the folder."""
 
         def ask_folder(node: Node) -> None:
             text = f"It gets corosync.conf and the nodes as {node.name} knows them. No node is changed."
-            self.console_app.open_dialog(NewClusterForm(partial(self.adopt_cluster, node), text))
+            self._ask_folder(partial(self.adopt_cluster, node), text)
 
         self.console_app.open_dialog(NodeForm(ask_folder, title="Adopt a cluster that runs: any of its nodes"))
 

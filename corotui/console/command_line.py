@@ -40,7 +40,7 @@ def all_entries(console: Session) -> list[Entry]:
     from corotui.conf import options
     from corotui.messages.glossary import load_glossary
 
-    entries = [Entry(name, "command", partial(run, console)) for name, run in _COMMANDS.items()]
+    entries = [Entry(name, "command", run) for name, run in commands(console).items()]
     entries += [
         Entry(node.name, "node", partial(_select, console, Step.NODES, node.name))
         for node in console.state.cluster.nodes
@@ -51,7 +51,10 @@ def all_entries(console: Session) -> list[Entry]:
             for each in findings
             if each.severity is not Severity.OK
         ]
-    entries += [Entry(option.key, "option", partial(_explain, option, console)) for option in options.ALL]
+    entries += [
+        Entry(option.key, "option", partial(console.say, f"{option.key}: {describe_option(option)}."))
+        for option in options.ALL
+    ]
     words = load_glossary().items()
     return entries + [Entry(word, "word", partial(console.say, f"{word}: {means}")) for word, means in words]
 
@@ -95,14 +98,6 @@ def describe_option(option: Option) -> str:
     return f"{option.doc.rstrip('.')}; takes {option.describe_values()}{f' {option.unit}' if option.unit else ''}"
 
 
-def _explain(option: Option, console: Session) -> None:
-    console.say(f"{option.key}: {describe_option(option)}.")
-
-
-def _go_to(step: Step, console: Session) -> None:
-    console.go_to_step(step)
-
-
 def _look_back(console: Session, time_text: str) -> None:
     """`:at 03:12`. Raises UsageError for what is no time."""
     from corotui.console.panes.ring import RingPane  # the first frame comes without it
@@ -116,16 +111,12 @@ def _look_back(console: Session, time_text: str) -> None:
     console.in_pane(Step.RING, show)
 
 
-def _settle(act: Callable[[StepPane], object], console: Session) -> None:
-    """Does something with an interrupted rollout, or says that there is none."""
+def _settle(console: Session, key: str) -> None:
+    """Presses a key for an interrupted rollout, or says that there is none."""
     if reason := why_not_interrupted(console.state):
         console.say(reason)
     else:
-        console.in_pane(Step.ROLLOUT, act)
-
-
-def _use_theme(name: str, console: Session) -> None:
-    console.app.use_theme(name)
+        console.in_pane(Step.ROLLOUT, lambda pane: pane.press(key))
 
 
 def _plan(console: Session) -> None:
@@ -142,23 +133,22 @@ def _allow_changes(console: Session) -> None:
         console.say("Changes are allowed. :readonly forbids them.")
 
 
-_COMMANDS: Mapping[str, Callable[[Session], object]] = {
-    **{name: partial(_go_to, step) for name, step in STEP_NAMES.items()},
-    "allow changes": _allow_changes,
-    "doctor": lambda console: console.screen.open_doctor(),
-    "help": lambda console: console.screen.show_help(),
-    "log": lambda console: console.screen.cycle_log_size(),
-    "look": lambda console: console.discover(),
-    "plan": _plan,
-    "quit": lambda console: console.request_quit(),
-    "readonly": lambda console: console.set_readonly(True),
-    "recover": partial(_settle, lambda pane: pane.press("enter")),
-    "forget": partial(_settle, lambda pane: pane.press("F")),
-    "restore": lambda console: console.in_pane(Step.ROLLOUT, lambda pane: pane.press("b")),
-    "save log": lambda console: console.save_log(),
-    **{f"theme {name}": partial(_use_theme, name) for name in PALETTES},
-    "undo": lambda console: console.undo(),
-}
-
-COMMANDS = tuple(_COMMANDS)
-"""Names of all commands, in the order in which they are suggested."""
+def commands(console: Session) -> Mapping[str, Callable[[], object]]:
+    """Returns all commands by their names, in the order in which they are suggested."""
+    return {
+        **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items()},
+        "allow changes": partial(_allow_changes, console),
+        "doctor": console.screen.show_doctor,
+        "help": console.screen.show_help,
+        "log": console.screen.cycle_log_size,
+        "look": console.discover,
+        "plan": partial(_plan, console),
+        "quit": console.request_quit,
+        "readonly": partial(console.set_readonly, True),
+        "recover": partial(_settle, console, "enter"),
+        "forget": partial(_settle, console, "F"),
+        "restore": partial(console.in_pane, Step.ROLLOUT, lambda pane: pane.press("b")),
+        "save log": console.save_log,
+        **{f"theme {name}": partial(console.app.use_theme, name) for name in PALETTES},
+        "undo": console.undo,
+    }

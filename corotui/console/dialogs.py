@@ -49,7 +49,7 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.terminal.app import ConsolePart
-from corotui.console.widgets import ButtonRow, DialogButton, FormFields, RowList, StatusLine
+from corotui.console.widgets import ButtonRow, Buttons, FormFields, RowList, StatusLine
 from corotui.errors import CorotuiError, UsageError
 from corotui.messages.glossary import load_glossary
 from corotui.ssh.openssh import key_command
@@ -80,11 +80,12 @@ class Dialog(ConsolePart, ModalScreen[T]):
         Binding("pagedown", "scroll_body(10)", show=False),
     ]
 
-    def __init__(self, heading: str, buttons: Sequence[DialogButton]) -> None:
-        """`heading`: the question, in a few words. `buttons`: the harmless one first."""
+    def __init__(self, heading: str, buttons: Buttons) -> None:
+        """`heading`: the question, in a few words."""
         super().__init__()
         self.heading = heading
         self.buttons = buttons
+        self._harmless = next(iter(buttons))
         self.is_unexpected = False
         """Whether work opened the dialog, not a key. Keys typed at that moment are meant for something else: the dialog
         takes none before it is drawn and the operator has paused."""
@@ -114,14 +115,14 @@ class Dialog(ConsolePart, ModalScreen[T]):
         """Returns widgets between body and buttons. Each has the class "field"."""
         return ()
 
-    def choose(self, value: str) -> None:
-        """Called with the value of the chosen button; answers, unless something is wrong."""
+    def choose(self, key: str) -> None:
+        """Called with the key of the chosen button; answers, unless something is wrong."""
         raise NotImplementedError
 
     def action_decline(self) -> None:
         """Esc: chooses the harmless button."""
         if self.takes_keys:
-            self.choose(self.buttons[0].value)
+            self.choose(self._harmless)
         else:
             self._drop("escape")
 
@@ -132,7 +133,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
             yield self.rows
             yield from self.fields()
             yield self._notice
-            yield ButtonRow(self.buttons)
+            yield ButtonRow(self.buttons, self.choose)
 
     def on_mount(self) -> None:
         self.update_content()
@@ -146,7 +147,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
             self._drop(event.key)
         elif event.key == "question_mark":
             left, right = (display_key(key, ascii=self.style_context.ascii) for key in ("left", "right"))
-            text = f"{left} and {right} choose, Enter takes what is marked. Esc: {self.buttons[0].label}."
+            text = f"{left} and {right} choose, Enter takes what is marked. Esc: {self.buttons[self._harmless]}."
             self._notice.show(StyledLine(" ", (text, "context")))
 
     def on_paste(self, event: events.Paste) -> None:
@@ -186,53 +187,37 @@ class Dialog(ConsolePart, ModalScreen[T]):
         """Scrolls the body. The buttons keep the focus."""
         self.rows.scroll_relative(y=lines, animate=False)
 
-    def on_button_row_pressed(self, message: ButtonRow.Pressed) -> None:
-        self.choose(message.value)
-
     def on_input_submitted(self) -> None:
-        """Enter in a field: chooses the last button."""
-        self.choose(self.buttons[-1].value)
+        """Enter in a field: chooses the button of that key."""
+        self.choose("enter")
 
 
 # Questions
 
 
-NodeCommands = Sequence[tuple[str, str]]
-"""(name of the node, shell command) in the order in which they run."""
-YES = "yes"
-"""What a question returns to which the operator agreed."""
-MOVE = "move"
-"""What it returns if Pacemaker's resources are to move first."""
 _ONLY_KEY = "ctrl+o"  # printable keys go into the field
 
 
 class Sheet(Dialog[str]):
-    """Shows rows, and returns the value of the button that is chosen. Without buttons it is only read."""
+    """Shows rows, and returns the key of the button that is chosen. Without buttons it is only read."""
 
-    def __init__(
-        self,
-        heading: str,
-        body: Callable[[RenderContext], Sequence[Row]],
-        buttons: Sequence[DialogButton] = (DialogButton("q", "back", ""),),
-    ) -> None:
+    def __init__(self, heading: str, body: Callable[[RenderContext], Sequence[Row]], **buttons: str) -> None:
         """`body` makes the rows for the width of the screen."""
-        super().__init__(heading, buttons)
+        super().__init__(heading, buttons or {"q": "back"})
         self._body = body
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         return self._body(context)
 
-    def choose(self, value: str) -> None:
-        self.answer(value)
+    def choose(self, key: str) -> None:
+        self.answer(key)
 
 
-def ask_to_confirm(
-    title: str, *, text: str = "", commands: NodeCommands = (), node_count: int = 0, can_move: bool = False
-) -> Sheet:
+def ask_to_confirm(title: str, text: str, commands: Iterable[tuple[str, str]], node_count: int, **more: str) -> Sheet:
     """Asks whether to do what the title says ("Install corosync on 3 nodes").
 
-    `text`: what it means, a sentence per line. `commands` are shown once each. `node_count`: nodes of the cluster.
-    `can_move`: whether resources of Pacemaker that would run on can move first instead.
+    `text`: what it means, a sentence per line. `commands`: (node, command line); each is shown once.
+    `node_count`: nodes of the cluster. `more`: buttons between no and yes.
     """
     nodes: dict[str, list[str]] = {}
     for node, command in commands:
@@ -250,25 +235,11 @@ def ask_to_confirm(
                 first = StyledLine(" " * first.width)
         return sections(told, run)
 
-    move = (DialogButton("m", "move resources first", MOVE),) if can_move else ()
-    return Sheet(title, render, (DialogButton("n", "not now", "no"), *move, DialogButton("y", "yes", YES)))
-
-
-def ask_whose_conf(groups: Iterable[Sequence[str]]) -> Sheet:
-    """Asks whose corosync.conf is taken over; returns a node that has it, "" for no one's.
-
-    `groups`: the nodes that have the same file, for each file.
-    """
-    numbered = list(enumerate(groups, 1))
-    text = "The nodes have different files. `D` in the step Configuration shows how each differs from the directory's."
-    names = [f"{number}  {format_list(names)}" for number, names in numbered]
-    files = [DialogButton(str(number), names[0], names[0]) for number, names in numbered]
-    buttons = (DialogButton("n", "no one's", ""), *files)
-    return Sheet("Whose corosync.conf?", lambda context: context.text(text) + context.note(*names), buttons)
+    return Sheet(title, render, n="not now", **more, y="yes")
 
 
 def ask_how_to_quit(work: str) -> Sheet:
-    """Asks what happens to running work ("rolling out to 3 nodes"); returns "stay", "stop" or "leave"."""
+    """Asks what happens to running work ("rolling out to 3 nodes"); returns n to stay, s to stop, r to let it run."""
 
     if_stopped = (
         "If you stop it, it ends at its next safe point: a rollout on all nodes or on none, a rolling restart after "
@@ -278,13 +249,11 @@ def ask_how_to_quit(work: str) -> Sheet:
         "If you let it run, it goes on in this terminal without the screen, also when the terminal is lost. The next "
         "console shows it."
     )
-    buttons = (
-        DialogButton("n", "stay here", "stay"),
-        DialogButton("s", "stop it, then quit", "stop"),
-        DialogButton("r", "quit, let it run", "leave"),
-    )
+    buttons = {"n": "stay here", "s": "stop it, then quit", "r": "quit, let it run"}
     running = f"Still running: {work}."
-    return Sheet("Work is running", lambda context: context.text(running) + context.note(if_stopped, if_left), buttons)
+    return Sheet(
+        "Work is running", lambda context: context.text(running) + context.note(if_stopped, if_left), **buttons
+    )
 
 
 def ask_about_host_key(node: str, host: str, port: int, key_type: str, fingerprint: str) -> Sheet:
@@ -302,15 +271,12 @@ def ask_about_host_key(node: str, host: str, port: int, key_type: str, fingerpri
             ],
         )
 
-    buttons = (DialogButton("n", "refuse", "no"), DialogButton("y", "it is the same, accept", YES))
-    return Sheet(f"First contact with {node}", render, buttons)
+    return Sheet(f"First contact with {node}", render, n="refuse", y="it is the same, accept")
 
 
-class SecretDialog(Dialog[SudoAnswer | Secret | None]):
-    """Asks for a password or a passphrase, which is kept in memory only. The result is None if the operator declined.
-
-    For a password of sudo it is a SudoAnswer, which says on which nodes it may be used.
-    """
+class SecretDialog(Dialog[SudoAnswer | None]):
+    """Asks for a password or a passphrase, which is kept in memory only. The result has it, and the nodes on which sudo
+    may get it; it is None if the operator declined."""
 
     DEFAULT_CSS = """
     SecretDialog Input { border: none; height: 1; margin: 1 0 0 1; padding: 0; background: $panel; }
@@ -321,10 +287,13 @@ class SecretDialog(Dialog[SudoAnswer | Secret | None]):
     def __init__(self, heading: str, text: str, sudo_nodes: Sequence[str] = ()) -> None:
         """`text`: what the secret is for, a sentence per line. `sudo_nodes`: those that a password of sudo may be given
         to; the first one asks for it."""
-        buttons = [DialogButton("esc", "go on without", "no"), DialogButton("enter", "use it", YES)]
+        buttons = {"esc": "go on without", "enter": "use it"}
         if len(sudo_nodes) > 1:
-            only = DialogButton(_ONLY_KEY, f"only {sudo_nodes[0]}", "only")
-            buttons[1:] = only, DialogButton("enter", f"use it on all {len(sudo_nodes)}", YES)
+            buttons = {
+                "esc": "go on without",
+                _ONLY_KEY: f"only {sudo_nodes[0]}",
+                "enter": f"use it on all {len(sudo_nodes)}",
+            }
         super().__init__(heading, buttons)
         self._text = text
         self._sudo_nodes = tuple(sudo_nodes)
@@ -340,25 +309,14 @@ class SecretDialog(Dialog[SudoAnswer | Secret | None]):
     def action_only_first(self) -> None:
         """Uses the password on no other node."""
         if self._sudo_nodes:
-            self.choose("only")
+            self.choose(_ONLY_KEY)
 
-    def choose(self, value: str) -> None:
+    def choose(self, key: str) -> None:
         field = self.query_one(Input)
         secret = Secret.from_text(field.value)
         field.value = ""  # the strings of the field cannot be overwritten, see Secret
-        if value == "no" or not secret:
-            self.answer(None)
-        elif self._sudo_nodes:
-            self.answer(SudoAnswer(secret, self._sudo_nodes[: 1 if value == "only" else None]))
-        else:
-            self.answer(secret)
-
-
-def ask_sudo_password(node: str, user: str, others: Sequence[str]) -> SecretDialog:
-    """Asks for a password for sudo. `others`: the nodes that may get it too; see `Prompter.sudo_password`."""
-    where = f"{format_list(others)} can be given it too: you choose below." if others else f"It is used on {node} only."
-    text = f"sudo on {node} asks for {user}'s password. It is kept in memory.\n{where}"
-    return SecretDialog(f"sudo on {node}", text, (node, *others))
+        nodes = self._sudo_nodes[:1] if key == _ONLY_KEY else self._sudo_nodes
+        self.answer(SudoAnswer(secret, nodes) if secret and key != "esc" else None)
 
 
 class ConsolePrompter:
@@ -367,7 +325,7 @@ class ConsolePrompter:
     def __init__(self) -> None:
         self._open_dialog: Callable[..., object] | None = None
         self._lock = asyncio.Lock()
-        self._pending_answer: asyncio.Future[object] | None = None
+        self._pending_answer: asyncio.Future[Any] | None = None
 
     def attach(self, open_dialog: Callable[..., object]) -> None:
         """Questions appear on a screen from now on; see `ConsoleApp.open_dialog`."""
@@ -376,11 +334,10 @@ class ConsolePrompter:
     def detach(self) -> None:
         """The screen is gone: an open question and all others are declined."""
         self._open_dialog = None
-        if self._pending_answer is not None and not self._pending_answer.done():
-            self._pending_answer.set_result(None)
+        _settle(self._pending_answer, None)
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
-        return await self._ask(ask_about_host_key, node, host, port, key_type, fingerprint) == YES
+        return await self._ask(ask_about_host_key, node, host, port, key_type, fingerprint) == "y"
 
     async def password(self, node: str, prompt: str) -> Secret | None:
         return await self._ask_secret(f"{node} asks", prompt.strip() or "Password:")
@@ -389,81 +346,79 @@ class ConsolePrompter:
         return await self._ask_secret("Passphrase of a key", f"{path} is protected by a passphrase.")
 
     async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
-        answer = await self._ask(ask_sudo_password, node, user, others)
-        return answer if isinstance(answer, SudoAnswer) else None
+        where = (
+            f"{format_list(others)} can be given it too: you choose below." if others else f"It is used on {node} only."
+        )
+        text = f"sudo on {node} asks for {user}'s password. It is kept in memory.\n{where}"
+        return await self._ask(SecretDialog, f"sudo on {node}", text, (node, *others))
 
     async def _ask_secret(self, heading: str, text: str) -> Secret | None:
         answer = await self._ask(SecretDialog, heading, text)
-        return answer if isinstance(answer, Secret) else None
+        return answer.password if answer else None
 
-    async def _ask(self, make_dialog: Callable[..., Dialog[Any]], *arguments: object) -> object:
+    async def _ask(self, make_dialog: Callable[..., Dialog[T]], *arguments: object) -> T | None:
         """Shows a dialog and waits for its result; None if there is no screen, or none any more."""
         async with self._lock:
             if self._open_dialog is None:
                 return None
-            answer: asyncio.Future[object] = asyncio.get_running_loop().create_future()
+            answer: asyncio.Future[T | None] = asyncio.get_running_loop().create_future()
             self._pending_answer = answer
-
-            def answered(result: object) -> None:
-                if not answer.done():
-                    answer.set_result(result)
-
             dialog = make_dialog(*arguments)
             dialog.is_unexpected = True
-            self._open_dialog(dialog, answered)
+            self._open_dialog(dialog, partial(_settle, answer))
             try:
                 return await answer
             except asyncio.CancelledError:
                 dialog.call_later(dialog.answer, None)
                 raise
-            finally:
-                self._pending_answer = None
+
+
+def _settle(answer: asyncio.Future[Any] | None, result: object) -> None:
+    """Gives a question its answer, unless it has one or is no longer asked."""
+    if answer is not None and not answer.done():
+        answer.set_result(result)
 
 
 # Forms
 
 
-class Form(Dialog[bool]):
-    """Fields to fill in. The result says whether `accept` took them; if not, the form says why and stays."""
+class Form(Dialog[None]):
+    """Fields to fill in. If what they hold is not accepted, the form says why and stays."""
 
     AUTO_FOCUS = "Input"
-    FIELDS: ClassVar[Mapping[str, str]]
-    """The label of each field, and what stands there while it is empty."""
 
-    def __init__(self, heading: str, text: str, button: str, values: Mapping[str, str] | None = None) -> None:
-        """`button`: what Enter does. `values`: what the fields hold at first."""
-        super().__init__(heading, (DialogButton("esc", "cancel", "no"), DialogButton("enter", button, "yes")))
+    def __init__(
+        self, heading: str, text: str, button: str, form: FormFields, accept: Callable[[Mapping[str, str]], object]
+    ) -> None:
+        """`button`: what Enter does. `accept` does that with the values of the fields, or raises a CorotuiError."""
+        super().__init__(heading, {"esc": "cancel", "enter": button})
         self.text = text
         """What is said while nothing is wrong."""
         self.problem = ""
         """What is wrong."""
-        self._values = values
-
-    def accept(self, values: Mapping[str, str]) -> None:
-        """Does what the form is for. Raises a CorotuiError where that cannot be."""
-        raise NotImplementedError
+        self.form = form
+        self._accept = accept
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         return context.text(self.problem, first=mark("needs")) if self.problem else context.note(self.text)
 
     def fields(self) -> Sequence[Widget]:
-        return [FormFields(self.FIELDS, self._values)]
+        return [self.form]
 
-    def choose(self, value: str) -> None:
-        if value == "yes":
-            try:
-                self.accept(self.query_one(FormFields).values)
-            except CorotuiError as error:
-                self.problem = str(error)
-                self.update_content()
-                return
-        self.answer(value == "yes")
+    def choose(self, key: str) -> None:
+        try:
+            if key == "enter":
+                self._accept(self.form.values)
+            self.answer(None)
+        except CorotuiError as error:
+            self.problem = str(error)
+            self.update_content()
 
 
 class NodeForm(Form):
     """Adds a node, or changes how ssh reaches it."""
 
-    FIELDS: ClassVar[Mapping[str, str]] = {
+    HINTS: ClassVar = {
         "host": "name or address that ssh connects to; user@host works too",
         "name": "its name; empty: the same as the host",
         "user": "empty: from ~/.ssh/config",
@@ -495,15 +450,12 @@ class NodeForm(Form):
             "through": ssh.jump or "",
         }
         title = f"How ssh reaches {changed.name}" if changed else title
-        super().__init__(title, "Tab or ↓ goes to the next line, Enter saves, Esc cancels.", "save", values)
-        self._save = save
+        text = "Tab or ↓ goes to the next line, Enter saves, Esc cancels."
+        super().__init__(title, text, "save", FormFields(self.HINTS, values), lambda values: save(self._parse(values)))
         self._changed = changed
 
-    def accept(self, values: Mapping[str, str]) -> None:
-        self._save(self._parse(values))
-
     def _refuse(self, field: str, problem: str) -> UsageError:
-        self.query_one(FormFields).edit(field)
+        self.form.edit(field)
         return UsageError(problem, changed="")
 
     def _parse(self, values: Mapping[str, str]) -> Node:
@@ -537,22 +489,6 @@ class NodeForm(Form):
         )
         old = self._changed
         return Node(name, host, ssh, local=old is not None and old.local and old.host == host)
-
-
-class NewClusterForm(Form):
-    """Makes a cluster directory."""
-
-    FIELDS: ClassVar[Mapping[str, str]] = {"folder": "a new folder, such as db; its name is the cluster's"}
-
-    def __init__(self, create: Callable[[str], object], text: str) -> None:
-        """`create` makes the cluster directory. `text`: what comes into it."""
-        super().__init__("A new cluster", text, "create")
-        self._create = create
-
-    def accept(self, values: Mapping[str, str]) -> None:
-        if not values["folder"]:
-            raise UsageError("The folder needs a name.", changed="")
-        self._create(values["folder"])
 
 
 # The help of a screen
@@ -604,7 +540,7 @@ class HelpDialog(Dialog[None]):
     glossary."""
 
     def __init__(self, topic: HelpTopic, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]) -> None:
-        super().__init__(topic.title, (DialogButton("q", "back", "back"), DialogButton("w", "words", "words")))
+        super().__init__(topic.title, {"q": "back", "w": "words"})
         self._topic = topic
         self._own_keys = own_keys
         self._global_keys = global_keys
@@ -631,12 +567,12 @@ class HelpDialog(Dialog[None]):
             )
         return _render_texts(texts, context, style="key")
 
-    def choose(self, value: str) -> None:
-        if value == "words":
+    def choose(self, key: str) -> None:
+        if key == "w":
             self._shows_glossary = not self._shows_glossary
             self.heading = "Glossary" if self._shows_glossary else self._topic.title
             self.update_content()
-            self.rows.scroll_to(y=0, animate=False)
+            self.rows.show_from(0)
         else:
             self.answer(None)
 
@@ -666,8 +602,7 @@ class PaletteDialog(Dialog[None]):
         self, entries: Sequence[Entry], hint: str = "a step, a command, a node, a finding, an option or a word"
     ) -> None:
         """`hint`: what can be found."""
-        buttons = (DialogButton("esc", "back", "no"), DialogButton("enter", "take it", "yes"))
-        super().__init__("Go to, do or explain", buttons)
+        super().__init__("Go to, do or explain", {"esc": "back", "enter": "take it"})
         self._hint = hint
         self._entries = entries
         self._found: Sequence[Entry] = entries
@@ -675,19 +610,15 @@ class PaletteDialog(Dialog[None]):
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         first = max(0, self._index - _ROWS + 1)
-        rows = [
-            self._render_entry(entry, context, is_chosen=number == self._index)
-            for number, entry in enumerate(self._found[first : first + _ROWS], first)
-        ]
+        rows = []
+        for number, entry in enumerate(self._found[first : first + _ROWS], first):
+            text = StyledLine(mark("running"), (entry.text, "strong")) if number == self._index else f"  {entry.text}"
+            rows.append(Row(spread(text, faint(entry.kind), context.width)))
         rows = rows or context.note("Nothing is called so.")
         return [*rows, *[BLANK_ROW] * (_ROWS - len(rows))]
 
-    def _render_entry(self, entry: Entry, context: RenderContext, *, is_chosen: bool) -> Row:
-        text = StyledLine(mark("running") if is_chosen else "  ", (entry.text, "strong" if is_chosen else ""))
-        return Row(spread(text, faint(entry.kind), context.width))
-
     def fields(self) -> Sequence[Widget]:
-        return [FormFields({"find": self._hint})]
+        return [FormFields({"find": self._hint}, {})]
 
     def on_input_changed(self, event: Input.Changed) -> None:
         self._found, self._index = search(self._entries, event.value), 0
@@ -698,8 +629,8 @@ class PaletteDialog(Dialog[None]):
         self._index = max(0, min(self._index + lines, len(self._found) - 1))
         self.update_content()
 
-    def choose(self, value: str) -> None:
-        if value != "yes":
+    def choose(self, key: str) -> None:
+        if key == "esc":
             self.answer(None)
         elif self._found:
             self.answer(None)

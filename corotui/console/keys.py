@@ -93,11 +93,11 @@ def choose_hints(
     def fits(hints: Sequence[tuple[str, StyledLine]]) -> bool:
         return len(hints) <= MAX_HINTS and sum(text.width + 3 for _, text in hints) <= width + 2
 
-    chosen = [hint(key) for key in (*keys[:1], *always)]
+    chosen, last = list(map(hint, keys[:1])), list(map(hint, always))
     for key in keys[1:]:
-        more = [*chosen[: len(chosen) - len(always)], hint(key), *chosen[len(chosen) - len(always) :]]
-        if fits(more) and key.label != keys[0].label:
-            chosen = more
+        if fits([*chosen, hint(key), *last]) and key.label != keys[0].label:
+            chosen.append(hint(key))
+    chosen += last
     while len(chosen) > 1 and not fits(chosen):
         del chosen[-1]
     return chosen

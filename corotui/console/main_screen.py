@@ -19,7 +19,7 @@ from textual.screen import Screen
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count, format_list, format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
-from corotui.console.command_line import COMMANDS, all_entries, run_command
+from corotui.console.command_line import all_entries, commands, run_command
 from corotui.console.dialogs import HelpDialog, PaletteDialog, Sheet, help_topic
 from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
 from corotui.console.panes.base import StepPane
@@ -120,7 +120,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.rules = (HorizontalRule(), HorizontalRule())
         """The rules below the header and above the keys."""
         self._key_hints = KeyHints()
-        self._command_input = CommandInput(COMMANDS)
+        self._command_input = CommandInput(self._command_closed)
         back = "go back; leave a filter or the log; stop work at a safe point"
         built_in = (
             KeyBinding("escape", "back", self._go_back, back),
@@ -143,7 +143,7 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("y", "copy", self._copy, "copy the selected item to the clipboard and to a file"),
             KeyBinding("n", "next", partial(self._next_match, 1), "with a filter: next match; N: the one before"),
             KeyBinding("ctrl+p", "search", self._search, "find a command, node, finding, option or word"),
-            KeyBinding("d", "doctor", self.open_doctor, "ask the doctor what is wrong, and why"),
+            KeyBinding("d", "doctor", self.show_doctor, "ask the doctor what is wrong, and why"),
             KeyBinding("u", "undo", console.undo, "undo the last change you made to the cluster directory"),
             KeyBinding("1", "step", partial(console.go_to_step, Step.NODES), f"to {len(Step)}: go to that step"),
             KeyBinding("l", "log", self.cycle_log_size, "make the log larger, or small again"),
@@ -217,14 +217,9 @@ class MainScreen(ConsolePart, Screen[None]):
                 pane.activate()
         self.render_all()
 
-    def open_doctor(self) -> None:
-        """Shows the doctor instead of the current step."""
-        self._doctor_open = True
-        self.app.call_later(self.show_current_pane)
-
-    def close_doctor(self) -> None:
-        """Shows the current step again."""
-        self._doctor_open = False
+    def show_doctor(self, is_shown: bool = True) -> None:
+        """Shows the doctor instead of the current step, or the step again."""
+        self._doctor_open = is_shown
         self.app.call_later(self.show_current_pane)
 
     def show_help(self) -> None:
@@ -360,12 +355,12 @@ class MainScreen(ConsolePart, Screen[None]):
     def _open_command_input(self, prefix: str) -> None:
         """Opens the input line for `:` or `/` instead of the line of keys."""
         self._key_hints.display = False
-        self._command_input.open(prefix, self._focused_list)
+        self._command_input.open(prefix, self._focused_list, commands(self.console) if prefix == ":" else ())
 
-    def on_command_input_closed(self, message: CommandInput.Closed) -> None:
+    def _command_closed(self, command: str) -> None:
         self._key_hints.display = True
-        if message.command:
-            run_command(self.console, message.command)
+        if command:
+            run_command(self.console, command)
         self.render_all()
 
     def _next_match(self, direction: int) -> None:
@@ -386,13 +381,10 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _copy(self) -> None:
         """`y`: copies the selected item of the pane, or the selected command of the log."""
-        entry = self.log_pane.selected
-        if not self.log_pane.has_focus:
-            self.console.copy_text(*self.pane.text_to_copy())
-        elif isinstance(entry, LogEntry):
-            self.console.copy_text(
-                entry.full_command or entry.text, "the command" if entry.full_command else "the line"
-            )
+        text, what = self.pane.text_to_copy()
+        if self.log_pane.has_focus and isinstance(entry := self.log_pane.selected, LogEntry):
+            text, what = (entry.full_command, "the command") if entry.full_command else (entry.text, "the line")
+        self.console.say(self.console.clipboard.copy(text, what))
 
     def on_row_list_moved(self) -> None:
         self.update_key_hints()

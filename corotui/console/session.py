@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Event
-from corotui.console.activity_log import ActivityLog, EntryKind
+from corotui.console.activity_log import ActivityLog, EntryKind, LogEntry
 from corotui.console.background import BackgroundTasks
-from corotui.console.dialogs import MOVE, YES, ConsolePrompter, ask_how_to_quit, ask_to_confirm
+from corotui.console.dialogs import ConsolePrompter, ask_how_to_quit, ask_to_confirm
+from corotui.console.keys import do_nothing
 from corotui.console.main_screen import MainScreen
 from corotui.console.panes.base import StepPane
 from corotui.console.render.ring import Latencies, add_latencies
@@ -57,7 +57,7 @@ class Session:
         """Latencies of the links since the console was opened."""
         self.logged: Sequence[LoggedLine] = ()
         """What corosync logs on all nodes, once the Ring step follows it."""
-        state_dir = Path(self.state.directory) / ".corotui"
+        state_dir = workflow.directory.state_dir
         self.background = BackgroundTasks(
             partial(self.say, kind="bad"), state_dir / "console.log", partial(workflow.busy, "getting ready")
         )
@@ -67,7 +67,7 @@ class Session:
         self._last_frame = 0.0
         self._last_state = self.state
         self._changes: list[tuple[str, Callable[[], object]]] = []  # what `u` can undo, the newest last
-        self._clipboard = Clipboard(app.write_to_terminal, state_dir)
+        self.clipboard = Clipboard(app.write_to_terminal, state_dir)
         self._unsubscribe: Callable[[], None] | None = None
         self.screen: MainScreen = screen_type(self)
         """Shows the cluster."""
@@ -138,9 +138,9 @@ class Session:
             self.app.leave_cluster()
 
     def _quit(self, choice: str | None) -> None:
-        if choice == "stop":
+        if choice == "s":
             self.workflow.stop()
-        if choice in ("stop", "leave"):
+        if choice in ("s", "r"):
             self.app.leave_cluster()
 
     # Updating the screen
@@ -186,7 +186,7 @@ class Session:
         """Shows a sentence until the next key, and adds it to the log."""
         if text:
             if text != self.refusal(changes=False):  # the log would say "is running" after the work has ended
-                self.activity_log.add_message(text, self.app.style_context.now(), kind)
+                self.activity_log.append(LogEntry(kind, self.app.style_context.now(), text))
             self.screen.message_bar.message = text
             self.request_frame()
 
@@ -203,25 +203,15 @@ class Session:
 
         `on_move`: called if the operator wants Pacemaker's resources moved first; None where that is no question.
         """
-
-        def answered(answer: str | None) -> None:
-            if answer == YES:
-                on_confirm()
-            elif answer == MOVE and on_move is not None:
-                on_move()
-
-        count = len(self.state.cluster.nodes)
-        dialog = ask_to_confirm(title, text=text, commands=commands, node_count=count, can_move=on_move is not None)
+        actions = {"y": on_confirm, "m": on_move or do_nothing}
+        more = {"m": "move resources first"} if on_move else {}
+        dialog = ask_to_confirm(title, text, commands, len(self.state.nodes), **more)
         dialog.is_unexpected = self.background.is_caller
-        self.app.open_dialog(dialog, answered)
-
-    def copy_text(self, text: str, description: str) -> None:
-        """Sends text to the terminal's clipboard and to a file. `description` names it in a few words."""
-        self.say(self._clipboard.copy(text, description))
+        self.app.open_dialog(dialog, lambda key: self.attempt(actions.get(key, do_nothing)))
 
     def save_log(self) -> None:
         """Writes the log to a file."""
-        self.say(self._clipboard.save_log(self.activity_log.entries))
+        self.say(self.clipboard.save_log(self.activity_log.entries))
 
     # Work
 
@@ -292,8 +282,8 @@ class Session:
 
     def go_to_step(self, step: Step) -> None:
         """Shows the pane of a step."""
-        if self.attempt(lambda: self.workflow.go_to(step)):
-            self.screen.close_doctor()
+        self.workflow.go_to(step)
+        self.screen.show_doctor(False)
 
     def move_step(self, offset: int) -> None:
         """Moves to the step `offset` places later, or earlier if negative."""

@@ -106,21 +106,18 @@ TERMINAL = Palette(
 PALETTES: Mapping[str, Palette] = {palette.theme.name: palette for palette in (DARK, LIGHT, TERMINAL)}
 
 
-def choose_theme(environ: Mapping[str, str]) -> str:
-    """Returns the name of the theme for this terminal: "terminal" if it has few colours, else "dark" or "light".
+def choose_palette(environ: Mapping[str, str]) -> Palette:
+    """Returns the theme for this terminal: its own if it has few colours, else the dark or the light one.
 
     Reads NO_COLOR, COROTUI_THEME, COLORTERM, TERM and COLORFGBG, whose last number is the background (7, 15: light).
     """
     if environ.get("NO_COLOR"):
-        return TERMINAL.theme.name
-    chosen = environ.get("COROTUI_THEME", "")
-    if chosen in PALETTES:
+        return TERMINAL
+    if chosen := PALETTES.get(environ.get("COROTUI_THEME", "")):
         return chosen
-    many_colours = environ.get("COLORTERM", "") in ("truecolor", "24bit") or "256color" in environ.get("TERM", "")
-    if not many_colours:
-        return TERMINAL.theme.name
-    light = environ.get("COLORFGBG", "").rpartition(";")[2] in ("7", "15")
-    return (LIGHT if light else DARK).theme.name
+    if environ.get("COLORTERM") not in ("truecolor", "24bit") and "256color" not in environ.get("TERM", ""):
+        return TERMINAL
+    return LIGHT if environ.get("COLORFGBG", "").rpartition(";")[2] in ("7", "15") else DARK
 
 
 @dataclass(slots=True)
@@ -166,7 +163,7 @@ def terminal_style(*, ascii: bool = False) -> StyleContext:
         )
     encoding = getattr(sys.__stderr__, "encoding", None) or "ascii"
     return StyleContext(
-        PALETTES[choose_theme(os.environ)],
+        choose_palette(os.environ),
         keymap=read_keymap(keymap_file(os.environ), STEP_NAMES),
         # The fonts of the Linux console, also seen through a server's remote management, lack most of the other glyphs.
         ascii=ascii or kind == "linux" or "utf" not in encoding.lower(),

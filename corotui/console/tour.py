@@ -167,13 +167,15 @@ class TourScreen(MainScreen):
     def _go_on(self) -> None:
         """What Space does."""
         tour, console = self.tour, self.console
-        if tour is not None and tour.stage is Stage.END:
+        if tour is None:
+            return
+        if tour.stage is Stage.END:
             self.tour = None
             self._guide.remove()
-        elif tour is not None and tour.stage is Stage.RESOURCES:
+        elif tour.stage is Stage.RESOURCES:
             self.tour = tour.next(console.state)
             self.render_all()
-        elif tour is not None and tour.stage is Stage.BREAK and not self._is_breaking:
+        elif tour.stage is Stage.BREAK and not self._is_breaking:
             if console.readonly:
                 console.say(READONLY_REASON)
                 return

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import groupby
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
@@ -119,36 +119,21 @@ class MessageBar(ConsolePart, Widget):
         return self.style_context.to_strip(line, width)
 
 
-@dataclass(frozen=True, slots=True)
-class DialogButton:
-    """One answer of a dialog."""
-
-    key: str
-    """Pressing it chooses the button at once."""
-    label: str
-    """What the answer means, in a few words."""
-    value: str
-    """What the dialog gets when the button is chosen."""
-
-
+Buttons = Mapping[str, str]
+"""The answers of a dialog, the harmless one first: the key that chooses one -> what it means, in a few words."""
 _STEPS = {"left": -1, "h": -1, "shift+tab": -1, "right": 1, "l": 1, "tab": 1}
 """Key that selects another button -> how many buttons further."""
 
 
 class ButtonRow(ClickableLine, can_focus=True):
-    """The first button is the harmless one and is selected at first. Arrows select, Enter chooses."""
+    """The first button is selected at first. Arrows select, Enter chooses."""
 
-    class Pressed(Message):
-        """A button was chosen."""
-
-        def __init__(self, value: str) -> None:
-            super().__init__()
-            self.value = value
-
-    def __init__(self, buttons: Sequence[DialogButton]) -> None:
+    def __init__(self, buttons: Buttons, choose: Callable[[str], None]) -> None:
+        """`choose` gets the key of the button that was chosen."""
         super().__init__()
         self._buttons = buttons
-        self._selected_index = 0
+        self._keys = deque(buttons)  # the selected one first
+        self._choose = choose
 
     def watch_has_focus(self, _has_focus: bool) -> None:
         self._update_line()
@@ -157,32 +142,31 @@ class ButtonRow(ClickableLine, can_focus=True):
         self._update_line()
 
     def on_key(self, event: events.Key) -> None:
-        keys = {button.key: button.value for button in self._buttons}
-        if event.key in _STEPS and event.key not in keys:
-            self._selected_index = (self._selected_index + _STEPS[event.key]) % len(self._buttons)
+        if event.key == "enter":
+            self._choose(self._keys[0])
+        elif event.key in self._keys:
+            self._choose(event.key)
+        elif event.key in _STEPS:
+            self._keys.rotate(-_STEPS[event.key])
             self._update_line()
-        elif event.key == "enter":
-            self.action_choose(self._buttons[self._selected_index].value)
-        elif event.key in keys:
-            self.action_choose(keys[event.key])
         else:
             return
         event.stop()
         event.prevent_default()
 
-    def action_choose(self, value: str) -> None:
-        """Chooses a button."""
-        self.post_message(self.Pressed(value))
+    def action_choose(self, key: str) -> None:
+        """A click on a button."""
+        self._choose(key)
 
     def _update_line(self) -> None:
         parts = []
-        for index, button in enumerate(self._buttons):
-            text = StyledLine((button.key, "key"), f" {button.label}")
-            if index == self._selected_index and self.has_focus:
+        for key, label in self._buttons.items():
+            text = StyledLine((key, "key"), f" {label}")
+            if key == self._keys[0] and self.has_focus:
                 line = StyledLine(("[", "accent"), text.styled("strong"), ("]", "accent"), "  ")
             else:
                 line = StyledLine(" ", text, "   ")
-            parts.append((f"choose({button.value!r})", line))
+            parts.append((f"choose({key!r})", line))
         self.show_parts(parts)
 
 
@@ -247,11 +231,12 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     class Moved(Message):
         """The cursor has moved to another item."""
 
-    def __init__(self, *, follow: bool = False, focusable: bool = True) -> None:
-        """`follow`: the cursor stays on the last item while rows are added, as in a log."""
+    follows = False
+    """Whether the cursor stays on the last item while rows are added, as in a log."""
+
+    def __init__(self, *, focusable: bool = True) -> None:
         super().__init__()
         self.can_focus = focusable
-        self._follow = follow
         self._all_rows: Sequence[Row] = ()
         self._items: Sequence[RowItem] = ()
         self._cursor_index = 0
@@ -279,7 +264,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     def set_rows(self, rows: Sequence[Row]) -> None:
         """Replaces the rows. The cursor stays on its item, or at its position if the item is gone."""
         before, was_in_view = (self.rows, self.selected), bool(self._items) and self._cursor_in_view
-        follows = self._follow and (self._cursor_index >= len(self._items) - 1 or not self.has_focus)
+        follows = self.follows and (self._cursor_index >= len(self._items) - 1 or not self.has_focus)
         self._all_rows = rows
         self.rows = filter_rows(rows, self.filter_text)
         self._items = group_rows(self.rows)
@@ -314,6 +299,10 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self.vertical_scrollbar.window_size = self.container_size.height
         self.scroll_y = self.validate_scroll_y(self.scroll_y)
 
+    def show_from(self, row: float) -> None:
+        """Scrolls so that this row is the first one, as far as there are rows."""
+        self.scroll_to(y=row, animate=False)
+
     def select(self, about: object) -> None:
         """Moves the cursor to an item, if it is there."""
         for index, item in enumerate(self._items):
@@ -327,18 +316,18 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     def action_move(self, offset: int) -> None:
         """Moves the cursor by one item. Scrolls by a line if there are no items or the item is not wholly in view."""
         if not self._items:
-            self.scroll_to(y=self.scroll_offset.y + offset, animate=False)
+            self.show_from(self.scroll_offset.y + offset)
             return
         item = self._items[self._cursor_index]
         top, height = self.scroll_offset.y, self.size.height
         if offset > 0 and item.end > top + height:
-            self.scroll_to(y=min(top + height - 1, item.end - height), animate=False)
+            self.show_from(min(top + height - 1, item.end - height))
         elif offset < 0 and item.start < top:
-            self.scroll_to(y=max(top - height + 1, item.start), animate=False)
+            self.show_from(max(top - height + 1, item.start))
         elif 0 <= self._cursor_index + offset < len(self._items):
             self._move_cursor(self._cursor_index + offset)
         else:
-            self.scroll_to(y=top + offset, animate=False)
+            self.show_from(top + offset)
 
     def move_round(self, offset: int) -> None:
         """Moves the cursor by so many items; after the last one comes the first."""
@@ -349,7 +338,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         """Scrolls by a page and takes the cursor along, which stays on an item until its end is in view."""
         height, top = max(1, self.size.height - 1), self.scroll_offset.y
         edge = top + self.size.height if pages > 0 else top
-        self.scroll_to(y=top + pages * height, animate=False)
+        self.show_from(top + pages * height)
         if not self._items:
             return
         item = self._items[self._cursor_index]
@@ -366,14 +355,13 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         """Goes to the first row, or to the last if `direction` is positive."""
         if self._items:
             self._move_cursor(0 if direction < 0 else len(self._items) - 1)
-        self.scroll_to(y=0 if direction < 0 else len(self.rows), animate=False)
+        self.show_from(0 if direction < 0 else len(self.rows))
 
     def on_click(self, event: events.Click) -> None:
         y = event.y + self.scroll_offset.y
         for index, item in enumerate(self._items):
             if item.start <= y < item.end:
                 self._move_cursor(index)
-                return
 
     def _move_cursor(self, index: int) -> None:
         if index != self._cursor_index:
@@ -389,9 +377,9 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         top, height = self.scroll_offset.y, self.size.height
         if item.start < top:
             # The rows above the first item are its heading: show them, too.
-            self.scroll_to(y=0 if self._cursor_index == 0 else item.start, animate=False)
+            self.show_from(0 if self._cursor_index == 0 else item.start)
         elif item.end > top + height:
-            self.scroll_to(y=min(item.start, item.end - height), animate=False)
+            self.show_from(min(item.start, item.end - height))
 
     def render_line(self, y: int) -> Strip:
         try:
@@ -411,7 +399,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             return unmarked
         bar: Piece = ("▌", "accent") if self.has_focus else BLANK
         background = (
-            style.palette.cursor if self.has_focus else None if self._follow else style.palette.cursor_elsewhere
+            style.palette.cursor if self.has_focus else None if self.follows else style.palette.cursor_elsewhere
         )
         marked = style.to_strip(row.line, width, first=bar, background=background)
         if row.item_width is None:
@@ -443,32 +431,27 @@ class CommandInput(ConsolePart, Horizontal):
         Binding("tab,shift+tab", "complete", show=False),
     ]
 
-    class Closed(Message):
-        """The line was closed with Enter or Esc."""
-
-        def __init__(self, command: str) -> None:
-            super().__init__()
-            self.command = command
-            """What was typed; "" for a filter, and for a command that was cancelled."""
-
     _target: RowList
     _is_filter = False
 
-    def __init__(self, commands: Sequence[str] = ()) -> None:
-        """`commands` are suggested while one is typed."""
+    def __init__(self, closed: Callable[[str], object] = lambda _: None) -> None:
+        """`closed` gets what was typed; "" for a filter, and for a command that was cancelled."""
         super().__init__()
-        self._suggester = SuggestFromList(commands)
+        self._on_closed = closed
 
     def compose(self) -> ComposeResult:
         yield StatusLine()
         yield _field()
 
-    def open(self, prefix: str, target: RowList) -> None:
-        """Shows the line and takes the focus, which `target` gets afterwards. `/` filters that list."""
+    def open(self, prefix: str, target: RowList, commands: Iterable[str] = ()) -> None:
+        """Shows the line and takes the focus, which `target` gets afterwards. `/` filters that list.
+
+        `commands` are suggested while one is typed.
+        """
         self._target, self._is_filter = target, prefix == "/"
         self.query_one(StatusLine).show(StyledLine(" ", (prefix, "key")))
         field = self.query_one(Input)
-        field.suggester = None if self._is_filter else self._suggester
+        field.suggester = SuggestFromList(commands)
         field.value = ""
         self.display = True
         field.focus()
@@ -493,7 +476,7 @@ class CommandInput(ConsolePart, Horizontal):
     def _close(self, command: str) -> None:
         self.display = False
         self._target.focus()
-        self.post_message(self.Closed(command))
+        self.screen.call_later(self._on_closed, command)
 
 
 class FormFields(ConsolePart, Vertical):
@@ -510,11 +493,11 @@ class FormFields(ConsolePart, Vertical):
         Binding("up,shift+tab", "move(-1)", show=False),
     ]
 
-    def __init__(self, hints: Mapping[str, str], values: Mapping[str, str] | None = None) -> None:
+    def __init__(self, hints: Mapping[str, str], values: Mapping[str, str]) -> None:
         """`hints`: what stands in each field while it is empty, by its label. `values`: what the fields hold at first;
         the others are empty."""
         super().__init__(classes="field")
-        self._inputs = {label: _field((values or {}).get(label, ""), hint) for label, hint in hints.items()}
+        self._inputs = {label: _field(values.get(label, ""), hint) for label, hint in hints.items()}
 
     def compose(self) -> ComposeResult:
         for label, field in self._inputs.items():

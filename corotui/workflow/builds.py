@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Mapping
+from collections.abc import Coroutine, Mapping, Sequence
 from typing import TypeVar
 
 from corotui.errors import WorkError, raise_all
@@ -21,40 +21,41 @@ _BUILT_IS_KEPT = "What was built so far is kept for the next time."
 class Builds(Operations):
     """Builds packages from release archives, and installs or removes them."""
 
-    async def plan(self, options: BuildOptions) -> BuildPlan | None:
-        """Returns what would be built on which node, None where that failed. Changes nothing."""
-        plan: BuildPlan | None = None
-        async with self.workflow.busy("planning the build"):
+    async def plan(self, options: BuildOptions) -> BuildPlan:
+        """Returns what would be built on which node. Changes nothing."""
+        async with self.workflow.busy("planning the build", raises=True):
             shells, facts = await self._all_nodes()
             releases = select_releases(
                 read_manifest(), options.version, options.own_releases, extra=options.extra_components
             )
-            plan = await make_build_plan(shells.ok, facts, releases, options)
-        return plan  # noqa: RET504 - `busy` may end the block early
+            return await make_build_plan(shells.ok, facts, releases, options)
 
-    async def build(self, options: BuildOptions) -> BuildResult | None:
-        """Builds packages once for all nodes of a kind. Returns None where that failed."""
-        result = None
-        async with self.workflow.busy("building corosync"):
+    async def build(self, options: BuildOptions) -> BuildResult:
+        """Builds packages once for all nodes of a kind."""
+        async with self.workflow.busy("building corosync", raises=True):
             shells, facts = await self._all_nodes()
             with self.directory.lock("build", self.workflow.report):
                 work = build_all(shells.ok, facts, self.directory, self.workflow.report, options)
-                result = await self._run_until_stop("Building", work)
-        return result
+                return await self._run_until_stop("Building", work)
 
     async def install(self, options: BuildOptions) -> None:
         """Builds what is not built yet and installs it on all nodes."""
         async with self.workflow.busy("installing corosync"):
-            shells, facts = await self._all_nodes()
+            await self._all_nodes()
             async with self.locked("install"):
-                work = install(self.state.cluster, shells, facts, self.directory, self.workflow.report, options=options)
-                await self._run_until_stop("Building and installing", work)
-            await self.workflow.nodes.refresh_facts()
+                await self.install_on(self.state.node_names, options)
+
+    async def install_on(self, names: Sequence[str], options: BuildOptions | None = None) -> None:
+        """Builds and installs as part of another operation with its locks; by default what cluster.toml says."""
+        facts = {name: self.state.facts[name] for name in names}
+        shells = await self.shells.open()
+        work = install(self.state.cluster, shells, facts, self.directory, self.workflow.report, options=options)
+        await self._run_until_stop("Building and installing", work)
+        await self.workflow.nodes.refresh_facts()
 
     async def remove(self) -> tuple[str, ...]:
         """Removes what corotui installed, on all nodes. Returns the names of the nodes that were changed."""
-        removed: tuple[str, ...] = ()
-        async with self.workflow.busy("removing corosync"):
+        async with self.workflow.busy("removing corosync", raises=True):
             shells, facts = await self._all_nodes()
             async with self.locked("remove packages"):
                 work = remove(shells.ok, facts, self.directory, self.workflow.report)
@@ -63,13 +64,6 @@ class Builds(Operations):
                 )
             await self.workflow.nodes.refresh_facts()
         return removed
-
-    async def install_missing(self) -> None:
-        """Builds and installs what cluster.toml says on `nodes_to_install`."""
-        facts = {name: self.state.facts[name] for name in self.state.nodes_to_install}
-        shells = await self.shells.open()
-        work = install(self.state.cluster, shells, facts, self.directory, self.workflow.report)
-        await self._run_until_stop("Building and installing", work)
 
     async def _run_until_stop(
         self, title: str, work: Coroutine[object, object, T], *, stopped: str = _BUILT_IS_KEPT

@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from corotui.cluster.cluster_toml import resolve_key
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node, name_fault
@@ -29,6 +28,7 @@ from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.prompts import Prompter
 from corotui.workflow.edit import whole_conf
+from corotui.workflow.members import with_absolute_key
 from corotui.workflow.workflow import Workflow
 
 
@@ -42,8 +42,6 @@ class ClusterOverview:
     """Its name; that of the directory where cluster.toml cannot be read."""
     at: float
     """Unix seconds of the answer."""
-    node_count: int = 0
-    """Number of its nodes."""
     ring: Ring | None = None
     """The ring; None if the nodes could not be asked, or there are none."""
     error: CorotuiError | None = None
@@ -129,11 +127,8 @@ async def _look(path: Path, prompter: Prompter, *, on_disk: bool) -> ClusterOver
         workflow = Workflow(Directory.open(path), prompter=prompter)
         try:
             workflow.load(judge=False)
-            name, nodes = workflow.state.cluster.name, workflow.state.cluster.nodes
-            if not nodes:
-                return ClusterOverview(path, name, time.time())
-            await workflow.ring.query()
-            ring, failures = workflow.state.ring, workflow.failures
+            name = workflow.state.cluster.name
+            ring = await workflow.ring.query() if workflow.state.nodes else None
             said = await _ask_for_next(workflow) if on_disk and ring is not None else ()
         finally:
             await workflow.close()
@@ -142,8 +137,7 @@ async def _look(path: Path, prompter: Prompter, *, on_disk: bool) -> ClusterOver
         if not known:
             raise
         return ClusterOverview(path, name, time.time(), error=known[0])
-    why = failures[0] if ring is None and failures else None
-    return ClusterOverview(path, name, time.time(), len(nodes), ring, why, said)
+    return ClusterOverview(path, name, time.time(), ring, on_disk=said)
 
 
 async def _ask_for_next(workflow: Workflow) -> tuple[str, ...]:
@@ -164,16 +158,6 @@ async def _ask_for_next(workflow: Workflow) -> tuple[str, ...]:
     return (*((differ,) if len(keys) > 1 else ()), *(f"{', '.join(names)}: {text}" for text, names in said.items()))
 
 
-@dataclass(frozen=True, slots=True)
-class AdoptedCluster:
-    """What the new cluster directory holds."""
-
-    name: str
-    """Name of the cluster."""
-    nodes: tuple[str, ...]
-    """Names of its nodes."""
-
-
 def new_directory_path(target: Path) -> Path:
     """The absolute path of a new cluster directory. Raises RefusedError if `target` cannot become one."""
     if target.exists() and (not target.is_dir() or any(target.iterdir())):
@@ -184,14 +168,14 @@ def new_directory_path(target: Path) -> Path:
     return path
 
 
-async def adopt(target: Path, asked: Node, prompter: Prompter, *, report: EventSink = ignore_event) -> AdoptedCluster:
+async def adopt(target: Path, asked: Node, prompter: Prompter, *, report: EventSink = ignore_event) -> Cluster:
     """Makes the directory `target`: corosync.conf as `asked` has it, and the nodes of its nodelist. Changes no node.
 
     `target` does not exist yet, or is empty. `prompter` is asked about host keys and passwords, `report` gets
     each command that runs. A relative path of a key file starts in the working directory.
     """
     target = new_directory_path(target)
-    asked = _with_absolute_key(asked)
+    asked = with_absolute_key(asked)
     with TemporaryDirectory() as folder:  # a failed adoption leaves no incomplete cluster directory
         known_hosts = Path(folder, "known_hosts")
         facts = await _ask(asked, known_hosts, prompter, report)
@@ -201,7 +185,7 @@ async def adopt(target: Path, asked: Node, prompter: Prompter, *, report: EventS
         if keys := read_optional(known_hosts):
             write_atomic(directory.known_hosts, keys)
     remember_cluster(target)
-    return AdoptedCluster(name, tuple(node.name for node in nodes))
+    return Cluster(name, tuple(nodes))
 
 
 async def _ask(node: Node, known_hosts: Path, prompter: Prompter, report: EventSink) -> NodeFacts:
@@ -209,13 +193,6 @@ async def _ask(node: Node, known_hosts: Path, prompter: Prompter, report: EventS
     cluster = Cluster(node.name, (node,))
     async with Connections(cluster, known_hosts=known_hosts, prompter=prompter, report=report) as connections:
         return await gather_facts(await connections.shell(node.name))
-
-
-def _with_absolute_key(node: Node) -> Node:
-    """The node with an absolute path of its key file. The operator means a path from the working directory, and the new
-    cluster.toml is elsewhere."""
-    key = resolve_key(node.ssh.key or "", str(Path("cluster.toml").absolute()))
-    return replace(node, ssh=replace(node.ssh, key=key))
 
 
 def _adopted(asked: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, list[Node], bytes]:

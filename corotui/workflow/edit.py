@@ -69,8 +69,8 @@ class Edit(Operations):
 
     def choose_key(self, choice: KeyChoice) -> None:
         """Keeps what the operator says about the key, for the next plan. Raises UsageError for an unknown node."""
-        if choice.source and choice.source not in self.state.node_names:
-            raise UsageError(f"There is no node {choice.source} in cluster.toml.", changed="")
+        if choice.source:
+            self.node(choice.source)
         if choice != self.state.key_choice:
             self.workflow.update(key_choice=choice, plan=None)
 
@@ -147,11 +147,9 @@ class Edit(Operations):
         `source`: the node whose file it is. "": the file that all nodes share; RefusedError is raised if their files
         differ. Raises UsageError for an unknown node.
         """
-        if source and source not in self.state.node_names:
-            raise UsageError(f"There is no node {source} in cluster.toml.", changed="")
         if self.state.member_edit is not None:
             raise RefusedError("A change of the members is proposed.", next_step="Roll it out or forget it first.")
-        names = (source,) if source else self.state.node_names
+        names = (self.node(source).name,) if source else self.state.node_names
         async with self.workflow.busy("reading corosync.conf on the nodes"):
             await self.workflow.nodes.refresh_facts(names)
             raise_all(error for name, error in self.workflow.unreached_nodes.items() if name in names)

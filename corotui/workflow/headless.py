@@ -22,8 +22,8 @@ class RunPreview:
     """(node, command) of the fixes and installations, as far as they are known beforehand."""
     proposed_conf: bytes | None
     """The corosync.conf that is proposed, None where the directory has one."""
-    plan: Plan | None
-    """What the rollout will change, None where it was not planned."""
+    plan: Plan
+    """What the rollout will change."""
 
     @property
     def empty(self) -> bool:
@@ -39,35 +39,22 @@ async def preview(workflow: Workflow) -> RunPreview:
 
     Every node has to answer. Raises the error of the node that does not, or an ExceptionGroup of several.
     """
-    require_nodes(workflow)
-    await workflow.nodes.connect()
-    raise_errors(workflow)
+    await connect(workflow)
     await workflow.nodes.discover()
     raise_errors(workflow)
     proposed_conf = workflow.edit.propose_conf() if workflow.state.conf is None else None
     await workflow.rollout.plan()
     raise_errors(workflow)
-    return build_preview(workflow.state, proposed_conf)
-
-
-def build_preview(state: WorkflowState, proposed_conf: bytes | None) -> RunPreview:
-    """Returns the preview for the findings and the plan of a state. Pure."""
-    sentences: list[str] = []
+    state = workflow.state
+    assert state.plan is not None
     fixable = fixable_errors(state)
-    for finding in fixable:
-        remedy = next(remedy for remedy in finding.remedies if remedy.commands)
-        sentences.append(f"{finding.what} Fix: {remedy.title}.")
-    if proposed_conf is not None:
-        sentences.append("A corosync.conf is proposed; `apply` writes it into the directory.")
-    if state.plan is not None and not state.plan.is_empty:
-        sentences += state.plan.summary
-    sentences += installed_besides(state)
-    return RunPreview(tuple(sentences), remedy_commands((*fixable, *state.packages_missing)), proposed_conf, state.plan)
-
-
-def restore_preview(plan: Plan | None) -> RunPreview:
-    """Returns the preview for the plan of a restore, which neither fixes nor installs anything. Pure."""
-    return RunPreview(() if plan is None or plan.is_empty else plan.summary, (), None, plan)
+    sentences = (
+        *(f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in fixable),
+        *(["A corosync.conf is proposed; `apply` writes it into the directory."] if proposed_conf else []),
+        *(() if state.plan.is_empty else state.plan.summary),
+        *installed_besides(state),
+    )
+    return RunPreview(sentences, remedy_commands((*fixable, *state.packages_missing)), proposed_conf, state.plan)
 
 
 async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[Consent] = frozenset()) -> Outcome:
@@ -79,8 +66,7 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
 
     state = workflow.state
     _refuse_unfixable_errors(state)
-    if run_preview.plan is not None:  # first of all, so that no node is changed if the plan is refused
-        raise_refusals(run_preview.plan, consents)
+    raise_refusals(run_preview.plan, consents)  # first of all, so that no node is changed if the plan is refused
     workflow.edit.choose_key(consented_key(state.key_choice, consents, run_preview.plan))
     if fixable_errors(state):
         await workflow.nodes.fix(fixable_errors(state))
@@ -98,24 +84,29 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
             )
     if workflow.state.awaited:
         await workflow.nodes.install()
-        if workflow.stop_requested():
-            return _STOPPED
-        raise_errors(workflow)
     if workflow.stop_requested():
         return _STOPPED
+    raise_errors(workflow)
     if workflow.state.conf is None:
         workflow.edit.save_conf(workflow.edit.propose_conf())
     await workflow.rollout.apply(consents, is_last=True)
-    raise_failures(workflow)
     return outcome_of(workflow)
 
 
 def outcome_of(workflow: Workflow) -> Outcome:
     """Returns what came of the last rollout, recovery or restore; raises why it failed."""
+    raise_failures(workflow)
     if workflow.state.outcome is None:
         raise_errors(workflow)
         raise WorkError("The rollout ended without an outcome.", next_step="`corotui doctor` looks for the cause.")
     return workflow.state.outcome
+
+
+async def connect(workflow: Workflow) -> None:
+    """Connects to all nodes. Raises UsageError if there is none, and the errors of those that do not answer."""
+    require_nodes(workflow)
+    await workflow.nodes.connect()
+    raise_errors(workflow)
 
 
 def require_nodes(workflow: Workflow) -> None:
@@ -145,7 +136,7 @@ def _refuse_unfixable_errors(state: WorkflowState, *, changed: str = NOTHING_CHA
     errors = [
         finding
         for finding in (*prerequisite_errors(state), *state.packages_missing)
-        if finding.severity is Severity.ERROR and not any(remedy.commands for remedy in finding.remedies)
+        if finding.severity is Severity.ERROR and not remedy_commands([finding])
     ]
     if errors:
         first = errors[0]

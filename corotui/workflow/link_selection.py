@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
@@ -63,39 +62,24 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
     )
 
 
-@dataclass(frozen=True, slots=True)
-class LinkJudgement:
-    """Whether the network that the operator types can be a link."""
+def judge_typed_link(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
+    """Judges what the operator types for a further link: a network ("10.0.0.0/24"), or an address in a known one.
 
-    sentence: str
-    """What to tell the operator about the network; "" while nothing is typed."""
-    link: LinkProposal | None = None
-    """The link, None if the text is no network. It may be unusable."""
-
-    @property
-    def accepted(self) -> bool:
-        """Whether it can be chosen."""
-        return self.link is not None and self.link.usable
-
-
-def judge_typed_link(state: WorkflowState, text: str) -> LinkJudgement:
-    """Judges what the operator types for a further link: a network ("10.0.0.0/24"), or an address in a known one."""
-    text = text.strip()
-    if not text:
-        return LinkJudgement("")
+    Returns the network and what to say of it. Raises UsageError if it cannot be a link.
+    """
     network = _typed_network(state.known_links, text)
     if network is None:
-        return LinkJudgement(f"{text} is no network. Write it as 10.0.0.0/24.")
-    link = judge_network(state.facts, network)
-    selected = state.selected_links
+        what = f"{text} is no network. Write it as 10.0.0.0/24." if text else "The link needs a network."
+        raise UsageError(what, changed="")
+    link, selected = judge_network(state.facts, network), state.selected_links
     for number, used in selected.items():
         if used.network == network:
-            return LinkJudgement(f"{network} is link {number} already.")
+            raise UsageError(f"{network} is link {number} already.", changed="")
     if not link.usable:
-        return LinkJudgement(f"{network} cannot be a link: {link.reason}.", link)
+        raise UsageError(f"{network} cannot be a link: {link.reason}.", changed="")
     beside = "; ".join(dict.fromkeys(why for used in selected.values() if (why := why_not_beside(link, used))))
     notes = "; ".join(filter(None, (beside, *link.notes)))
-    return LinkJudgement(f"{network} reaches every node{f', but: {notes}' if notes else ''}.", link)
+    return network, f"{network} reaches every node{f', but: {notes}' if notes else ''}."
 
 
 def _typed_network(proposals: Sequence[LinkProposal], text: str) -> IpNetwork | None:

@@ -8,8 +8,9 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from ipaddress import ip_network
+from pathlib import Path
 
-from corotui.cluster.cluster_toml import parse_cluster
+from corotui.cluster.cluster_toml import parse_cluster, resolve_key
 from corotui.cluster.model import Node, Ssh
 from corotui.conf.document import ConfNode, Document, conf_nodes, parse
 from corotui.conf.edit import (
@@ -24,7 +25,7 @@ from corotui.facts.model import NodeFacts
 from corotui.rollout.members import Debt, MemberRecord, MemberRegistry, MemberRequest, MemberState, is_same_host
 from corotui.rollout.model import Plan
 from corotui.rollout.qdevice.plan import device_host
-from corotui.workflow.earlier_files import read_files
+from corotui.workflow.earlier_files import Files, read_files
 from corotui.workflow.operations import Operations
 
 
@@ -38,7 +39,7 @@ class MemberEdit:
     """The new cluster.toml."""
     conf: bytes | None
     """The new corosync.conf, None where there is none."""
-    before: tuple[bytes, bytes | None]
+    before: Files
     """cluster.toml and corosync.conf as they were when the change was proposed."""
     notes: tuple[str, ...] = ()
     """What else changes in corosync.conf, as sentences."""
@@ -53,11 +54,8 @@ class Members(Operations):
 
     def go_without(self, names: Sequence[str]) -> None:
         """Leaves these nodes out of later operations. Raises UsageError for an unknown name, or if none is left."""
-        known = [node.name for node in self.directory.read_cluster().nodes]
-        for name in names:
-            if name not in known:
-                raise UsageError(f"There is no node {name} in cluster.toml.", changed="")
-        if names and not set(known) - set(names):
+        left_out = {self.node(name) for name in names}
+        if left_out and left_out == set(self.directory.read_cluster().nodes):
             raise UsageError("No node is left.", changed="")
         self.renew(without=tuple(dict.fromkeys(names)), plan=None)
 
@@ -71,7 +69,7 @@ class Members(Operations):
         has_only_dead = edit is not None and all(each.state is MemberState.DEAD for each in edit.removed)
         if edit is None or not (dead and has_only_dead):
             edit = self._first_edit("Removal of")
-        node, cluster = self._node(name), parse_cluster(edit.cluster_toml, str(self.directory.cluster_toml))
+        node, cluster = self.node(name), parse_cluster(edit.cluster_toml, str(self.directory.cluster_toml))
         document = parse(edit.conf or b"")
         listed = listed_node(document, node)
         toml = self.directory.text_of(cluster.with_replaced(name), edit.cluster_toml)
@@ -91,7 +89,7 @@ class Members(Operations):
 
     def propose_rename(self, name: str, new_name: str) -> None:
         """Proposes both files with a new name for a node. Raises UsageError for an unknown `name`, or a taken one."""
-        node, edit = self._node(name), self._first_edit(f"Renaming of {name} to {new_name}")
+        node, edit = self.node(name), self._first_edit(f"Renaming of {name} to {new_name}")
         cluster = self.directory.read_cluster().with_replaced(name, replace(node, name=new_name))
         document = parse(edit.conf or b"")
         listed = listed_node(document, node)
@@ -109,7 +107,7 @@ class Members(Operations):
         node that leaves for it, which is dead for ever if `dead`. Raises UsageError for a node that cannot be added.
         """
         async with self.workflow.busy(f"asking {node.name} for its addresses"):
-            old = self._node(replaced) if replaced else None
+            old = self.node(replaced) if replaced else None
             edit = self._first_edit(f"Replacement of {replaced} by {node.name}" if old else f"Addition of {node.name}")
             if edit.conf is None:
                 raise UsageError(
@@ -164,7 +162,7 @@ class Members(Operations):
     def _link_addresses(self, name: str) -> tuple[str, ...]:
         """Returns a new node's address in the network of each link. Raises UsageError where it has none."""
         if name not in self.state.facts:
-            raise self.workflow.node_errors[name]
+            raise self.workflow.unreached_nodes[name]
         addresses = []
         for number, link in self.state.conf_links.items():
             own = [each for _, each in self.state.facts[name].addresses() if each.network == link.network]
@@ -233,11 +231,12 @@ class Members(Operations):
         # In a thread: state.db on a busy disk takes up to a second.
         self.workflow.update(debts=await asyncio.to_thread(keep))
 
-    def _node(self, name: str) -> Node:
-        try:
-            return self.directory.read_cluster().node(name)
-        except KeyError:
-            raise UsageError(f"There is no node {name} in cluster.toml.", changed="") from None
+
+def with_absolute_key(node: Node) -> Node:
+    """The node with an absolute path of its key file. The operator means a path from the working directory, and
+    cluster.toml is elsewhere."""
+    key = resolve_key(node.ssh.key or "", str(Path("cluster.toml").absolute()))
+    return replace(node, ssh=replace(node.ssh, key=key))
 
 
 def with_ssh_defaults(node: Node, defaults: Ssh) -> Node:
@@ -251,11 +250,6 @@ def listed_node(document: Document, node: Node) -> ConfNode | None:
     listed = conf_nodes(document)
     by_name = next((each for each in listed if each.name == node.name), None)
     return by_name or next((each for each in listed if not each.name and node.host in each.addresses.values()), None)
-
-
-def is_listed(data: bytes | None, node: Node) -> bool:
-    """Whether the nodelist of a corosync.conf names a node, so that it is or becomes a member."""
-    return data is not None and listed_node(parse(data), node) is not None
 
 
 def is_ring_up(data: bytes | None, facts: Mapping[str, NodeFacts]) -> bool:

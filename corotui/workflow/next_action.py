@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
+from corotui.cluster.finding import COROSYNC_MISSING, Finding
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count
 from corotui.workflow.state import Step, WorkflowState
 
 if TYPE_CHECKING:
-    from corotui.rollout.model import Consent
+    from corotui.rollout.model import Consent, Plan
     from corotui.workflow.workflow import Workflow
 
 
@@ -39,10 +40,8 @@ class Action:
     """What happens, and on how many nodes."""
     kind: ActionKind
     """What it does."""
-    enabled: bool = True
-    """Whether it can be done now."""
     reason: str = ""
-    """Why the action is disabled, "" where it is enabled."""
+    """Why it cannot be done now, "" where it can."""
     confirmation: str = ""
     """What the operator confirms before the action runs, "" where it needs no confirmation."""
     commands: tuple[tuple[str, str], ...] = ()
@@ -51,6 +50,8 @@ class Action:
     """What the operator allows by confirming."""
 
 
+_FOLLOWING = dict(pairwise(Step))
+_GO_ON = Action("Go on", ActionKind.NEXT)
 _INSTALLED_CODES = frozenset(
     {
         COROSYNC_MISSING,
@@ -69,34 +70,32 @@ def prerequisite_errors(state: WorkflowState) -> tuple[Finding, ...]:
 
     Warnings are left to the operator, who can fix them one by one.
     """
-    findings = state.findings_of(Step.SOFTWARE)
-    return tuple(each for each in findings if each.severity is Severity.ERROR and each.code not in _INSTALLED_CODES)
+    return tuple(each for each in state.errors_of(Step.SOFTWARE) if each.code not in _INSTALLED_CODES)
 
 
 def fixable_errors(state: WorkflowState) -> tuple[Finding, ...]:
     """Returns those of `prerequisite_errors` that corotui can fix with commands."""
-    return tuple(each for each in prerequisite_errors(state) if any(remedy.commands for remedy in each.remedies))
+    return tuple(each for each in prerequisite_errors(state) if remedy_commands([each]))
 
 
 def main_action(state: WorkflowState) -> Action:
     """Returns what Enter does at the step of the state."""
     if state.busy:
-        return Action(state.busy, ActionKind.NONE, enabled=False, reason=f"Wait until this has ended: {state.busy}.")
+        return Action(state.busy, ActionKind.NONE, reason=f"Wait until this has ended: {state.busy}.")
     return _ACTION_BY_STEP[state.step](state)
 
 
 def _nodes(state: WorkflowState) -> Action:
-    count = len(state.cluster.nodes)
-    if not count:
-        return Action("Connect", ActionKind.DISCOVER, enabled=False, reason="There is no node yet. Add one.")
-    if _all_live(state):
-        return Action("Go on", ActionKind.NEXT)
-    return Action(f"Connect to {format_count(count, 'node')}", ActionKind.DISCOVER)
+    if not state.nodes:
+        return Action("Connect", ActionKind.DISCOVER, reason="There is no node yet. Add one.")
+    if all(node.live for node in state.nodes):
+        return _GO_ON
+    return Action(f"Connect to {format_count(len(state.nodes), 'node')}", ActionKind.DISCOVER)
 
 
 def _software(state: WorkflowState) -> Action:
-    errors = fixable_errors(state) if _all_live(state) else ()
-    if not errors:
+    errors = fixable_errors(state)
+    if not errors or _nodes(state) is not _GO_ON:
         return _install(state)
     commands = remedy_commands(errors)
     nodes = {node for node, _ in commands}
@@ -109,17 +108,16 @@ def _software(state: WorkflowState) -> Action:
 
 
 def _install(state: WorkflowState) -> Action:
-    if not _all_live(state):
-        return Action(f"Connect to {format_count(len(state.cluster.nodes), 'node')}", ActionKind.DISCOVER)
+    if (connect := _nodes(state)) is not _GO_ON:
+        return connect
     missing, awaited = state.nodes_without_corosync, state.awaited
     if not awaited:
-        return Action("Go on", ActionKind.NEXT)
+        return _GO_ON
     method = state.cluster.install.method
     if missing and method is InstallMethod.PRESENT:
         return Action(
             "Install",
             ActionKind.INSTALL,
-            enabled=False,
             reason=f"corosync is not on {', '.join(missing)}, and cluster.toml says it is present.",
         )
     how = "from its package" if method is InstallMethod.PACKAGE else "by a build from source"
@@ -143,33 +141,21 @@ def installed_besides(state: WorkflowState) -> Iterator[str]:
 def _network(state: WorkflowState) -> Action:
     links = state.selected_links
     if state.conf is not None and links == state.conf_links:
-        return Action("Go on", ActionKind.NEXT)
+        return _GO_ON
     if not state.links:
-        return Action(
-            "Use links",
-            ActionKind.USE_LINKS,
-            enabled=False,
-            reason="No subnet is known yet. Connect to the nodes first.",
-        )
+        return Action("Use links", ActionKind.USE_LINKS, reason="No subnet is known yet. Connect to the nodes first.")
     if not links:
-        return Action(
-            "Use links",
-            ActionKind.USE_LINKS,
-            enabled=False,
-            reason="No subnet reaches every node with one address each.",
-        )
+        return Action("Use links", ActionKind.USE_LINKS, reason="No subnet reaches every node with one address each.")
     networks = ", ".join(str(link.network) for link in links.values())
     return Action(f"Use {networks}", ActionKind.USE_LINKS)
 
 
 def _configuration(state: WorkflowState) -> Action:
-    if state.conf is not None and (state.proposed_conf is None or state.proposed_conf == state.conf):
-        errors = [finding for finding in state.findings_of(Step.CONFIGURATION) if finding.severity is Severity.ERROR]
-        if errors:
-            return Action("Go on", ActionKind.NEXT, enabled=False, reason=errors[0].what)
-        return Action("Go on", ActionKind.NEXT)
+    if state.conf is not None and state.proposed_conf in (None, state.conf):
+        errors = state.errors_of(Step.CONFIGURATION)
+        return replace(_GO_ON, reason=errors[0].what) if errors else _GO_ON
     if state.proposed_conf is None:
-        return Action("Save", ActionKind.SAVE_CONF, enabled=False, reason="Choose links first.")
+        return Action("Save", ActionKind.SAVE_CONF, reason="Choose links first.")
     return Action("Save corosync.conf and go on", ActionKind.SAVE_CONF)
 
 
@@ -183,27 +169,26 @@ def _rollout(state: WorkflowState) -> Action:
         )
     if plan is None or state.conf is None:
         reason = "The plan is not made yet. r makes it." if state.conf is not None else "Save the configuration first."
-        return Action("Roll out", ActionKind.APPLY, enabled=False, reason=reason)
+        return Action("Roll out", ActionKind.APPLY, reason=reason)
     if plan.is_empty:
-        return Action("Go on", ActionKind.NEXT)
+        return _GO_ON
     if state.awaited:  # such as a node that is to join the ring
         install = _install(state)
         return replace(install, confirmation=f"{install.confirmation} The rollout then has a question of its own.")
     label = f"Roll out to {format_count(len(state.cluster.nodes), 'node')}"
     final = [refusal.sentence for refusal in plan.refusals if refusal.consent is None]
     if final:
-        return Action(label, ActionKind.APPLY, enabled=False, reason=final[0])
-    consents = frozenset(refusal.consent for refusal in plan.refusals if refusal.consent is not None)
+        return Action(label, ActionKind.APPLY, reason=final[0])
     # The plan is on the same page: the question says only what has to be allowed, the price, and the way back.
     sentences = [*(refusal.sentence for refusal in plan.refusals), *(plan.report.conclusion or plan.summary)]
-    return Action(label, ActionKind.APPLY, confirmation="\n".join(sentences), consents=consents)
+    return Action(label, ActionKind.APPLY, confirmation="\n".join(sentences), consents=needed_consents(plan))
 
 
 def _ring(state: WorkflowState) -> Action:
-    return Action("Watch", ActionKind.NONE, enabled=False, reason="The ring is watched automatically.")
+    return Action("Watch", ActionKind.NONE, reason="The ring is watched automatically.")
 
 
-_ACTION_BY_STEP: Mapping[Step, Callable[[WorkflowState], Action]] = {
+_ACTION_BY_STEP = {
     Step.NODES: _nodes,
     Step.SOFTWARE: _software,
     Step.NETWORK: _network,
@@ -213,33 +198,26 @@ _ACTION_BY_STEP: Mapping[Step, Callable[[WorkflowState], Action]] = {
 }
 
 
-def remedy_commands(findings: tuple[Finding, ...]) -> tuple[tuple[str, str], ...]:
-    """Returns (node, command line) of the first remedy with commands of each finding, in order and without repeats."""
-    commands: dict[tuple[str, str], None] = {}
-    for finding in findings:
-        for remedy in finding.remedies:
-            if remedy.commands:
-                node = remedy.node or finding.node or ""
-                commands.update(((node, command), None) for command in remedy.commands)
-                break
-    return tuple(commands)
+def needed_consents(plan: Plan) -> frozenset[Consent]:
+    """Returns what an operator allows who agrees to a plan with all its refusals."""
+    return frozenset(refusal.consent for refusal in plan.refusals if refusal.consent is not None)
 
 
-def _all_live(state: WorkflowState) -> bool:
-    return bool(state.nodes) and all(node.live and node.facts is not None for node in state.nodes)
+def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
+    """Returns (node, command line) of what fixes these findings, in order and without repeats."""
+    remedies = (remedy for finding in findings for remedy in finding.chosen_remedies)
+    return tuple(dict.fromkeys((remedy.node or "", command) for remedy in remedies for command in remedy.commands))
 
 
 async def run_action(workflow: Workflow, action: Action) -> None:
-    """Carries an enabled action out, and goes to the next step if the present one is fulfilled by it."""
-    if not action.enabled:
+    """Carries an action out if it can be done, and goes to the next step if the present one is fulfilled by it."""
+    if action.reason:
         return
+    goes_on = action.kind in (ActionKind.NEXT, ActionKind.USE_LINKS, ActionKind.SAVE_CONF)
     match action.kind:
-        case ActionKind.NONE:
-            return
-        case ActionKind.NEXT:
-            await _go_to_next_step(workflow)
         case ActionKind.DISCOVER:
-            await _discover(workflow)
+            await workflow.nodes.discover(again=True)
+            goes_on = workflow.state.step is Step.NODES and all(node.live for node in workflow.state.nodes)
         case ActionKind.FIX:
             await workflow.nodes.fix(fixable_errors(workflow.state))
         case ActionKind.INSTALL:
@@ -247,41 +225,18 @@ async def run_action(workflow: Workflow, action: Action) -> None:
             if workflow.state.step is Step.ROLLOUT and not workflow.state.awaited:
                 await workflow.rollout.plan()
         case ActionKind.USE_LINKS:
-            await _use_links(workflow)
-        case ActionKind.SAVE_CONF:
-            await _save_conf(workflow)
+            if not workflow.state.chosen_links:
+                workflow.edit.choose_links([link.network for link in workflow.state.selected_links.values()])
+            workflow.edit.propose_conf()
+        case ActionKind.SAVE_CONF if workflow.state.proposed_conf is not None:
+            workflow.edit.save_conf(workflow.state.proposed_conf)
         case ActionKind.APPLY:
             await workflow.rollout.apply(action.consents)
             state = workflow.state  # the operator may have gone elsewhere meanwhile
-            if state.step is Step.ROLLOUT and state.outcome is not None and state.outcome.healthy:
-                await _go_to_next_step(workflow)
+            goes_on = state.step is Step.ROLLOUT and state.outcome is not None and state.outcome.healthy
         case ActionKind.RECOVER:
             await workflow.rollout.recover()
-
-
-async def _go_to_next_step(workflow: Workflow) -> None:
-    steps = list(Step)
-    current = steps.index(workflow.state.step)
-    workflow.go_to(steps[min(current + 1, len(steps) - 1)])
-    if workflow.state.step is Step.ROLLOUT:
-        await workflow.rollout.plan()
-
-
-async def _discover(workflow: Workflow) -> None:
-    await workflow.nodes.discover(again=True)
-    if workflow.state.step is Step.NODES and all(node.live for node in workflow.state.nodes):
-        await _go_to_next_step(workflow)
-
-
-async def _use_links(workflow: Workflow) -> None:
-    if not workflow.state.chosen_links:
-        workflow.edit.choose_links([link.network for link in workflow.state.selected_links.values()])
-    workflow.edit.propose_conf()
-    await _go_to_next_step(workflow)
-
-
-async def _save_conf(workflow: Workflow) -> None:
-    proposed = workflow.state.proposed_conf
-    if proposed is not None:
-        workflow.edit.save_conf(proposed)
-        await _go_to_next_step(workflow)
+    if goes_on:
+        workflow.go_to(_FOLLOWING.get(workflow.state.step, Step.RING))
+        if workflow.state.step is Step.ROLLOUT:
+            await workflow.rollout.plan()

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.events import Connection, Event, NodeState
+from corotui.cluster.events import Connection, Event, EventSink, NodeState
 from corotui.cluster.model import Cluster, Node
 from corotui.directory import Directory
 from corotui.errors import CorotuiError
@@ -39,17 +39,16 @@ class NodeShells:
         """Returns the connections of the cluster as it is now; makes them at the first call."""
         cluster = self._store.state.cluster
         if self._connections is None:
-            self._connections = Connections(
-                replace(cluster, nodes=self._reachable_nodes(cluster.nodes)),
-                known_hosts=self._directory.known_hosts,
-                prompter=self._prompter,
-                report=self._store.report,
-            )
+            reachable = replace(cluster, nodes=self._reachable_nodes(cluster.nodes))
+            self._connections = self._connect(reachable, self._store.report)
         elif not set(cluster.nodes) <= set(self._used_for):
             self._failures.clear()
             await self._connections.use_nodes(self._reachable_nodes(cluster.nodes))
         self._used_for = cluster.nodes
         return self._connections
+
+    def _connect(self, cluster: Cluster, report: EventSink) -> Connections:
+        return Connections(cluster, known_hosts=self._directory.known_hosts, prompter=self._prompter, report=report)
 
     def _reachable_nodes(self, nodes: tuple[Node, ...]) -> tuple[Node, ...]:
         """Returns the nodes of cluster.toml, and those that may have to be reached although it does not name them.
@@ -60,16 +59,13 @@ class NodeShells:
         records = (*MemberRegistry(self._directory).records(), *(edit.removed if edit is not None else ()))
         return tuple({node.name: node for node in (*(record.node for record in records), *nodes)}.values())
 
-    async def open(self, names: Sequence[str] | None = None, *, again: bool = False) -> Shells:
+    async def open(self, names: Sequence[str] | None = None) -> Shells:
         """Returns the shell of each node (or of each of `names`), or why there is none; connects where necessary.
 
         The error of a node is kept for some seconds, so that the steps of one verb do not wait for the node twice.
-        `again`: such a node is tried all the same.
         """
         if names is None:
             names = self._store.state.node_names
-        if again:
-            self.forget_failures()
         connections = await self.connections()
         return Shells((await on_each(names, lambda name: self._shell(connections, name))).by_node)
 
@@ -101,13 +97,12 @@ class NodeShells:
         except CorotuiError as error:
             if error is not kept:
                 self.keep_errors({name: error})
-            self._store.fail_node(name, error)
+            self._store.update_node(name, connection=Connection.FAILED, error=error.what, failure=error)
             raise
         except asyncio.CancelledError:
             self._store.update_node(name, connection=Connection.FAILED, error="the attempt to connect was given up")
             raise
-        self._store.node_errors.pop(name, None)
-        self._store.update_node(name, connection=Connection.CONNECTED, error="", next_step="")
+        self._store.update_node(name, connection=Connection.CONNECTED, error="", failure=None)
         return shell
 
     @asynccontextmanager
@@ -116,12 +111,8 @@ class NodeShells:
 
         Host keys are those of the cluster directory. Raises what `Connections.shell` raises.
         """
-        connections = Connections(
-            Cluster(self._store.state.cluster.name, (host,)),
-            known_hosts=self._directory.known_hosts,
-            prompter=self._prompter,
-            report=self._report_host,
-        )
+        cluster = Cluster(self._store.state.cluster.name, (host,))
+        connections = self._connect(cluster, self._report_host)
         try:
             yield await connections.shell(host.name)
         finally:

@@ -14,14 +14,13 @@ from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import names_to_resolve, parse
 from corotui.conf.summary import summarise
-from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError
+from corotui.errors import NodeUnreachableError, RefusedError, UsageError, WorkError
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observations import (
     Observations,
     ProbePath,
-    QnetdServer,
     configured_paths,
     configured_qnetd,
     on_free_ports,
@@ -36,7 +35,6 @@ from corotui.workflow.link_selection import conf_with_links
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import ProgressKind, WorkflowState
 
-_UNREACHABLE = 3  # exit code of an error that means: the node cannot be asked for facts now
 _LITTLE_PATIENCE = 2.0
 """Seconds that a probe waits for a slow node if a tool of some node hung while facts were gathered: that has cost time
 already."""
@@ -49,15 +47,11 @@ _FRESH = 30.0
 class Nodes(Operations):
     """Connects to the nodes, gathers their facts, mends and installs what is missing, and probes the links."""
 
-    async def connect(self, names: Sequence[str] | None = None) -> None:
-        """Opens connections to all nodes (or to `names`) at once. Each failure is kept in the status of its node."""
+    async def connect(self) -> None:
+        """Opens connections to all nodes at once. Each failure is kept in the status of its node."""
         async with self.workflow.busy("connecting"):
-            node_names = names if names is not None else self.state.node_names
-            known = {node.name: node for node in self.state.nodes}
-            for name in node_names:
-                if name in known and known[name].connection is not Connection.CONNECTED:
-                    self.workflow.update_node(name, connection=Connection.CONNECTING, error="")
-            await self.shells.open(names, again=True)
+            self.shells.forget_failures()
+            await self.shells.open()
 
     async def discover(self, names: Sequence[str] | None = None, *, again: bool = False) -> None:
         """Gathers the facts of all nodes (or of `names`), and derives links and findings from them.
@@ -83,7 +77,9 @@ class Nodes(Operations):
             if shells.ok:
                 self.shells.keep_errors(results.errors)
             if error := results.errors.get(name):
-                self.workflow.fail_node(name, error, live=False)
+                self.workflow.update_node(
+                    name, connection=Connection.FAILED, error=error.what, failure=error, live=False
+                )
                 raise error
             self.workflow.update_node(name, facts=results.ok[name], live=True)
             return results.ok[name]
@@ -106,14 +102,11 @@ class Nodes(Operations):
             remedies = runnable_remedies(findings)
             first = [remedy for remedy in remedies if remedy.action != RollOut()]
             if first:
-                async with self.locked("fix", self._nodes_of(first)) as lock:
+                nodes = dict.fromkeys(remedy.node or self.state.node_names[0] for remedy in first)
+                async with self.locked("fix", tuple(nodes)) as lock:
                     await self._run_remedies(first, lock, ProgressKind.FIX, "Fixing")
-            if any(remedy.action == RollOut() for remedy in remedies):
+            if first != remedies:
                 await self.workflow.rollout.apply()
-
-    def _nodes_of(self, remedies: Sequence[Remedy]) -> tuple[str, ...]:
-        """Returns the nodes on which remedies run. A remedy without a node runs on the first node."""
-        return tuple(dict.fromkeys(remedy.node or self.state.node_names[0] for remedy in remedies))
 
     async def _run_remedies(
         self, remedies: Sequence[Remedy], lock: ClusterLock, kind: ProgressKind, title: str
@@ -129,15 +122,13 @@ class Nodes(Operations):
                 conf=self.directory.read_conf(),
                 lock=lock,
             )
-            errors = [(result.node, result.error) for result in results if result.error is not None]
-            if not any(isinstance(error, CorotuiError) and error.exit_code == _UNREACHABLE for _, error in errors):
+            errors = [result.error for result in results if result.error is not None]
+            if not any(isinstance(error, NodeUnreachableError) for error in errors):
                 await self.refresh_facts()
-            for node, error in errors:
-                self.workflow.node_errors.setdefault(node, error)
             if errors:
-                left = {result.node for result in results if result.skipped} - {node for node, _ in errors}
+                left = {each.node for each in results if each.skipped} - {each.node for each in results if each.error}
                 skipped = [f"Nothing was done on {format_list(sorted(left))}."] if left else []
-                raise WorkError(" ".join([*(str(error) for _, error in errors), *skipped]), changed="")
+                raise WorkError(" ".join([*map(str, errors), *skipped]), changed="")
 
     async def install(self) -> None:
         """Installs corosync on the nodes without it, by the method that cluster.toml names, then a planned Pacemaker.
@@ -155,8 +146,7 @@ class Nodes(Operations):
             nodes = tuple(dict.fromkeys((*state.nodes_to_install, *state.awaited.get("Pacemaker", ()))))
             async with self.locked("install", nodes) as lock:
                 if missing and method is InstallMethod.SOURCE:
-                    await self.workflow.builds.install_missing()
-                    await self.refresh_facts()
+                    await self.workflow.builds.install_on(state.nodes_to_install)
                 remedies = runnable_remedies(self.state.packages_missing)
                 await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
             left = [f"{name} is still not on {', '.join(nodes)}." for name, nodes in self.state.awaited.items()]
@@ -186,17 +176,12 @@ class Nodes(Operations):
                 return await observe(
                     shells,
                     paths,
-                    self._qnetd(),
+                    configured_qnetd(summarise(self.state.conf, self.release)) if self.state.conf else None,
                     patience=_LITTLE_PATIENCE if one_hangs else PATIENCE,
                     report=self.workflow.report,
                 )
         finally:
             self.workflow.update(progress=before)
-
-    def _qnetd(self) -> QnetdServer | None:
-        """The server of the quorum device that corosync.conf names, None if it names none."""
-        conf = self.state.conf
-        return configured_qnetd(summarise(conf, self.release)) if conf is not None else None
 
 
 def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:

@@ -8,7 +8,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from corotui.cluster.cluster_toml import parse_cluster
-from corotui.errors import CorotuiError
+from corotui.cluster.model import Node
+from corotui.errors import CorotuiError, UsageError
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.source.releases import release_for
 from corotui.ssh.lock import ClusterLock, lock_nodes
@@ -43,6 +44,13 @@ class Operations:
         """What the ring must be, by cluster.toml and corosync.conf of the directory."""
         state = self.state
         return expected_ring(state.cluster.nodes, state.conf, self.release, absent=state.without)
+
+    def node(self, name: str) -> Node:
+        """Returns a node of cluster.toml as it is on disk. Raises UsageError for an unknown name."""
+        try:
+            return self.directory.read_cluster().node(name)
+        except KeyError:
+            raise UsageError(f"There is no node {name} in cluster.toml.", changed="") from None
 
     @asynccontextmanager
     async def locked(self, step: str, nodes: Sequence[str] | None = None) -> AsyncIterator[ClusterLock]:

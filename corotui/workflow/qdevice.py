@@ -8,11 +8,11 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 
 from corotui.cluster.events import Note, ProgressState
-from corotui.cluster.model import Node
+from corotui.cluster.model import Cluster, Node
 from corotui.conf.document import cluster_name, parse
 from corotui.conf.effects import QuorumConfig
 from corotui.directory.lock import LockHolder
-from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
+from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError, known_errors
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
@@ -46,6 +46,7 @@ from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell
 from corotui.workflow.operations import Operations
+from corotui.workflow.ring import votes_words
 from corotui.workflow.state import ProgressKind
 
 _ADDING = "Adding the quorum device"
@@ -71,34 +72,24 @@ class _Situation:
 class Qdevice(Operations):
     """Plans and makes changes of the quorum device."""
 
-    async def query(self) -> tuple[QdeviceReport, ...]:
-        """Returns what each node reports of its quorum device, and refreshes `state.ring`."""
-        reports: list[QdeviceReport] = []
-        async with self.workflow.busy("asking for the quorum device"):
+    async def query(self) -> tuple[Sequence[QdeviceReport], Ring]:
+        """Returns what each node reports of its quorum device, and the ring."""
+        async with self.workflow.busy("asking for the quorum device", raises=True):
             shells = await self.shells.open()
             reports, ring = await asyncio.gather(execute.query_device(shells), query_ring(shells, self.expected_ring))
             self.workflow.update(ring=ring)
-        return tuple(reports)
+        return reports, ring
 
-    async def plan_adding(self, host: Node, algorithm: Algorithm | None = None) -> QdevicePlan | None:
-        """Returns what adding the host's device would do; None where that failed. Changes nothing.
+    async def plan(self, host: Node | None, algorithm: Algorithm | None = None) -> QdevicePlan:
+        """Returns what adding the device of this qnetd host would do; for None, removing the device. Changes nothing.
 
-        Raises RefusedError if it cannot be added.
+        Raises RefusedError if that cannot be done.
         """
-        plan: QdevicePlan | None = None
-        async with self.workflow.busy("looking at nodes and qnetd host"), self.shells.host(host) as qnetd:
-            plan, _ = await self._plan_adding(host, qnetd, algorithm)
-        return plan
-
-    async def plan_removing(self) -> QdevicePlan | None:
-        """Returns what removing the device would do; None where that failed. Changes nothing.
-
-        Raises RefusedError if it cannot be removed.
-        """
-        plan: QdevicePlan | None = None
-        async with self.workflow.busy("looking at the quorum device"):
-            plan = await self._plan_removing()
-        return plan  # noqa: RET504 - `busy` may end the block early
+        async with self.workflow.busy("looking at nodes and quorum device", raises=True):
+            if host is None:
+                return await self._plan_removing()
+            async with self.shells.host(host) as qnetd:
+                return (await self._plan_adding(host, qnetd, algorithm))[0]
 
     async def add(self, host: Node, algorithm: Algorithm | None = None) -> None:
         """Adds the quorum device; the result is in `state.outcome`. If it fails, nodes and ring get back to before."""
@@ -106,9 +97,7 @@ class Qdevice(Operations):
             self.workflow.update(outcome=None)
             plan, found = await self._plan_adding(host, qnetd, algorithm)
             if plan.is_done:
-                close_interrupted(self.directory)
-                what = f"The quorum device on {plan.host} is there and votes; nothing was changed."
-                self.workflow.update(outcome=Outcome(RolloutStatus.NOTHING, what, ring=self.state.ring))
+                self._end_unchanged(f"The quorum device on {plan.host} is there and votes; nothing was changed.")
                 return
             before = self.directory.read_conf()
             async with self._begun(DeviceChange("add", host.host, host.ssh, algorithm or "")) as run:
@@ -117,9 +106,9 @@ class Qdevice(Operations):
                 except BaseException as error:
                     await self._undo_adding(run, plan, before, error)
                     raise
-            numbers = _numbers(ring)
-            what = f"The quorum device on {plan.host} votes on all {len(plan.nodes)} nodes ({plan.algorithm}).{numbers}"
-            self.workflow.update(outcome=Outcome(RolloutStatus.DONE, what, ring=ring), ring=ring)
+            self._end(
+                f"The quorum device on {plan.host} votes on all {len(plan.nodes)} nodes ({plan.algorithm}).", ring
+            )
 
     async def remove(self) -> None:
         """Removes the quorum device; the result is in `state.outcome`."""
@@ -127,9 +116,7 @@ class Qdevice(Operations):
             self.workflow.update(outcome=None)
             plan = await self._plan_removing()
             if plan.is_done:
-                close_interrupted(self.directory)
-                what = "There is no quorum device; nothing was changed."
-                self.workflow.update(outcome=Outcome(RolloutStatus.NOTHING, what, ring=self.state.ring))
+                self._end_unchanged("There is no quorum device; nothing was changed.")
                 return
             async with self._begun(DeviceChange("remove", plan.host)) as run:
                 if plan.stops_first:
@@ -152,8 +139,15 @@ class Qdevice(Operations):
                 ring = await query_ring(run.shells, self.expected_ring)
             if not ring.healthy:
                 raise WorkError("The quorum device is gone, and the ring is not as it should be.", changed="")
-            what = f"The quorum device is gone from all {len(plan.nodes)} nodes.{_numbers(ring)}"
-            self.workflow.update(outcome=Outcome(RolloutStatus.DONE, what, ring=ring), ring=ring)
+            self._end(f"The quorum device is gone from all {len(plan.nodes)} nodes.", ring)
+
+    def _end_unchanged(self, what: str) -> None:
+        close_interrupted(self.directory)
+        self.workflow.update(outcome=Outcome(RolloutStatus.NOTHING, what, ring=self.state.ring))
+
+    def _end(self, what: str, ring: Ring) -> None:
+        what = " ".join([what, *(f"{votes}." for votes in votes_words(ring))])
+        self.workflow.update(outcome=Outcome(RolloutStatus.DONE, what, ring=ring), ring=ring)
 
     @asynccontextmanager
     async def _at_work(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
@@ -205,13 +199,10 @@ class Qdevice(Operations):
         plan = await self.workflow.rollout.refresh_plan(conf)
         # Only the device differs from what the ring runs on. So errors that `check` finds in the file were there
         # before.
-        await self.workflow.rollout.roll_out(plan, title, frozenset({Consent.FINDING}), stop=stop)
-        outcome = self.state.outcome
-        if outcome is None or outcome.status not in (RolloutStatus.DONE, RolloutStatus.NOTHING):
-            problems = "; ".join(f"{node}: {text}" for node, text in (outcome.problems if outcome else {}).items())
-            raise WorkError(
-                " ".join(filter(None, (outcome.what if outcome else "It did not end.", problems))), changed=""
-            )
+        outcome = await self.workflow.rollout.roll_out(plan, title, frozenset({Consent.FINDING}), stop=stop)
+        if outcome.status not in (RolloutStatus.DONE, RolloutStatus.NOTHING):
+            problems = "; ".join(f"{node}: {text}" for node, text in outcome.problems.items())
+            raise WorkError(f"{outcome.what} {problems}".rstrip(), changed="")
 
     @asynccontextmanager
     async def _begun(self, change: DeviceChange) -> AsyncIterator[JournaledRun]:
@@ -296,16 +287,19 @@ class Qdevice(Operations):
                 "The nodes do not run on the corosync.conf of this directory.",
                 next_step="`corotui plan` shows the difference; `corotui apply` rolls it out.",
             )
-        shells = await self.shells.open()
-        shells.raise_all()
-        reports, ring = await asyncio.gather(execute.query_device(shells), query_ring(shells, self.expected_ring))
-        self.workflow.update(ring=ring)
+        (await self.shells.open()).raise_all()
+        reports, ring = await self.query()
         name = cluster_name(parse(conf)) or ""
         raise_if_refused(name, self.state.facts, reports, ring)
         return _Situation(conf, running, name, ring, reports)
 
 
-def _numbers(ring: Ring) -> str:
-    """Says how many votes there are and how many quorum needs, as a node of the ring counts them."""
-    view = next((view for view in ring.nodes if view.quorum is not None), None)
-    return "" if view is None else f" {view.total_votes} of {view.expected_votes} votes, {view.quorum} needed."
+def require_outside(host: Node, cluster: Cluster) -> None:
+    """Raises UsageError for a qnetd host that has the name or the address of a node."""
+    if any({host.host, host.name} & {node.host, node.name} for node in cluster.nodes):
+        raise UsageError(f"{host.host} is a node of this cluster; qnetd must be outside of it.", changed="")
+
+
+def describe_device(plan: QdevicePlan) -> tuple[str, ...]:
+    """Why the algorithm was chosen, and what happens to the quorum."""
+    return (*([f"Algorithm {plan.algorithm}: {plan.reason}."] if plan.algorithm else []), *plan.quorum)

@@ -18,7 +18,7 @@ from corotui.ring.history.fill import fill_last_gap
 from corotui.ring.history.record import longest_pause, recording
 from corotui.ring.history.store import UNSEEN, latest_events, unseen
 from corotui.ring.log import follow_logs
-from corotui.ring.model import LoggedLine, Ring, RingEvent
+from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.history.journal import STEPS, Journal, RunRecord, RunState
@@ -35,25 +35,22 @@ _POLL_INTERVAL = 0.5  # seconds between two readings of the journal
 class WatchedRing(Operations):
     """Asks the nodes for the ring, once or again and again."""
 
-    async def query(self) -> None:
-        """Asks all nodes for the ring once, for `state.ring`. A node that does not answer is in it with its error."""
-        async with self.workflow.busy("asking the nodes for the ring"):
-            ring_now = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
+    async def query(self) -> Ring:
+        """Asks all nodes for the ring once. A node that does not answer is in it with its error."""
+        async with self.workflow.busy("asking the nodes for the ring", raises=True):
+            ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
             connections = await self.shells.connections()
-            ring_now = with_pacemaker(ring_now, await ring_query.query_pacemaker(ring_now, connections.shell))
-            findings = by_severity([*ring_now.findings, *self.debt_findings()])
-            self.workflow.update(ring=replace(ring_now, findings=findings))
+            ring = with_pacemaker(ring, await ring_query.query_pacemaker(ring, connections.shell))
+            return replace(ring, findings=by_severity([*ring.findings, *self.debt_findings()]))
 
     async def _changes(
-        self, interval: float, *, record: bool, tracker: ChangeTracker | None = None
+        self, interval: float, *, record: bool, tracker: ChangeTracker
     ) -> AsyncGenerator[Ring | RingEvent, None]:
-        """Puts the ring and its changes into the state and yields them, until it is closed. Nothing without nodes.
+        """Puts the ring and its changes into the state and yields them, until it is closed.
 
         `interval`: seconds between two queries of a node. `record`: whether the changes are written into the
         directory's history. `tracker`: what an earlier watch knew of the ring.
         """
-        if not self.state.node_names:
-            return
         expected = self.expected_ring
         changes = watch_ring(await self.shells.connections(), expected, interval=interval, changes=tracker)
         recorder = recording(self.directory, expected, interval=interval, report=self.workflow.report)
@@ -82,7 +79,7 @@ class WatchedRing(Operations):
         """
         tracker = ChangeTracker(patient=True)
         while self.state.node_names:
-            expected_by = self.state
+            expected_by = _files(self.state)
             async with aclosing(self._changes(interval, record=record, tracker=tracker)) as changes:
                 async for change in changes:
                     yield change
@@ -90,7 +87,7 @@ class WatchedRing(Operations):
                         continue
                     if not self.directory.is_locked:
                         self.take_over_files()
-                    if _expects_another_ring(expected_by, self.state):
+                    if _files(self.state) != expected_by:
                         break
 
     @asynccontextmanager
@@ -150,36 +147,24 @@ class WatchedRing(Operations):
             ProgressKind.ROLLOUT, run.title, STEPS, self.state.node_names, running=True, in_this_process=False
         )
         after = 0
-        while True:
-            current = self._external_run()  # before the entries are read: so none is missed once the run has ended
+        while run is not None:
+            run_id, run = run.id, self._external_run()  # before the entries are read: none is missed at its end
             with Journal(self.directory) as journal:
-                for entry in journal.entries(run.id, after):
+                for entry in journal.entries(run_id, after):
                     after = entry.id
-                    shown = shown.after(
-                        StepChanged(
-                            step=entry.step,
-                            state=entry.state,
-                            node=entry.node or None,
-                            detail=entry.detail,
-                            at=entry.at,
-                        ),
+                    event = StepChanged(
+                        step=entry.step, state=entry.state, node=entry.node, detail=entry.detail, at=entry.at
                     )
+                    shown = shown.after(event)
             self.workflow.update(progress=shown)
-            if current is None:
-                break
-            await asyncio.sleep(_POLL_INTERVAL)
-            run = current
-        changes = self.workflow.read_journal()
-        changes["progress"] = shown.ended()
-        self.workflow.update(**changes)
+            await asyncio.sleep(_POLL_INTERVAL if run else 0)
+        self.workflow.update(progress=shown.ended(), **self.workflow.read_journal())
 
     def _external_run(self) -> RunRecord | None:
         """Returns the run that another process works on, None where there is none."""
         with Journal(self.directory) as journal:
             run = journal.last_run()
-        if run is None or run.state is not RunState.RUNNING:
-            return None
-        return run if self.directory.is_locked else None
+        return run if run is not None and run.state is RunState.RUNNING and self.directory.is_locked else None
 
     def debt_findings(self) -> tuple[Finding, ...]:
         """Returns a finding for each node that misses a change."""
@@ -199,8 +184,21 @@ class WatchedRing(Operations):
         )
 
 
-def _expects_another_ring(before: WorkflowState, now: WorkflowState) -> bool:
-    return (now.cluster.nodes, now.conf, now.without) != (before.cluster.nodes, before.conf, before.without)
+def voting_view(ring: Ring) -> NodeView | None:
+    """The view of a member that knows the votes, None if no member does."""
+    members = ring.members or [view.name for view in ring.nodes if view.reachable]
+    return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
+
+
+def votes_words(ring: Ring) -> list[str]:
+    """The votes of the ring on a line, none where no member tells them."""
+    view = voting_view(ring)
+    return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]
+
+
+def _files(state: WorkflowState) -> object:
+    """The fields of the state that say which ring is expected."""
+    return state.cluster.nodes, state.conf, state.without
 
 
 def _forget(change: object) -> None:

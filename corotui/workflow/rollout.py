@@ -12,8 +12,6 @@ from corotui.cluster.phrasing import format_count
 from corotui.errors import CorotuiError, RefusedError
 from corotui.rollout.execute import transaction
 from corotui.rollout.execute.run import rollout_nodes, steps_of
-from corotui.rollout.execute.transaction import ForgetPreview, raise_if_refused
-from corotui.rollout.execute.transaction import apply as apply_plan
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry
@@ -56,41 +54,27 @@ class Rollout(Operations):
             if is_done and not new_plan.is_empty:
                 self.workflow.update(progress=None)
 
-    def move_resources(self, wanted: bool) -> None:
-        """Says for later plans whether Pacemaker's resources move before a node stops, although they could run on."""
-        self.workflow.update(moves_resources=wanted)
+    async def plan_conf(self, conf: bytes) -> Plan:
+        """Returns what `replace_conf` would change. The directory and its plan stay."""
+        async with self.workflow.busy("comparing the nodes with another configuration", raises=True):
+            return await self.make_plan(conf)
 
-    async def plan_restore(self, number: int) -> Plan | None:
-        """Returns what a restore of a generation would change; None if that failed. The directory and its plan stay."""
-        with Journal(self.directory) as journal:
-            return await self.plan_conf(GenerationStore(self.directory, journal).read_conf(number))
-
-    async def plan_conf(self, conf: bytes) -> Plan | None:
-        """Returns what `replace_conf` would change; None if that failed. The directory and its plan stay."""
-        made: Plan | None = None
-        async with self.workflow.busy("comparing the nodes with another configuration"):
-            made = await self.make_plan(conf)
-        return made  # noqa: RET504 - `busy` may end the block early
-
-    def find_generation(self, number: int | None) -> int:
-        """Returns the generation to restore: `number`, or else the newest that differs from the directory's file.
+    def generation(self, number: int | None) -> tuple[int, bytes]:
+        """Returns number and corosync.conf of a generation; for None of the newest that differs from the directory's.
 
         Raises UsageError if there is none.
         """
         with Journal(self.directory) as journal:
             generations = GenerationStore(self.directory, journal)
             if number is None:
-                return generations.number_before(self.directory.read_conf())
-            generations.read_conf(number)
-        return number
+                number = generations.number_before(self.directory.read_conf())
+            return number, generations.read_conf(number)
 
     async def refresh_plan(self, conf: bytes | None = None) -> Plan:
         """Makes the plan as part of another operation, and keeps it. `conf` as for `make_plan`."""
         new_plan = await self.make_plan(conf)
         await self.workflow.members.record(new_plan)
-        changes = self.workflow.read_journal()
-        changes["plan"] = new_plan
-        self.workflow.update(**changes)
+        self.workflow.update(plan=new_plan, **self.workflow.read_journal())
         return new_plan
 
     async def make_plan(self, conf: bytes | None = None) -> Plan:
@@ -141,24 +125,20 @@ class Rollout(Operations):
                 )
             new_plan = await self.refresh_plan()
             title = f"Rollout to {format_count(len(new_plan.nodes), 'node')}" if change is None else change.title
-            await self.roll_out(new_plan, title, consents, is_last=is_last)
-            outcome = self.state.outcome
-            if change is not None and change.next_step and outcome is not None and outcome.status is RolloutStatus.DONE:
+            outcome = await self.roll_out(new_plan, title, consents, is_last=is_last)
+            if change is not None and change.next_step and outcome.status is RolloutStatus.DONE:
                 self.workflow.update(outcome=replace(outcome, next_step=change.next_step))
 
     async def restore(self, generation: int | None, consents: frozenset[Consent] = frozenset()) -> None:
-        """Puts an earlier corosync.conf, with a new config_version, into the directory and rolls it out.
+        """Rolls an earlier corosync.conf out again, with a new config_version."""
+        number, conf = self.generation(generation)
+        await self.replace_conf(conf, f"Restore of generation {number}", consents)
+
+    async def replace_conf(self, conf: bytes, title: str, consents: frozenset[Consent]) -> None:
+        """Puts another corosync.conf into the directory and rolls it out.
 
         Where the rollout leaves the nodes unchanged, the directory gets its file back as well.
         """
-        async with self.workflow.busy("going back to an earlier configuration"):
-            number = self.find_generation(generation)
-            with Journal(self.directory) as journal:
-                conf = GenerationStore(self.directory, journal).read_conf(number)
-            await self.roll_out(await self.make_plan(conf), f"Restore of generation {number}", consents)
-
-    async def replace_conf(self, conf: bytes, title: str, consents: frozenset[Consent] = frozenset()) -> None:
-        """Puts another corosync.conf into the directory and rolls it out, as `restore` does."""
         async with self.workflow.busy("rolling out"):
             await self.roll_out(await self.make_plan(conf), title, consents)
 
@@ -170,20 +150,20 @@ class Rollout(Operations):
         *,
         is_last: bool = False,
         stop: StopRequest | None = None,
-    ) -> None:
+    ) -> Outcome:
         """Rolls a plan out. The directory gets the plan's files first, and its earlier ones back if the nodes do not.
 
         `is_last`: nobody looks at facts and plan afterwards, so that the nodes need not be asked again. `stop` stops
         the rollout; None: what stops the operation does.
         """
-        raise_if_refused(new_plan, consents)
+        transaction.raise_if_refused(new_plan, consents)
         shells = await self.shells.open([*self.state.node_names, *new_plan.members.leaving_names])
-        await self._carry_out(title, self._rolled_out(new_plan, shells, consents, stop), new_plan)
-        outcome = self.state.outcome
-        if outcome is not None and outcome.status is RolloutStatus.DONE:
+        outcome = await self._carry_out(title, self._rolled_out(new_plan, shells, consents, stop), new_plan)
+        if outcome.status is RolloutStatus.DONE:
             await self.workflow.members.record(new_plan, is_done=True)
-        if not is_last and outcome is not None and outcome.status is not RolloutStatus.NOTHING:
-            await self._look_again()
+        if not is_last:
+            await self._look_again(outcome)
+        return outcome
 
     async def _rolled_out(
         self, new_plan: Plan, shells: Shells, consents: frozenset[Consent], stop: StopRequest | None
@@ -197,7 +177,7 @@ class Rollout(Operations):
             self.renew(member_edit=None)
             self.workflow.update(plan=new_plan)
         try:
-            return await apply_plan(
+            return await transaction.apply(
                 new_plan,
                 shells,
                 self.directory,
@@ -213,7 +193,7 @@ class Rollout(Operations):
                 self.saved.push_conf(before[1])
             self.take_over_files()
 
-    async def _carry_out(self, title: str, work: Awaitable[Outcome], plan: Plan | None = None) -> None:
+    async def _carry_out(self, title: str, work: Awaitable[Outcome], plan: Plan | None = None) -> Outcome:
         """Does work on the nodes; shows its progress and its outcome. `plan`: None where only the journal has it."""
         store, error = self.workflow, ""
         leaving = () if plan is None else plan.members.leaving_names
@@ -232,16 +212,18 @@ class Rollout(Operations):
                 store.update(progress=None)
             if outcome.status is RolloutStatus.DONE:
                 store.update(key_choice=NO_KEY_CHOICE, moves_resources=False)
+            return outcome
         except BaseException as failure:
             error = str(failure) or type(failure).__name__
             raise
         finally:
             progress = self.state.progress
-            store.update(**self.workflow.read_journal())
-            store.update(progress=progress and progress.ended(error), error=error)
+            store.update(progress=progress and progress.ended(error), error=error, **store.read_journal())
 
-    async def _look_again(self) -> None:
-        """Gathers the facts and makes the plan anew."""
+    async def _look_again(self, outcome: Outcome) -> None:
+        """Gathers the facts and makes the plan anew, unless nothing was done."""
+        if outcome.status is RolloutStatus.NOTHING:
+            return
         try:
             await self.workflow.nodes.refresh_facts()
             await self.refresh_plan()
@@ -249,10 +231,9 @@ class Rollout(Operations):
             # The outcome stays true even if a node has been lost since.
             self.workflow.report(Note(text=f"The nodes could not be asked again: {failure}"))
 
-    async def plan_service_change(self, request: LifecycleRequest) -> Plan | None:
-        """Returns what the request would do; None where that failed. Changes nothing but the nodes' package lists."""
-        new_plan: Plan | None = None
-        async with self.workflow.busy("asking the nodes what it would do"):
+    async def plan_service_change(self, request: LifecycleRequest) -> Plan:
+        """Returns what the request would do. Changes nothing but the nodes' package lists."""
+        async with self.workflow.busy("asking the nodes what it would do", raises=True):
             self.reload_files()
             shells = await self.shells.open()
             unknown = [node.name for node in self.state.nodes if node.name in shells.ok and not node.live]
@@ -279,7 +260,9 @@ class Rollout(Operations):
             built = {node.name: node.packages.built for node in plan.nodes if node.packages and node.packages.built}
             async with baselines_recorded(shells, self.state.facts, self.directory, built):
                 stop = self.workflow.stop_request
-                work = apply_plan(plan, shells, self.directory, self.workflow.report, consents=consents, stop=stop)
+                work = transaction.apply(
+                    plan, shells, self.directory, self.workflow.report, consents=consents, stop=stop
+                )
                 await self._carry_out(plan.title, work, plan)
 
     async def recover(self, *, undo: bool = False) -> None:
@@ -294,7 +277,11 @@ class Rollout(Operations):
                 "Removing the quorum device was interrupted, which can only be finished.",
                 next_step=f"`corotui recover` finishes it; `corotui qdevice add {change.host}` adds the device again.",
             )
-        await self._recover_rollout(undo=undo)
+        async with self.workflow.busy("finishing or undoing the interrupted rollout"):
+            with Journal(self.directory) as journal:
+                others = rollout_nodes(journal)
+            shells = await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
+            await self._look_again(await self._carry_out("Recovery", self._recovered(shells, undo=undo)))
         if change is None or self.state.error:
             return
         if change.action == "add" and not undo and not change.undo_began:
@@ -302,16 +289,6 @@ class Rollout(Operations):
             await self.workflow.qdevice.add(change.node(self.directory.read_cluster().ssh), algorithm)
         else:
             await self.workflow.qdevice.remove()
-
-    async def _recover_rollout(self, *, undo: bool) -> None:
-        """Finishes or undoes an interrupted rollout; with `undo` it is undone in any case."""
-        async with self.workflow.busy("finishing or undoing the interrupted rollout"):
-            with Journal(self.directory) as journal:
-                others = rollout_nodes(journal)
-            shells = await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
-            await self._carry_out("Recovery", self._recovered(shells, undo=undo))
-            if self.state.outcome is not None and self.state.outcome.status is not RolloutStatus.NOTHING:
-                await self._look_again()
 
     async def _recovered(self, shells: Shells, *, undo: bool) -> Outcome:
         """Recovers the rollout, then gives the directory its earlier files back unless the nodes have the new ones.
@@ -327,12 +304,10 @@ class Rollout(Operations):
             self.reload_files()
         return replace(outcome, what=f"{outcome.what} {said}".rstrip())
 
-    async def preview_forget(self) -> ForgetPreview | None:
+    async def preview_forget(self) -> transaction.ForgetPreview | None:
         """Returns what `forget` would leave on which node; None if no rollout was interrupted. Changes nothing."""
-        preview: ForgetPreview | None = None
-        async with self.workflow.busy("asking the nodes what the interrupted rollout left"):
-            preview = await transaction.preview_forget(await self.shells.open(), self.directory)
-        return preview  # noqa: RET504 - `busy` may end the block early
+        async with self.workflow.busy("asking the nodes what the interrupted rollout left", raises=True):
+            return await transaction.preview_forget(await self.shells.open(), self.directory)
 
     async def forget(self, why: str = "") -> None:
         """Closes an interrupted rollout that can be neither finished nor undone; silent nodes are left out."""

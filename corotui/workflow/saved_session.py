@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import ip_network
 from pathlib import Path
@@ -18,18 +17,6 @@ from corotui.facts.model import IpNetwork, NodeFacts, from_json, to_json
 from corotui.workflow.state import STEP_NAMES, Step
 
 _MAX_SAVED_CONFS = 50  # corosync.conf files kept for undo
-
-
-@dataclass(frozen=True, slots=True)
-class SavedState:
-    """What the last session left. Values that cannot be read any more are missing."""
-
-    step: Step
-    """The step that the operator was at."""
-    links: tuple[IpNetwork, ...]
-    """Networks of the links that the operator chose, link 0 first."""
-    facts: Mapping[str, NodeFacts]
-    """The last facts of each node, by name."""
 
 
 class SavedSession:
@@ -49,15 +36,15 @@ class SavedSession:
     def _database(self) -> StateDatabase:
         return self._directory.open_database(report=self._report)
 
-    def load(self) -> SavedState:
-        """Reads the saved state."""
+    def load(self) -> tuple[Step, tuple[IpNetwork, ...], dict[str, NodeFacts]]:
+        """Returns the step, the chosen links and the facts by node of the last session, as far as they can be read."""
         values = dict(self._database.execute("SELECT key, value FROM standing").fetchall())
         links = tuple(map(ip_network, values.get("links", "").split()))
         facts: dict[str, NodeFacts] = {}
         for node, document in self._database.execute("SELECT node, facts FROM facts").fetchall():
             with suppress(ValueError):
                 facts[node] = from_json(json.loads(document))
-        return SavedState(STEP_NAMES.get(values.get("step", ""), Step.NODES), links, facts)
+        return STEP_NAMES.get(values.get("step", ""), Step.NODES), links, facts
 
     def close(self) -> None:
         """Lets go of state.db."""

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
 from corotui.cluster.events import Connection, ProgressState, StepChanged
-from corotui.cluster.finding import COROSYNC_MISSING, by_severity
+from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
 from corotui.rollout.model import NO_KEY_CHOICE, KeyChoice
 
@@ -16,6 +16,7 @@ if TYPE_CHECKING:  # the console opens sooner without all that works on these
     from corotui.cluster.finding import Finding
     from corotui.cluster.model import Cluster
     from corotui.doctor.evidence import NodeEvidence
+    from corotui.errors import CorotuiError
     from corotui.facts.model import IpNetwork, NodeFacts
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
@@ -86,8 +87,8 @@ class NodeStatus:
     """The last facts, None before the node was asked. They may be old: see `facts.taken_at`."""
     live: bool = False
     """Whether `facts` were gathered in this session; False where they were read from state.db."""
-    next_step: str = ""
-    """What the operator can do about `error`, "" if nothing is known."""
+    failure: CorotuiError | None = None
+    """Why it could not be connected or asked, with the way out; None if it could, even if it was lost since."""
 
 
 class ProgressKind(StrEnum):
@@ -250,6 +251,10 @@ class WorkflowState:
         """Returns the findings that this step deals with."""
         return self.findings_by_step.get(step, ())
 
+    def errors_of(self, step: Step) -> list[Finding]:
+        """Returns those of its findings that are errors."""
+        return [finding for finding in self.findings_of(step) if finding.severity is Severity.ERROR]
+
     @property
     def nodes_without_corosync(self) -> tuple[str, ...]:
         """Names of the nodes whose facts show no corosync."""
@@ -308,19 +313,7 @@ class WorkflowState:
         selected.update(zip((number for number in numbers if number not in selected), new, strict=False))
         return dict(sorted(selected.items()))
 
-    def link_origin(self, link: LinkProposal) -> str:
-        """Returns why a link is selected: "in corosync.conf", "chosen", "recommended"."""
-        if any(link.network == written.network for written in self.conf_links.values()):
-            return "in corosync.conf"
-        return "chosen" if link.network in self.chosen_links else "recommended"
-
     @property
     def rollout_progress(self) -> Progress | None:
         """`progress` if it is that of a rollout, else None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
-
-    @property
-    def other_progress(self) -> Progress | None:
-        """`progress` if it is that of fixes or of an installation, else None."""
-        kinds = (ProgressKind.FIX, ProgressKind.INSTALL)
-        return self.progress if self.progress is not None and self.progress.kind in kinds else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
@@ -14,7 +14,6 @@ from typing import Any
 from corotui.cluster.events import (
     CommandEnded,
     CommandStarted,
-    Connection,
     Event,
     EventSink,
     NodeState,
@@ -35,17 +34,11 @@ _current: ContextVar[object] = ContextVar("_current", default=None)
 class StateStore:
     """Holds the current WorkflowState, which only `update` changes. Only one operation runs at a time, in `busy`."""
 
-    failures: tuple[CorotuiError, ...]
-    """Why the last operation failed; empty where it did not."""
-    node_errors: dict[str, CorotuiError]
-    """Last error of each node that has one, by name."""
-    stop_request: StopRequest
-    """Asks the operation under way (or the last one) to stop."""
-
     def __init__(self) -> None:
-        self.failures = ()
-        self.node_errors = {}
+        self.failures: tuple[CorotuiError, ...] = ()
+        """Why the last operation failed; empty where it did not."""
         self.stop_request = StopRequest()
+        """Asks the operation under way (or the last one) to stop."""
         self._state: WorkflowState | None = None
         self._subscribers: list[tuple[StateListener, EventSink]] = []
         self._listener_error: Exception | None = None
@@ -73,11 +66,6 @@ class StateStore:
         nodes = tuple(replace(node, **changes) if node.name == name else node for node in self.state.nodes)
         if nodes != self.state.nodes:
             self.update(nodes=nodes)
-
-    def fail_node(self, name: str, error: CorotuiError, **changes: Any) -> None:
-        """Keeps why a node cannot be asked, with the way out."""
-        self.node_errors[name] = error
-        self.update_node(name, connection=Connection.FAILED, error=error.what, next_step=error.next_step, **changes)
 
     def report(self, event: Event) -> None:
         """Passes an event on to all listeners, and updates connections and progress of the state from it.
@@ -134,19 +122,19 @@ class StateStore:
         """The error of each node without a connection (no answer, login or host key refused, connection lost), in the
         order of cluster.toml."""
         return {
-            node.name: self.node_errors.get(node.name)
+            node.name: node.failure
             or NodeUnreachableError(node.error or "It does not answer.", node=node.name, stage="run")
             for node in self.state.nodes
             if node.connection.is_down
         }
 
     @asynccontextmanager
-    async def busy(self, text: str) -> AsyncIterator[None]:
+    async def busy(self, text: str, *, raises: bool = False) -> AsyncIterator[None]:
         """Marks the workflow as busy with `text` until the block ends.
 
-        A failure is kept in `state.error`. RefusedError, LockedError and UsageError are raised as well. An operation
-        inside another one is part of it, and its failure ends both. A second operation beside the first raises
-        RefusedError.
+        A failure is kept in `state.error`. RefusedError, LockedError and UsageError are raised as well, and with
+        `raises` all others: an operation that has a result cannot return without it. An operation inside another one
+        is part of it, and its failure ends both. A second operation beside the first raises RefusedError.
         """
         outer, outer_since = self.state.busy, self.state.busy_since
         nested = _current.get() is self
@@ -165,9 +153,8 @@ class StateStore:
             if isinstance(error, ExceptionGroup) and error.split(CorotuiError)[1] is not None:
                 raise  # the group has an error that is no CorotuiError: a defect of corotui
             self.failures = tuple(known_errors(error))
-            self.node_errors.update({each.node: each for each in self.failures if each.node})
             self.update(error=" ".join(map(str, self.failures)))
-            if nested or all(isinstance(each, RefusedError | UsageError) for each in self.failures):
+            if raises or nested or all(isinstance(each, RefusedError | UsageError) for each in self.failures):
                 raise
         finally:
             _current.reset(token)
@@ -186,17 +173,7 @@ class StateStore:
         """Asks the operation under way to stop at its next safe point."""
         self.stop_request.request()
 
-    def prepare(self, work: Callable[[], Coroutine[object, object, None]]) -> None:
-        """Starts work that the next operation has to wait for, unless such work is under way."""
-        if self._preparation is None or self._preparation.done():
-            self._preparation = asyncio.create_task(work())
-
     async def judged(self) -> None:
         """Waits until links and findings are derived from the operator's last choice."""
         if self._preparation is not None:
             await asyncio.shield(self._preparation)
-
-    async def wait_until_idle(self) -> None:
-        """Returns when no operation is under way."""
-        await self._idle.wait()
-        await self.judged()

@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-
 from corotui.cluster.events import Connection
-from corotui.cluster.finding import COROSYNC_MISSING, Finding, Severity
+from corotui.cluster.finding import COROSYNC_MISSING
 from corotui.cluster.phrasing import format_count
 from corotui.workflow.state import Step, StepState, StepStatus, WorkflowState
 
 
 def step_statuses(state: WorkflowState) -> tuple[StepStatus, ...]:
     """Returns the status of all steps in their order, without reading `state.steps`."""
-    return tuple(_status(step, state) for step in Step)
-
-
-def _status(step: Step, state: WorkflowState) -> StepStatus:
-    state_of_step, summary = _STATUS_BY_STEP[step](state)
-    return StepStatus(step, state_of_step, summary)
+    return tuple(StepStatus(step, *status(state)) for step, status in _STATUS_BY_STEP.items())
 
 
 StateAndSummary = tuple[StepState, str]
@@ -53,7 +46,7 @@ def _lacks_facts(state: WorkflowState) -> bool:
 def _software(state: WorkflowState) -> StateAndSummary:
     if _lacks_facts(state):
         return StepState.TODO, ""
-    errors = [each for each in _errors(state.findings_of(Step.SOFTWARE)) if each.code != COROSYNC_MISSING]
+    errors = [each for each in state.errors_of(Step.SOFTWARE) if each.code != COROSYNC_MISSING]
     if errors:
         return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
     if awaited := [f"{package} on {len(nodes)} of {len(state.nodes)}" for package, nodes in state.awaited.items()]:
@@ -65,7 +58,7 @@ def _software(state: WorkflowState) -> StateAndSummary:
 
 
 def _network(state: WorkflowState) -> StateAndSummary:
-    errors = _errors(state.findings_of(Step.NETWORK))
+    errors = state.errors_of(Step.NETWORK)
     if errors:
         return StepState.NEEDS_ATTENTION, errors[0].what[:40]
     if state.chosen_links:
@@ -83,7 +76,7 @@ def _network(state: WorkflowState) -> StateAndSummary:
 def _configuration(state: WorkflowState) -> StateAndSummary:
     if state.conf is None:
         return StepState.TODO, "proposed" if state.proposed_conf is not None else ""
-    errors = _errors(state.findings_of(Step.CONFIGURATION))
+    errors = state.errors_of(Step.CONFIGURATION)
     return (
         (StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix")
         if errors
@@ -118,18 +111,13 @@ def _in_force(state: WorkflowState) -> bool:
 
 
 def _ring(state: WorkflowState) -> StateAndSummary:
-    ring = state.ring
-    if ring is None:
+    """Without words: the top line of the console has them."""
+    if state.ring is None:
         return StepState.TODO, ""
-    members = f"{ring.member_count} members"
-    if ring.healthy:
-        return StepState.DONE, members
-    if not ring.is_heard:
-        return StepState.NEEDS_ATTENTION, "no node answers"
-    return StepState.NEEDS_ATTENTION, members if ring.quorate else f"{ring.quorum_words}, {members}"
+    return StepState.DONE if state.ring.healthy else StepState.NEEDS_ATTENTION, ""
 
 
-_STATUS_BY_STEP: Mapping[Step, Callable[[WorkflowState], StateAndSummary]] = {
+_STATUS_BY_STEP = {
     Step.NODES: _nodes,
     Step.SOFTWARE: _software,
     Step.NETWORK: _network,
@@ -137,7 +125,3 @@ _STATUS_BY_STEP: Mapping[Step, Callable[[WorkflowState], StateAndSummary]] = {
     Step.ROLLOUT: _rollout,
     Step.RING: _ring,
 }
-
-
-def _errors(findings: tuple[Finding, ...]) -> list[Finding]:
-    return [finding for finding in findings if finding.severity is Severity.ERROR]

@@ -34,8 +34,8 @@ class Workflow(StateStore):
     """The state of one cluster, its connections, and the one operation under way.
 
     Operations that are not async save at once, without a network. They return before links and findings are derived
-    anew; `judged` waits for that. Async operations set `state.busy` and keep a failure in the state; they raise only
-    RefusedError, LockedError and UsageError.
+    anew; `judged` waits for that. Async operations set `state.busy` and keep a failure in the state; those without a
+    result raise only RefusedError, LockedError and UsageError.
     """
 
     def __init__(self, directory: Directory, *, prompter: Prompter) -> None:
@@ -103,14 +103,15 @@ class Workflow(StateStore):
 
     def load(self, *, judge: bool = True) -> None:
         """Reads the directory and the saved state, without a network. `judge`: whether to derive links and findings."""
-        cluster, saved, conf = self.directory.read_cluster(), self.saved.load(), self.directory.read_conf()
+        cluster, conf = self.directory.read_cluster(), self.directory.read_conf()
+        step, links, facts = self.saved.load()
         self._state = WorkflowState(
             cluster=cluster,
             directory=str(self.directory.path),
-            step=saved.step,
+            step=step,
             steps=(),
-            nodes=tuple(NodeStatus(node.name, facts=saved.facts.get(node.name)) for node in cluster.nodes),
-            chosen_links=saved.links if conf is None else (),
+            nodes=tuple(NodeStatus(node.name, facts=facts.get(node.name)) for node in cluster.nodes),
+            chosen_links=links if conf is None else (),
             conf=conf,
         )
         self.update()
@@ -137,7 +138,8 @@ class Workflow(StateStore):
         except RuntimeError:
             self.update(**self._judgement(self.state))
         else:
-            self.prepare(self.judge_aside)
+            if self._preparation is None or self._preparation.done():
+                self._preparation = asyncio.create_task(self.judge_aside())
 
     async def judge_aside(self) -> None:
         """Derives links and findings in a thread: the firewall of one node may have 1,600 rules."""
@@ -167,7 +169,8 @@ class Workflow(StateStore):
     async def close(self) -> None:
         """Waits until the operation under way is at a safe point, then closes the connections."""
         self.stop()
-        await self.wait_until_idle()
+        await self._idle.wait()
+        await self.judged()
         await self.shells.close()
         self.saved.close()
 

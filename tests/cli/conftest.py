@@ -8,11 +8,12 @@ import pytest
 
 from corotui.cluster.model import Node, Ssh
 from corotui.directory import Directory
+from tests.support.command_line import run
 from tests.support.described_documents import _described_documents
 from tests.support.rollout.fixtures import conf, directory, formed, machines
 from tests.support.rollout.voting_ring import running
 
-__all__ = ["_described_documents", "conf", "directory", "formed", "machines", "running"]
+__all__ = ["_described_documents", "conf", "directory", "formed", "machines", "run", "running"]
 
 
 @pytest.fixture
@@ -21,3 +22,8 @@ def no_sshd(tmp_path: Path) -> str:
     made = Directory.create(tmp_path / "db", "db")
     made.add_node(Node("a", "127.0.0.1", ssh=Ssh(port=1)))
     return str(made.path)
+
+
+@pytest.fixture(autouse=True)
+def _no_cluster_is_known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))

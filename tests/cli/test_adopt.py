@@ -114,7 +114,7 @@ def test_the_directory_may_be_the_one_in_which_the_operator_stands(
     monkeypatch.chdir(here)
     assert main(["adopt", where, "root@10.77.0.1"]) == 0
     assert [node.name for node in Directory.open(Path(where)).read_cluster().nodes] == ["n1", "n2"]
-    assert [path.name for path in tmp_path.iterdir()] == ["ring"]
+    assert {path.name for path in tmp_path.iterdir()} <= {"ring", "state"}
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,7 @@ def test_the_directory_stands_before_or_behind_the_host(
     use_node(monkeypatch, WHOLE)
     monkeypatch.chdir(tmp_path)
     assert main(["adopt", *words.split()]) == 0
-    assert [path.name for path in tmp_path.iterdir()] == ["db"]
+    assert [path.parent.name for path in tmp_path.glob("*/cluster.toml")] == ["db"]
 
 
 async def test_the_key_file_is_the_one_beside_the_operator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

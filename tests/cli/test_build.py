@@ -1,34 +1,29 @@
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from corotui.cli.commands.build import build_options, platform_lines
-from corotui.cli.main import main
 from corotui.cli.verbs import VERBS
 from corotui.cluster.model import Cluster, Install, InstallMethod
+from tests.support.command_line import CommandLine
 
 
-def test_the_releases_are_listed_without_a_cluster(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["build", "--list"]) == 0
-    lines = capsys.readouterr().out.splitlines()
+def test_the_releases_are_listed_without_a_cluster(run: CommandLine) -> None:
+    lines = run("build", "--list").out.splitlines()
     assert any(
         line.split()[:2] == ["corosync", "3.1.7"] and "with libqb 2.0.6, kronosnet 1.25" in line for line in lines
     )
     assert any("1.4.2" in line and "--sha256" in line for line in lines)
     old = next(place for place, line in enumerate(lines) if line.split()[:2] == ["kronosnet", "1.31"])
     assert lines[old + 1].strip() == "has CVE-2026-15811, CVE-2026-15812, CVE-2026-15813 (fixed in 1.35)"
-    assert main(["build", "--list", "--json"]) == 0
-    found = json.loads(capsys.readouterr().out)["releases"]
+    found = run.json("build", "--list")["releases"]
     known = {(one["component"], one["version"]): one for one in found}
     assert known["corosync", "3.1.7"]["goes_with"]["libqb"] == "2.0.6"
     assert known["kronosnet", "1.35"]["vulnerabilities"] == []
 
 
-def test_an_archive_needs_its_sum(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["build", "--archive", "corosync-1.4.2.tar.gz"]) == 2
-    assert "--sha256" in capsys.readouterr().err
+def test_an_archive_needs_its_sum(run: CommandLine) -> None:
+    assert "--sha256" in run("build", "--archive", "corosync-1.4.2.tar.gz", code=2).err
 
 
 @pytest.mark.parametrize(("given", "built"), [([], "3.1.99"), (["--corosync", "3.1.8"], "3.1.8")])

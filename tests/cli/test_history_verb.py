@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import csv
-import json
 import time
 from pathlib import Path
 
 import pytest
 
-from corotui.cli.main import main
 from corotui.cluster.phrasing import parse_past
 from corotui.directory import Directory
 from corotui.errors import UsageError
@@ -18,6 +16,7 @@ from corotui.ring.history.store import HistoryEntry, RingHistory, Watched, make_
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring, RingEvent
 from corotui.rollout.history.journal import Journal
+from tests.support.command_line import CommandLine
 from tests.support.ring_outputs import node_view
 
 NAMES = ("node1", "node2", "node3")
@@ -46,13 +45,8 @@ def watched(tmp_path: Path) -> tuple[str, float]:
     return str(directory.path), now
 
 
-def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
-    assert main(["history", *arguments]) == 0
-    return capsys.readouterr().out
-
-
-def test_changes_and_gaps_in_their_order(watched: tuple[str, float], capsys: pytest.CaptureFixture[str]) -> None:
-    lines = [line for line in run(capsys, watched[0]).splitlines() if line[2] == ":"]
+def test_changes_and_gaps_in_their_order(watched: tuple[str, float], run: CommandLine) -> None:
+    lines = [line for line in run("history", watched[0]).out.splitlines() if line[2] == ":"]
     words = ("node3 joined", "nobody looked", "=node3 left", "nobody looked")
     assert len(lines) == 4
     assert all(word in line for word, line in zip(words, lines, strict=True))
@@ -60,61 +54,57 @@ def test_changes_and_gaps_in_their_order(watched: tuple[str, float], capsys: pyt
     assert lines[3].endswith("until now")
 
 
-def test_what_was_done_stands_with_who_did_it(watched: tuple[str, float], capsys: pytest.CaptureFixture[str]) -> None:
+def test_what_was_done_stands_with_who_did_it(watched: tuple[str, float], run: CommandLine) -> None:
     with Journal(Directory.open(watched[0])) as journal:
         journal.begin("Restart of node3", {"operator": "kim@bastion"})
-    line = run(capsys, watched[0]).splitlines()[-1]
+    line = run("history", watched[0]).out.splitlines()[-1]
     assert "Restart of node3" in line
     assert line.endswith("by kim@bastion")
-    (done,) = json.loads(run(capsys, watched[0], "--json"))["runs"]
+    (done,) = run.json("history", watched[0])["runs"]
     assert (done["text"], done["detail"]) == ("Restart of node3", "by kim@bastion")
 
 
-def test_a_moment_in_which_nobody_looked_is_not_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_moment_in_which_nobody_looked_is_not_told(tmp_path: Path, run: CommandLine) -> None:
     directory, now = Directory.create(tmp_path / "db", "db"), time.time()
     with RingHistory(directory) as history:
         for ago in (40, 30, 10):
             history.write(HistoryEntry(Watched(now - ago, now - ago + 5)))
-    assert run(capsys, str(directory.path)) == ""
+    assert run("history", str(directory.path)).out == ""
 
 
-def test_since_leaves_out_what_is_older(watched: tuple[str, float], capsys: pytest.CaptureFixture[str]) -> None:
-    document = json.loads(run(capsys, watched[0], "--since", "4h", "--json"))
+def test_since_leaves_out_what_is_older(watched: tuple[str, float], run: CommandLine) -> None:
+    document = run.json("history", watched[0], "--since", "4h")
     assert [event["text"] for event in document["events"]] == ["=node3 left"]
     assert [gap["ended"] is None for gap in document["gaps"]] == [False, True]
 
 
-def test_csv_has_no_formulas(watched: tuple[str, float], capsys: pytest.CaptureFixture[str]) -> None:
-    rows = list(csv.DictReader(run(capsys, watched[0], "--csv").splitlines()))
+def test_csv_has_no_formulas(watched: tuple[str, float], run: CommandLine) -> None:
+    rows = list(csv.DictReader(run("history", watched[0], "--csv").out.splitlines()))
     assert [row["event"] for row in rows] == ["node3 joined", "nobody looked", "'=node3 left", "nobody looked"]
     assert rows[0]["detail"] == "2 members, quorum kept"
 
 
-def test_the_state_at_a_moment_is_marked_as_past(
-    watched: tuple[str, float], capsys: pytest.CaptureFixture[str]
-) -> None:
-    text = run(capsys, watched[0], "--at", "150m")
+def test_the_state_at_a_moment_is_marked_as_past(watched: tuple[str, float], run: CommandLine) -> None:
+    text = run("history", watched[0], "--at", "150m").out
     assert text.startswith("The past: ")
     assert "Nobody looked" not in text
     assert "db: not healthy, 2 of 3 nodes in the ring, quorate" in text
     assert "What was found then:" in text
 
 
-def test_the_state_in_a_gap_says_so(watched: tuple[str, float], capsys: pytest.CaptureFixture[str]) -> None:
-    text = run(capsys, watched[0], "--at", "5h")
+def test_the_state_in_a_gap_says_so(watched: tuple[str, float], run: CommandLine) -> None:
+    text = run("history", watched[0], "--at", "5h").out
     assert "Nobody looked at that time." in text
     assert "db: healthy, 3 of 3" in text
-    document = json.loads(run(capsys, watched[0], "--at", "5h", "--json"))
+    document = run.json("history", watched[0], "--at", "5h")
     assert document["gap"]["ended"] == pytest.approx(watched[1] - 3 * HOUR)
     assert document["ring"]["members"] == list(NAMES)
 
 
-def test_what_is_not_known(watched: tuple[str, float], tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["history", watched[0], "--at", "2d"]) == 1
-    assert "nobody had looked yet" in capsys.readouterr().err
+def test_what_is_not_known(watched: tuple[str, float], tmp_path: Path, run: CommandLine) -> None:
+    assert "nobody had looked yet" in run("history", watched[0], "--at", "2d", code=1).err
     other = Directory.create(tmp_path / "other", "other")
-    assert main(["history", str(other.path)]) == 1
-    assert "corotui watch --record" in capsys.readouterr().err
+    assert "corotui watch --record" in run("history", other.path, code=1).err
     assert not other.state_dir.joinpath("history.db").exists()
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -17,41 +16,24 @@ from corotui.cli.verbs import VERBS
 from corotui.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, FileError, HostKeyError, NodeUnreachableError, RefusedError, WorkError
-
-
-def corotui(*arguments: str, cwd: Path | None = None) -> subprocess.CompletedProcess[str]:
-    """The command line as an operator has it, without a terminal."""
-    return subprocess.run(
-        [sys.executable, "-m", "corotui", *arguments],
-        capture_output=True,
-        text=True,
-        stdin=subprocess.DEVNULL,
-        cwd=cwd,
-        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])},
-        timeout=60,
-        check=False,
-    )
+from tests.support.command_line import CommandLine, in_shell
 
 
 def test_version() -> None:
-    assert corotui("--version").stdout == f"corotui {__version__}\n"
+    assert in_shell("--version").stdout == f"corotui {__version__}\n"
 
 
 def test_warnings_of_libraries_are_not_printed(no_sshd: str) -> None:
-    done = corotui("status", no_sshd)  # connects, so it imports asyncssh and cryptography
+    done = in_shell(f"status {no_sshd}")  # connects, so it imports asyncssh and cryptography
     assert "a cannot be reached" in done.stdout
     assert done.stderr == ""
 
 
-def test_help_names_every_verb() -> None:
-    text = corotui("--help").stdout
-    for verb in VERBS:
-        assert f"\n    {verb}" in text
-
-
-def test_help_fits_a_terminal_of_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_help_names_every_verb_and_fits_80_columns(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-    text = "".join([corotui("--help").stdout, *manual_pages().values()])
+    run("--help")
+    assert [verb for verb in VERBS if f"\n    {verb}" not in run.out] == []
+    text = "".join([run.out, *manual_pages().values()])
     assert [line for line in text.replace("\\-", "-").splitlines() if len(line) > 80 and line[:1] == " "] == []
 
 
@@ -60,46 +42,37 @@ def test_help_fits_a_terminal_of_80_columns(monkeypatch: pytest.MonkeyPatch) -> 
     [(["stauts"], "`corotui status`"), (["aply", "db", "--yes"], "`corotui apply`"), (["web7"], "`corotui new web7`")],
 )
 def test_a_word_that_is_neither_verb_nor_directory(
-    words: list[str], answer: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    words: list[str], answer: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    assert main(words) == 2
-    assert answer in capsys.readouterr().err
+    assert answer in run(*words, code=2).err
 
 
 @pytest.mark.parametrize("words", [["status"], ["status", "db"], ["new", "db"]])
 def test_a_working_directory_that_was_deleted_is_no_defect(
-    words: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    words: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     (tmp_path / "gone").mkdir()
     monkeypatch.chdir(tmp_path / "gone")
     (tmp_path / "gone").rmdir()
-    assert main(words) == 2
-    assert capsys.readouterr().err == "The working directory was deleted. Change to one that exists.\n"
+    assert run(*words, code=2).err == "The working directory was deleted. Change to one that exists.\n"
 
 
-def test_console_without_a_terminal_says_what_does_the_same(tmp_path: Path) -> None:
-    done = corotui(str(tmp_path))
-    assert done.returncode == 2
-    assert "corotui apply" in done.stderr or "`plan` and `apply`" in done.stderr
-    assert "Traceback" not in done.stderr
+def test_console_without_a_terminal_says_what_does_the_same(tmp_path: Path, run: CommandLine) -> None:
+    assert "`plan` and `apply`" in run(tmp_path, code=2).err
 
 
 @pytest.mark.parametrize("verb", ["status", "build", "apply"])
-def test_a_directory_that_is_none_is_one_line(verb: str, tmp_path: Path) -> None:
-    done = corotui(verb, str(tmp_path))
-    assert done.returncode == 2
-    assert len(done.stderr.strip().splitlines()) == 1
-    assert "cluster.toml" in done.stderr
+def test_a_directory_that_is_none_is_one_line(verb: str, tmp_path: Path, run: CommandLine) -> None:
+    (line,) = run(verb, tmp_path, code=2).err.splitlines()
+    assert "cluster.toml" in line
 
 
-def test_bad_cluster_toml_names_file_line_and_key(tmp_path: Path) -> None:
+def test_bad_cluster_toml_names_file_line_and_key(tmp_path: Path, run: CommandLine) -> None:
     (tmp_path / "cluster.toml").write_text('[cluster]\nname = "db"\n\n[[node]]\nname = "a"\nhost = 7\n')
-    done = corotui("status", "--json", str(tmp_path))
-    assert done.returncode == 2
-    assert "cluster.toml:6: " in done.stderr
-    assert "host" in done.stderr
-    error = json.loads(done.stdout)
+    error = run.json("status", tmp_path, code=2)
+    assert "cluster.toml:6: " in run.err
+    assert "host" in run.err
     assert (error["line"], error["exit_code"]) == (6, 2)
 
 
@@ -117,14 +90,13 @@ def test_bad_cluster_toml_names_file_line_and_key(tmp_path: Path) -> None:
     ],
 )
 def test_errors_become_exit_codes(
-    error: BaseException, code: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+    error: BaseException, code: int, monkeypatch: pytest.MonkeyPatch, run: CommandLine, tmp_path: Path
 ) -> None:
-    async def run(*_: object) -> int:
+    async def new(*_: object) -> int:
         raise error
 
-    monkeypatch.setattr("corotui.cli.commands.clusters.new", run)
-    assert main(["new", str(tmp_path / "x")]) == code
-    assert "Traceback" not in capsys.readouterr().err
+    monkeypatch.setattr("corotui.cli.commands.clusters.new", new)
+    assert "Traceback" not in run("new", tmp_path / "x", code=code).err
 
 
 def test_a_shell_takes_the_command_that_opens_a_new_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -135,23 +107,21 @@ def test_a_shell_takes_the_command_that_opens_a_new_cluster(tmp_path: Path, caps
 
 @pytest.mark.parametrize("nodes", [["root@10.0.0.5", "root@10.0.0.5"], ["a b"], ["a=10.0.0.1", "a=10.0.0.2"]])
 def test_a_new_cluster_with_nodes_that_cannot_be_is_not_begun(
-    nodes: list[str], capsys: pytest.CaptureFixture[str], tmp_path: Path
+    nodes: list[str], run: CommandLine, tmp_path: Path
 ) -> None:
-    assert main(["new", str(tmp_path / "x"), *nodes]) == 2
-    assert "Nothing was changed." in capsys.readouterr().err
+    assert "Nothing was changed." in run("new", tmp_path / "x", *nodes, code=2).err
     assert not (tmp_path / "x").exists()
 
 
 def test_a_defect_is_reported_beside_errors_that_are_known(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+    monkeypatch: pytest.MonkeyPatch, run: CommandLine, tmp_path: Path
 ) -> None:
-    async def run(*_: object) -> int:
+    async def new(*_: object) -> int:
         raise ExceptionGroup("several nodes", [RefusedError("it is too old", node="a"), ZeroDivisionError("by zero")])
 
-    monkeypatch.setattr("corotui.cli.commands.clusters.new", run)
+    monkeypatch.setattr("corotui.cli.commands.clusters.new", new)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    assert main(["new", str(tmp_path / "x"), "--quiet"]) == 4
-    text = capsys.readouterr().err
+    text = run("new", tmp_path / "x", "--quiet", code=4).err
     assert "a: it is too old." in text
     (kept,) = tmp_path.glob("corotui-*.txt")
     assert f"This is a defect of corotui (details in {kept}): " in text
@@ -165,30 +135,18 @@ def test_a_defect_is_reported_beside_errors_that_are_known(
 )
 @pytest.mark.parametrize("buffered", ["", "1"])
 def test_a_full_disk_behind_the_output_is_no_defect(line: str, buffered: str) -> None:
-    with Path("/dev/full").open("w") as full:
-        done = subprocess.run(
-            [sys.executable, "-m", "corotui", *line.split()],
-            stdout=full,
-            stderr=subprocess.PIPE,
-            text=True,
-            env={**os.environ, "PYTHONUNBUFFERED": buffered},
-            timeout=60,
-            check=False,
-        )
+    done = in_shell(f"{line} >/dev/full", PYTHONUNBUFFERED=buffered)
     assert done.stderr == "The output could not be written: No space left on device.\n"
     assert done.returncode == 1
 
 
 @pytest.mark.parametrize("line", ["explain", "--nonsense", "plan --nonsense", "qdevice add", "conf check"])
-def test_wrong_arguments_are_a_document_too(line: str, capsys: pytest.CaptureFixture[str]) -> None:
-    for json_too in (False, True):
-        assert main([*line.split(), *(["--json"] if json_too else [])]) == 2
-        said = capsys.readouterr()
-        assert "--help` names the arguments." in said.err
-        assert bool(said.out) is json_too
-    document = json.loads(said.out)
+def test_wrong_arguments_are_a_document_too(line: str, run: CommandLine) -> None:
+    assert run(*line.split(), code=2).out == ""
+    assert "--help` names the arguments." in run.err
+    document = run.json(*line.split(), code=2)
     assert (document["error"], document["exit_code"]) == ("UsageError", 2)
-    assert document["what"] in said.err
+    assert document["what"] in run.err
 
 
 @pytest.mark.parametrize(
@@ -201,15 +159,16 @@ def test_json_may_stand_before_and_after_a_subcommand(line: str) -> None:
     assert "json" not in VERBS[verb].parser().parse_args(words)
 
 
+@pytest.mark.parametrize(
+    "line", ["member remove db --dead n3", "member rename db --yes n1 n2", "link remove db -q 1", "restart db --yes n1"]
+)
+def test_an_option_may_stand_behind_the_directory(line: str) -> None:
+    verb, *words = line.split()
+    assert VERBS[verb].parser().parse_words(words).directory == "db"
+
+
 def test_a_reader_that_goes_away_is_no_fault() -> None:
-    done = subprocess.run(
-        ["sh", "-c", f"{sys.executable} -m corotui --help | head -n 1"],
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
-    assert "Traceback" not in done.stderr
+    assert "Traceback" not in in_shell("--help | head -n 1").stderr
 
 
 _HIDE_LINUX = """
@@ -304,7 +263,6 @@ asyncio.run(look())
 
 
 def test_a_known_cluster_opens_by_its_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")
     made = Directory.create(tmp_path / "clusters" / "prod", "web").path

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 from dataclasses import replace
@@ -21,6 +20,7 @@ from corotui.rollout.execute.transaction import end_with_ring
 from corotui.rollout.members import MemberRegistry, MemberState
 from corotui.rollout.model import Outcome, Plan
 from corotui.workflow.rollout import LifecycleRequest, Rollout
+from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.voting_ring import commands
@@ -28,44 +28,40 @@ from tests.support.states import facts
 
 
 @pytest.fixture(autouse=True)
-def on_machines(machines: dict[str, Machine], monkeypatch: pytest.MonkeyPatch) -> None:
-    gather = gatherer(lambda name: facts(name, corosync="3.1.7"))
-    use(connect=FakeConnections(machines), gather_facts=gather)
+def on_machines(machines: dict[str, Machine]) -> None:
+    use(connect=FakeConnections(machines), gather_facts=gatherer(facts))
 
 
-def test_the_list_says_who_is_and_was_a_member(directory: Directory, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["member", "list", str(directory.path)]) == 0
-    assert "No node was seen" in capsys.readouterr().err
+@pytest.fixture
+def applied(directory: Directory, run: CommandLine) -> Directory:
+    """The directory, once its ring runs."""
+    run("apply", directory.path, "--yes")
+    return directory
+
+
+def test_the_list_says_who_is_and_was_a_member(directory: Directory, run: CommandLine) -> None:
+    assert "No node was seen" in run("member", "list", directory.path).err
     registry = MemberRegistry(directory)
     registry.record_members([Node("node1", "10.0.0.1"), Node("node3", "10.0.0.3")], {"node1": 1, "node3": 3})
     registry.mark("node3", MemberState.LEFT)
     registry.add_debts(["node1"], run=1, generation=4)
-    assert main(["member", "list", str(directory.path), "--json"]) == 0
-    rows = json.loads(capsys.readouterr().out)["members"]
+    rows = run.json("member", "list", directory.path)["members"]
     assert [(row["name"], row["nodeid"], row["state"], row["misses"]) for row in rows] == [
         ("node1", 1, "member", 4),
         ("node3", 3, "left", None),
     ]
-    assert main(["member", "list", str(directory.path)]) == 0
-    assert "misses generation 4" in capsys.readouterr().out
+    assert "misses generation 4" in run("member", "list", directory.path).out
 
 
-def test_a_removal_is_asked_for_and_done(
-    directory: Directory, machines: dict[str, Machine], capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert main(["apply", str(directory.path), "--yes"]) == 0
-    before = directory.read_conf()
-    capsys.readouterr()
-    assert main(["member", "remove", str(directory.path), "node3"]) == 4
-    shown = capsys.readouterr()
-    assert "node3 leaves the cluster first" in shown.out
-    assert "two_node is set" in shown.out
-    assert directory.read_conf() == before
-    assert main(["member", "remove", str(directory.path), "node3", "--yes", "--json"]) == 0
-    last = json.loads(capsys.readouterr().out.splitlines()[-1])
+def test_a_removal_is_asked_for_and_done(applied: Directory, machines: dict[str, Machine], run: CommandLine) -> None:
+    before = applied.read_conf()
+    assert "node3 leaves the cluster first" in run("member", "remove", applied.path, "node3", code=4).out
+    assert "two_node is set" in run.out
+    assert applied.read_conf() == before
+    last = run.json("member", "remove", applied.path, "node3", "--yes")
     assert (last["result"], last["healthy"]) == ("done", True)
     assert not machines["node3"].running
-    assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2"]
+    assert [node.name for node in applied.read_cluster().nodes] == ["node1", "node2"]
 
 
 @pytest.mark.parametrize(
@@ -78,64 +74,50 @@ def test_a_removal_is_asked_for_and_done(
     ],
 )
 def test_a_dry_run_shows_and_changes_nothing(
-    words: str, said: str, directory: Directory, machines: dict[str, Machine], capsys: pytest.CaptureFixture[str]
+    words: str, said: str, applied: Directory, machines: dict[str, Machine], run: CommandLine
 ) -> None:
-    assert main(["apply", str(directory.path), "--yes"]) == 0
-    before = directory.read_conf(), [*map(commands, machines.values())]
-    capsys.readouterr()
-    assert main([*words.replace("DIR", str(directory.path)).split(), "--yes", "--dry-run"]) == 0
-    assert said in capsys.readouterr().out
-    assert (directory.read_conf(), [*map(commands, machines.values())]) == before
+    before = applied.read_conf(), [*map(commands, machines.values())]
+    assert said in run(*words.replace("DIR", str(applied.path)).split(), "--yes", "--dry-run").out
+    assert (applied.read_conf(), [*map(commands, machines.values())]) == before
 
 
-def test_a_link_comes_and_goes_in_one_rollout(directory: Directory, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_link_comes_and_goes_in_one_rollout(directory: Directory, run: CommandLine) -> None:
     def with_two_links(name: str) -> NodeFacts:
         made = facts(name, corosync="3.1.7")
         second = Interface("eth1", mtu=1500, up=True, addresses=(Address(ip_address(f"10.78.0.{name[-1]}"), 24),))
         return replace(made, interfaces=(*made.interfaces, second))
 
     use(gather_facts=gatherer(with_two_links))
-    assert main(["apply", str(directory.path), "--yes"]) == 0
+    run("apply", directory.path, "--yes")
     for words, links in (
         ("remove 10.78.0.0/24", {0}),
         ("add 10.78.0.0/24", {0, 1}),
         ("remove 0", {1}),
     ):
         verb, link = words.split()
-        assert main(["link", verb, str(directory.path), link, "--yes"]) == 0, capsys.readouterr().err
+        run("link", verb, directory.path, link, "--yes")
         assert {link for node in conf_nodes(parse(directory.read_conf() or b"")) for link in node.addresses} == links
-    assert main(["link", "remove", str(directory.path), "1", "--yes"]) == 2
-    assert "keeps at least one link" in capsys.readouterr().err
+    assert "keeps at least one link" in run("link", "remove", directory.path, "1", "--yes", code=2).err
 
 
 def test_a_removal_is_told_where_the_new_key_is_refused(
-    directory: Directory,
-    machines: dict[str, Machine],
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
+    applied: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def refuse(*_: object) -> None:
         raise RefusedError("Pacemaker runs there.", node="node1", next_step="Say --allow-pacemaker if that may be.")
 
-    assert main(["apply", str(directory.path), "--yes"]) == 0
-    capsys.readouterr()
     monkeypatch.setattr("corotui.workflow.rollout.Rollout.plan_service_change", refuse)
     words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]
-    assert main(["member", "remove", str(directory.path), "node3", *words]) == 1
-    said = capsys.readouterr().err
+    said = run("member", "remove", applied.path, "node3", *words, code=1).err
     assert "node1: Pacemaker runs there. Say --allow-pacemaker if that may be." in said
     assert "corotui key rotate" in said
     assert "Nothing was changed" not in said
-    assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2"]
+    assert [node.name for node in applied.read_cluster().nodes] == ["node1", "node2"]
 
 
 @pytest.mark.parametrize("moment", ["the removal", "the plan of the new key"])
 def test_no_new_key_is_made_after_a_request_to_stop(
-    moment: str,
-    directory: Directory,
-    machines: dict[str, Machine],
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
+    moment: str, applied: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def interrupt_removal(*arguments: Any) -> Outcome:
         os.kill(os.getpid(), signal.SIGINT)
@@ -148,8 +130,6 @@ def test_no_new_key_is_made_after_a_request_to_stop(
     async def change_services(*_: object) -> None:
         pytest.fail("all nodes would be restarted")
 
-    assert main(["apply", str(directory.path), "--yes"]) == 0
-    capsys.readouterr()
     plan_service_change = Rollout.plan_service_change
     if moment == "the removal":
         monkeypatch.setattr("corotui.rollout.execute.transaction.end_with_ring", interrupt_removal)
@@ -157,11 +137,10 @@ def test_no_new_key_is_made_after_a_request_to_stop(
         monkeypatch.setattr(Rollout, "plan_service_change", interrupt_plan)
     monkeypatch.setattr(Rollout, "change_services", change_services)
     words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]
-    assert main(["member", "remove", str(directory.path), "node3", *words]) == 130
-    said = capsys.readouterr().err
+    said = run("member", "remove", applied.path, "node3", *words, code=130).err
     assert "Stopped before a new key was made." in said
     assert "the ring accepts the old key of node3" in said
-    assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2"]
+    assert [node.name for node in applied.read_cluster().nodes] == ["node1", "node2"]
 
 
 @pytest.mark.parametrize(
@@ -175,12 +154,11 @@ def test_no_new_key_is_made_after_a_request_to_stop(
     ],
 )
 def test_what_cannot_be_done_changes_nothing(
-    words: list[str], said: str, directory: Directory, conf: bytes, capsys: pytest.CaptureFixture[str]
+    words: list[str], said: str, directory: Directory, conf: bytes, run: CommandLine
 ) -> None:
     directory.write_conf(conf)
     toml = directory.cluster_toml.read_bytes()
-    assert main(["member", words[0], str(directory.path), *words[1:], "--yes"]) == 2
-    assert said in capsys.readouterr().err
+    assert said in run("member", words[0], directory.path, *words[1:], "--yes", code=2).err
     assert (directory.read_conf(), directory.cluster_toml.read_bytes()) == (conf, toml)
 
 
@@ -199,19 +177,18 @@ def test_a_new_node_may_need_a_key_of_its_own(directory: Directory, monkeypatch:
 
 @pytest.mark.parametrize("words", [["key", "rotate", "--yes"], ["restart", "--together"]])
 def test_a_refusal_is_said_once(
-    words: list[str], directory: Directory, running: dict[str, Machine], capsys: pytest.CaptureFixture[str]
+    words: list[str], directory: Directory, running: dict[str, Machine], run: CommandLine
 ) -> None:
-    assert main([*words, "-C", str(directory.path)]) == 4
-    shown = capsys.readouterr()
-    assert (shown.out + shown.err).count("The ring loses quorum") == 1
-    assert "Say --allow-quorum-loss" in shown.err
+    run(*words, "-C", directory.path, code=4)
+    assert (run.out + run.err).count("The ring loses quorum") == 1
+    assert "Say --allow-quorum-loss" in run.err
     assert not any(commands(machine) for machine in running.values())
 
 
 @pytest.mark.usefixtures("running")
 @pytest.mark.parametrize("yes", [True, False])
 def test_a_consent_is_asked_for_on_a_terminal_unless_yes_is_said(
-    yes: bool, directory: Directory, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    yes: bool, directory: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def decline(*_: object) -> None:
         return None
@@ -219,7 +196,6 @@ def test_a_consent_is_asked_for_on_a_terminal_unless_yes_is_said(
     for module in ("output", "prompts", "commands.rollout"):
         monkeypatch.setattr(f"corotui.cli.{module}.has_terminal", lambda: True)
     monkeypatch.setattr("corotui.cli.output.read_line", decline)
-    assert main(["key", "rotate", "-C", str(directory.path), "--quiet", *(["--yes"] if yes else [])]) == 4
-    said = capsys.readouterr().err
+    said = run("key", "rotate", "-C", directory.path, "--quiet", *(["--yes"] if yes else []), code=4).err
     assert said.startswith("The ring loses quorum")
     assert ("Go on all the same? [y/N]" in said) is not yes

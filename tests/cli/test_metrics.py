@@ -16,12 +16,11 @@ from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.registry import Collector
 
 from corotui.cli.commands.metrics import _served, ring_metrics
-from corotui.cli.main import main
-from corotui.cluster.model import Node
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import DeviceView, Ring
+from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.programs import unpacked
 from tests.support.ring_outputs import node_view
@@ -114,9 +113,8 @@ def test_promtool_accepts_it(tmp_path: Path) -> None:
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 
-def test_the_dashboard_asks_for_metrics_that_there_are(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["serve-metrics", "--dashboard"]) == 0
-    dashboard = json.loads(capsys.readouterr().out)
+def test_the_dashboard_asks_for_metrics_that_there_are(run: CommandLine) -> None:
+    dashboard = json.loads(run("serve-metrics", "--dashboard").out)
     asked = set(re.findall(r"ha_cluster_corosync_\w+", json.dumps(dashboard["panels"])))
     there = {line.partition("{")[0] for line in text(RING).splitlines() if not line.startswith("#")}
     assert len(asked) >= 9
@@ -133,15 +131,11 @@ def test_a_scrape_over_http() -> None:
             assert values(answer.read().decode())["healthy"] == 0
 
 
-def test_a_port_that_is_taken_is_said(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    directory = Directory.create(tmp_path / "db", "db")
-    directory.add_node(Node("node1", "10.77.0.1"))
-    use(connect=FakeConnections(down=["node1"]))
+def test_a_port_that_is_taken_is_said(directory: Directory, run: CommandLine) -> None:
+    use(connect=FakeConnections(down=NAMES))
     words = ["serve-metrics", str(directory.path), "--for", "0.1", "--listen"]
-    assert main([*words, "0"]) == 0
+    run(*words, "0")
     with socket() as taken:
         taken.bind(("127.0.0.1", 0))
-        assert main([*words, str(taken.getsockname()[1])]) == 1
-    assert "Choose another with --listen." in capsys.readouterr().err
+        run(*words, taken.getsockname()[1], code=1)
+    assert "Choose another with --listen." in run.err

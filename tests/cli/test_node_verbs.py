@@ -19,35 +19,30 @@ from corotui.directory import Directory
 from corotui.facts.model import Corosync, Firewall, NodeFacts
 from corotui.network.probing.observations import Observations, ProbePath
 from corotui.workflow.saved_session import SavedSession
+from tests.support.command_line import CommandLine
 from tests.support.facts_builder import facts as built_facts
 from tests.support.facts_builder import interface, ips
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
-from tests.support.fake_shell import FakeShell, always
 from tests.support.networks import each
 from tests.support.ssh.sshd import Sshd, running
 from tests.support.states import NAMES, facts, link
 
 
 @pytest.mark.parametrize("verb", ["facts", "check"])
-def test_a_node_that_does_not_answer_is_named(verb: str, no_sshd: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main([verb, no_sshd, "--json"]) == 3
-    document = json.loads(capsys.readouterr().out)
+def test_a_node_that_does_not_answer_is_named(verb: str, no_sshd: str, run: CommandLine) -> None:
+    document = run.json(verb, no_sshd, code=3)
     error = document["nodes" if verb == "facts" else "failed"]["a"]
     assert error["error"] == "NodeUnreachableError"
     assert error["stage"] == "connect"
 
 
-def test_a_node_that_does_not_exist_is_wrong_usage(no_sshd: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["facts", no_sshd, "--node", "b"]) == 2
-    assert "There is no node b in" in capsys.readouterr().err
+def test_a_node_that_does_not_exist_is_wrong_usage(no_sshd: str, run: CommandLine) -> None:
+    assert "There is no node b in" in run("facts", no_sshd, "--node", "b", code=2).err
 
 
 def test_check_proves_the_links_that_were_chosen_in_the_console(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    directory: Directory, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    directory = Directory.create(str(tmp_path / "db"), "db")
-    for number, name in enumerate(NAMES, 1):
-        directory.add_node(Node(name, f"10.77.0.{number}"))
     store = SavedSession(directory)
     store.save_facts({name: facts(name) for name in NAMES})
     store.save_links((ip_network("10.78.0.0/24"),))
@@ -57,11 +52,7 @@ def test_check_proves_the_links_that_were_chosen_in_the_console(
         probed.extend(str(path.ends[0].address) for path in paths)
         return Observations(tuple(paths), (), ())
 
-    use(
-        connect=FakeConnections({name: FakeShell(always(b""), name) for name in NAMES}),
-        gather_facts=gatherer(facts),
-        probe=probe,
-    )
+    use(connect=FakeConnections(), gather_facts=gatherer(facts), probe=probe)
     monkeypatch.setattr(
         "corotui.workflow.findings.propose_links", lambda _facts, _=(): (link(0), link(1, recommended=False))
     )
@@ -94,11 +85,10 @@ def test_a_node_that_does_not_answer_has_its_exit_code(arguments: list[str], no_
         ),
     ],
 )
-def test_the_directory_stands_first_everywhere(words: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_directory_stands_first_everywhere(words: str, tmp_path: Path, run: CommandLine) -> None:
     """Older places work, too. Without nodes each verb ends where it has read the directory."""
     directory = Directory.create(tmp_path / "db", "db").path
-    assert main(words.replace("DIR", str(directory)).split()) == exit_codes.USAGE
-    assert "names no node" in capsys.readouterr().err
+    assert "names no node" in run(*words.replace("DIR", str(directory)).split(), code=exit_codes.USAGE).err
 
 
 def test_lines_say_what_there_is() -> None:
@@ -144,35 +134,33 @@ def test_a_node_is_asked_at_most_twice(
 
 
 TWO = each(2, "eth0 10.0.0.{n}/24 gw=10.0.0.254 speed=1000", "eth1 10.9.0.{n}/24 mtu=9000 speed=10000")
-Verb = Callable[..., int]
+Verb = Callable[..., CommandLine]
 
 
 @pytest.fixture
-def verb(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Verb:
+def verb(tmp_path: Path, run: CommandLine) -> Verb:
     """Runs the verb on a cluster of two nodes with these facts."""
     cluster = Directory.create(tmp_path / "db", "db")
-    for n in (1, 2):
-        cluster.add_node(Node(f"node{n}", f"10.0.0.{n}"))
+    cluster.add_node(*(Node(f"node{n}", f"10.0.0.{n}") for n in (1, 2)))
 
-    def run(*arguments: str, facts: dict[str, NodeFacts] = TWO, down: tuple[str, ...] = ()) -> int:
-        connections = FakeConnections(down=down)
-        use(connect=connections, gather_facts=gatherer(lambda name: facts[name]))
-        return main(["network", str(cluster.path), *arguments])
+    def network(
+        *arguments: str, facts: dict[str, NodeFacts] = TWO, down: tuple[str, ...] = (), code: int = 0
+    ) -> CommandLine:
+        use(connect=FakeConnections(down=down), gather_facts=gatherer(facts.__getitem__))
+        return run("network", cluster.path, *arguments, code=code)
 
-    return run
+    return network
 
 
-def test_links_with_interface_mtu_and_reason(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
-    assert verb() == exit_codes.DONE
-    text = capsys.readouterr().out
+def test_links_with_interface_mtu_and_reason(verb: Verb) -> None:
+    text = verb().out
     assert "Link 0  10.9.0.0/24  every node has it" in text
     assert "  dedicated, no default route on it, 10 Gbit/s, MTU 9000" in text
     assert "eth1 10.9.0.2" in text.splitlines()[-1]
 
 
-def test_the_document(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
-    assert verb("--json") == exit_codes.DONE
-    document = json.loads(capsys.readouterr().out)
+def test_the_document(verb: Verb) -> None:
+    document = json.loads(verb("--json").out)
     assert document["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
     assert document["chosen"] == []
     end = document["links"][0]["ends"][0]
@@ -181,48 +169,41 @@ def test_the_document(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
     assert document["links"][0]["bindnetaddr"] == "10.9.0.0"
 
 
-def test_a_choice_is_judged_and_kept(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
-    assert verb("--use", "10.0.0.0/24", "--json") == exit_codes.DONE
-    assert json.loads(capsys.readouterr().out)["used"] == ["10.0.0.0/24"]
-    assert verb("--json") == exit_codes.DONE
-    assert json.loads(capsys.readouterr().out)["chosen"] == ["10.0.0.0/24"]
-    assert verb("--use", "recommended", "--json") == exit_codes.DONE
-    assert json.loads(capsys.readouterr().out)["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
+def test_a_choice_is_judged_and_kept(verb: Verb) -> None:
+    assert json.loads(verb("--use", "10.0.0.0/24", "--json").out)["used"] == ["10.0.0.0/24"]
+    assert json.loads(verb("--json").out)["chosen"] == ["10.0.0.0/24"]
+    assert json.loads(verb("--use", "recommended", "--json").out)["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
 
 
-def test_a_network_that_is_not_listed(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_network_that_is_not_listed(verb: Verb) -> None:
     zones = each(2, "eth0 10.0.{n}.9/24 gw=10.0.{n}.1")
-    assert verb("--use", "10.0.0.0/16", "--json", facts=zones) == exit_codes.DONE
-    assert json.loads(capsys.readouterr().out)["used"] == ["10.0.0.0/16"]
-    assert verb("--json", facts=zones) == exit_codes.DONE  # kept, though no node has this network
-    document = json.loads(capsys.readouterr().out)
+    assert json.loads(verb("--use", "10.0.0.0/16", "--json", facts=zones).out)["used"] == ["10.0.0.0/16"]
+    document = json.loads(verb("--json", facts=zones).out)  # kept, though no node has this network
     assert document["used"] == ["10.0.0.0/16"]
     assert [link["kind"] for link in document["links"] if link["network"] == "10.0.0.0/16"] == ["routed"]
 
 
 @pytest.mark.parametrize(("network", "why"), [("10.1.0.0/24", "No node has an address in"), ("x", "does not appear")])
-def test_a_choice_that_is_none(verb: Verb, capsys: pytest.CaptureFixture[str], network: str, why: str) -> None:
-    assert verb("--use", network) == 2
-    assert why in capsys.readouterr().err
+def test_a_choice_that_is_none(verb: Verb, network: str, why: str) -> None:
+    assert why in verb("--use", network, code=2).err
 
 
-def test_an_unusable_link_is_said_and_not_taken(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unusable_link_is_said_and_not_taken(verb: Verb) -> None:
     down = each(2, "eth0 10.0.0.{n}/24", "eth1 10.1.0.{n}/24 nocarrier")
-    assert verb(facts=down) == exit_codes.DONE
-    text = capsys.readouterr().out
+    text = verb(facts=down).out
     assert "eth1 on node1 has no carrier" in text.split("not usable")[1]
-    assert verb("--use", "10.1.0.0/24", facts=down) == 2
+    verb("--use", "10.1.0.0/24", facts=down, code=2)
 
 
-def test_a_chosen_link_that_lost_an_address_is_an_error(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
-    assert verb("--use", "10.9.0.0/24") == exit_codes.DONE
-    capsys.readouterr()
-    assert verb(facts={**TWO, "node2": each(2, "eth0 10.0.0.{n}/24")["node2"]}) == exit_codes.FAILED
-    text = capsys.readouterr().out
+def test_a_chosen_link_that_lost_an_address_is_an_error(verb: Verb) -> None:
+    verb("--use", "10.9.0.0/24")
+    text = verb(facts={**TWO, "node2": each(2, "eth0 10.0.0.{n}/24")["node2"]}, code=exit_codes.FAILED).out
     assert "10.9.0.0/24 was chosen as a link and is not usable: node2 has no address in it." in text
 
 
-def test_errors_and_nodes_that_do_not_answer(verb: Verb, capsys: pytest.CaptureFixture[str]) -> None:
-    assert verb(facts=each(2, "eth0 10.0.0.1/24")) == exit_codes.FAILED
-    assert "node1 and node2 have the same address 10.0.0.1." in capsys.readouterr().out
-    assert verb(down=("node2",)) == exit_codes.UNREACHABLE
+def test_errors_and_nodes_that_do_not_answer(verb: Verb) -> None:
+    assert (
+        "node1 and node2 have the same address 10.0.0.1."
+        in verb(facts=each(2, "eth0 10.0.0.1/24"), code=exit_codes.FAILED).out
+    )
+    verb(down=("node2",), code=exit_codes.UNREACHABLE)

@@ -11,6 +11,7 @@ from corotui.cli.main import main
 from corotui.cli.output import Output, action_text, colour_marks, finding_lines
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Evidence, Finding, Remedy, RemedyAction, RollOut, Severity
 from corotui.ssh.prompts import Secret
+from tests.support.command_line import CommandLine
 
 FIREWALL = Finding(
     Severity.ERROR,
@@ -127,11 +128,9 @@ async def test_what_is_said_while_a_question_is_open_appears_at_once_above_it(mo
     assert screen.getvalue().rstrip().endswith("  connecting ...")
 
 
-def test_quiet_keeps_results_and_errors(tmp_path: object, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["new", "-q", f"{tmp_path}/db"]) == 0
-    assert capsys.readouterr().err == ""
-    assert main(["new", "-q", f"{tmp_path}/db"]) == 4
-    assert "exists already" in capsys.readouterr().err
+def test_quiet_keeps_results_and_errors(tmp_path: object, run: CommandLine) -> None:
+    assert run("new", "-q", f"{tmp_path}/db").err == ""
+    assert "exists already" in run("new", "-q", f"{tmp_path}/db", code=4).err
 
 
 @pytest.mark.parametrize("words", ["status --help", "conf --help", "conf check --help"])

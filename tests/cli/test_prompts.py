@@ -16,11 +16,8 @@ from corotui.errors import RefusedError
 from corotui.ssh.prompts import Secret
 from tests.support.terminal import terminal
 
-Dialogue = list[str]
-"""What was said, and the questions, in order."""
 
-
-@pytest.fixture
+@pytest.fixture(autouse=True)
 def prompter(monkeypatch: pytest.MonkeyPatch) -> TerminalPrompter:
     """A prompter on a terminal."""
     monkeypatch.setattr(prompts, "has_terminal", lambda: True)
@@ -59,7 +56,6 @@ async def test_the_nodes_are_named_and_the_operator_decides(
 ) -> None:
     answer(monkeypatch, "geheim", line)
     given = await prompter.sudo_password("n1", "eva", ["n2", "n3"])
-    assert given is not None
     assert (given.password.text(), given.nodes) == ("geheim", nodes)
     assert capsys.readouterr().err.splitlines() == [
         "n1: sudo asks eva for a password. It can serve n2 and n3 too; you are asked.",
@@ -69,7 +65,7 @@ async def test_the_nodes_are_named_and_the_operator_decides(
 
 
 async def test_quiet_asks_no_question_without_what_it_is_about(
-    prompter: TerminalPrompter, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     answer(monkeypatch, "yes", "geheim", "")
     quiet = TerminalPrompter(Output(json=False, quiet=True))
@@ -83,7 +79,6 @@ async def test_quiet_asks_no_question_without_what_it_is_about(
 
 async def test_with_json_nothing_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     """`corotui apply --json > log` would ask for a yes to a plan that is not on the terminal."""
-    monkeypatch.setattr(prompts, "has_terminal", lambda: True)
     answer(monkeypatch, "y")
     with pytest.raises(RefusedError, match=r"Not applied\..*--yes answers for you"):
         await confirm(Output(json=True), "Do this?", yes=False, refusal="Not applied.")
@@ -91,7 +86,6 @@ async def test_with_json_nothing_is_asked(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 async def test_what_a_question_is_about_is_handed_on_before_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(prompts, "has_terminal", lambda: True)
     pipe, out = io.BytesIO(), Output(json=False)
 
     async def typed(*_: object) -> Secret:

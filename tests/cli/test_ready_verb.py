@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from corotui.cli.main import main
 from corotui.cluster.model import Node
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
 from corotui.ssh.fanout import Shells
+from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.ring_outputs import node_view
 
@@ -40,9 +39,8 @@ def test_each_ring_says_what_it_lacks(
     said: str,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
+    run: CommandLine,
 ) -> None:
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     use(connect=FakeConnections())
     Directory.create(tmp_path / "db", "db").add_node(*(Node(each, each) for each in PAIR))
 
@@ -51,12 +49,9 @@ def test_each_ring_says_what_it_lacks(
         return merge_views(views, expected)
 
     monkeypatch.setattr("corotui.ring.query.query_ring", query)
-    assert main(["ready", str(tmp_path / "db")]) == code
-    assert said in capsys.readouterr().out
-    assert main(["ready", "--json", str(tmp_path / "db")]) == code
-    assert json.loads(capsys.readouterr().out)["clusters"][0]["need"] == need
+    assert said in run("ready", tmp_path / "db", code=code).out
+    assert run.json("ready", tmp_path / "db", code=code)["clusters"][0]["need"] == need
 
 
-def test_one_cluster_is_made_ready_at_a_time(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["ready", "--apply", "a", "b"]) == 2
-    assert "one cluster" in capsys.readouterr().err
+def test_one_cluster_is_made_ready_at_a_time(run: CommandLine) -> None:
+    assert "one cluster" in run("ready", "--apply", "a", "b", code=2).err

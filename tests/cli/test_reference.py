@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli import exit_codes
-from corotui.cli.commands.reference import manual_page, manual_pages, verb_schema
+from corotui.cli.commands.reference import manual_page, manual_pages
 from corotui.cli.completion import DIRECTORY, SHELLS, candidates, shell_script
 from corotui.cli.main import main
 from corotui.cli.parser import Parser, subcommands
@@ -28,6 +28,7 @@ from corotui.practice.faults import FAULTS
 from corotui.rollout.members import PARKED_SUFFIX
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 from corotui.workflow.state import Step
+from tests.support.command_line import CommandLine
 from tests.support.described_documents import assert_described
 from tests.support.programs import installed
 
@@ -50,10 +51,9 @@ def test_subcommands_and_exit_codes_are_on_the_page() -> None:
     assert all(meaning in page for meaning in exit_codes.MEANINGS.values())
 
 
-def test_in_a_pipe_it_is_the_source_of_the_page(capfd: pytest.CaptureFixture[str]) -> None:
-    assert main(["man", "apply"]) == exit_codes.DONE
-    assert capfd.readouterr().out == manual_page("apply")
-    assert main(["man", "frobnicate"]) == exit_codes.USAGE
+def test_in_a_pipe_it_is_the_source_of_the_page(run: CommandLine) -> None:
+    assert run("man", "apply").out == manual_page("apply")
+    run("man", "frobnicate", code=exit_codes.USAGE)
 
 
 def test_the_guide_has_the_same_table_of_exit_codes() -> None:
@@ -74,13 +74,11 @@ def test_the_formatter_has_nothing_to_say() -> None:
     assert done.stderr == ""
 
 
-def test_every_verb_is_described(capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_verb_is_described(run: CommandLine) -> None:
     for verb in VERBS:
-        assert main(["schema", verb]) == 0
-        schema = json.loads(capsys.readouterr().out)
-        assert schema == verb_schema(verb)
+        schema = json.loads(run("schema", verb).out)
         assert schema["title"] == f"corotui {verb} --json"
-    assert main(["schema", "mice"]) == 2
+    run("schema", "mice", code=2)
 
 
 def test_a_wrong_document_is_noticed() -> None:

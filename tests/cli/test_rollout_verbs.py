@@ -32,6 +32,7 @@ from corotui.rollout.model import NodePlan, Outcome, Plan, Refusal, RolloutStatu
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
 from corotui.workflow import earlier_files
 from corotui.workflow.headless import RunPreview
+from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.qdevice_outputs import NAMES, qdevice_reports
 from tests.support.ring_outputs import node_view
@@ -131,9 +132,7 @@ def test_work_goes_on_when_nobody_listens(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 @pytest.fixture
-def interrupted(
-    machines: dict[str, Machine], directory: Directory, conf: bytes, monkeypatch: pytest.MonkeyPatch
-) -> Directory:
+def interrupted(machines: dict[str, Machine], directory: Directory, conf: bytes) -> Directory:
     """A directory with a rollout whose third node went away for ever, and the workflow's way to the other two."""
     crashed = [sys.executable, "-m", "tests.support.rollout.crashing_rollout", str(directory.path.parent)]
     words = [*crashed, "commit", "done", "node1"]
@@ -142,32 +141,23 @@ def interrupted(
     return directory
 
 
-def test_a_rollout_is_forgotten_only_after_saying_what_is_left(
-    interrupted: Directory, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert main(["recover", str(interrupted.path)]) == 3
-    assert main(["recover", str(interrupted.path), "--forget"]) == 4
-    said = capsys.readouterr().err
+def test_a_rollout_is_forgotten_only_after_saying_what_is_left(interrupted: Directory, run: CommandLine) -> None:
+    run("recover", interrupted.path, code=3)
+    said = run("recover", interrupted.path, "--forget", code=4).err
     assert "node1: /etc/corosync/authkey is the new one, /etc/corosync/corosync.conf is the new one" in said
     assert "node3: it does not answer (no route), so what is there is not known." in said
     assert interrupted_rollout(interrupted)
 
-    assert main(["recover", str(interrupted.path), "--forget", "--yes", "--why", "node3 burnt down", "--json"]) == 0
-    last = json.loads(capsys.readouterr().out.splitlines()[-1])
+    last = run.json("recover", interrupted.path, "--forget", "--yes", "--why", "node3 burnt down")
     assert last["result"] == "forgotten"
     assert set(last["missing"]) == {"node1", "node2", "node3"}
     with Journal(interrupted) as journal:
         assert [*journal.database.execute("SELECT why FROM forgotten")] == [("node3 burnt down",)]
-    assert main(["recover", str(interrupted.path), "--forget", "--yes"]) == 0
-    assert "No rollout was interrupted." in capsys.readouterr().err
+    assert "No rollout was interrupted." in run("recover", interrupted.path, "--forget", "--yes").err
 
 
 def test_recover_names_a_damaged_journal(
-    interrupted: Directory,
-    machines: dict[str, Machine],
-    conf: bytes,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
+    interrupted: Directory, machines: dict[str, Machine], conf: bytes, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Only it knew of the interrupted rollout, and another verb may have set it aside before."""
     use(connect=FakeConnections(machines), gather_facts=gatherer(facts))
@@ -204,12 +194,11 @@ PLAN = QdevicePlan(
 )
 
 
-def test_a_node_cannot_be_the_qnetd_host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_node_cannot_be_the_qnetd_host(tmp_path: Path, run: CommandLine) -> None:
     directory = Directory.create(tmp_path / "db", "db")
     directory.add_node(Node("node1", "10.0.0.1"))
     for host in ("10.0.0.1", "root@10.0.0.1", "node1"):
-        assert main(["qdevice", "add", host, str(directory.path)]) == 2
-        assert "is a node of this cluster" in capsys.readouterr().err
+        assert "is a node of this cluster" in run("qdevice", "add", host, directory.path, code=2).err
 
 
 def test_the_plan_has_numbers_steps_risk_and_way_back(capsys: pytest.CaptureFixture[str]) -> None:

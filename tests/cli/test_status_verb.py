@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import json
 import re
-import subprocess
-import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,7 +10,6 @@ import pytest
 
 from corotui.cli import exit_codes
 from corotui.cli.commands.ring import CheckState, check_line, check_state, print_ring
-from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.cluster.model import Node
 from corotui.directory import Directory
@@ -22,6 +18,7 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.node_report import ERROR_TEXTS, NO_ACCESS
 from corotui.ssh.fanout import Shells
+from tests.support.command_line import CommandLine, in_shell
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.ring_outputs import node_view
 
@@ -46,9 +43,9 @@ SILENT = [node_view(name, reachable=False) for name in EXPECTED[1:]]
 
 
 @pytest.mark.parametrize(
-    ("seen", "state"),
+    ("seen", "name"),
     [
-        (WHOLE, CheckState.OK),
+        (WHOLE, "OK"),
         (ring(*(node_view(n, EXPECTED[:2]) for n in EXPECTED[:2]), node_view("node3", running=False)), "WARNING"),
         (ring(*(node_view(name, (name,), quorate=False) for name in EXPECTED)), "CRITICAL"),
         (SPLIT, "CRITICAL"),
@@ -58,8 +55,7 @@ SILENT = [node_view(name, reachable=False) for name in EXPECTED[1:]]
         (ring(*(node_view(name, reachable=False) for name in EXPECTED)), "UNKNOWN"),
     ],
 )
-def test_the_state_of_the_service(seen: Ring, state: CheckState | str) -> None:
-    name = state if isinstance(state, str) else state.name
+def test_the_state_of_the_service(seen: Ring, name: str) -> None:
     assert check_state(seen).name == name
     line = check_line("db", seen)
     assert line.startswith(f"COROSYNC {name} - db: ")
@@ -98,7 +94,7 @@ def test_what_a_node_says_begins_no_figures() -> None:
 
 
 def test_a_defect_is_unknown_and_no_warning(
-    no_sshd: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    no_sshd: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     def fail(_: object) -> CheckState:
         raise ZeroDivisionError("division by zero")
@@ -106,24 +102,16 @@ def test_a_defect_is_unknown_and_no_warning(
     monkeypatch.setattr("corotui.cli.commands.ring.check_state", fail)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     for _ in range(2):  # monitoring asks each minute
-        assert main(["status", "--check", no_sshd]) == 3
+        run("status", "--check", no_sshd, code=3)
         (kept,) = tmp_path.glob("corotui-defect-*.txt")
-        assert capsys.readouterr().out == (
+        assert run.out == (
             f"COROSYNC UNKNOWN - This is a defect of corotui (details in {kept}): ZeroDivisionError: division by zero\n"
         )
 
 
-@pytest.mark.parametrize("options", [[], ["--json"], ["--nonsense"]])
-def test_a_line_that_cannot_be_written_is_unknown_and_no_warning(tmp_path: Path, options: list[str]) -> None:
-    with Path("/dev/full").open("w") as full:
-        done = subprocess.run(
-            [sys.executable, "-m", "corotui", "status", "--check", str(tmp_path), *options],
-            stdout=full,
-            stderr=subprocess.PIPE,
-            text=True,
-            timeout=60,
-            check=False,
-        )
+@pytest.mark.parametrize("option", ["", "--json", "--nonsense"])
+def test_a_line_that_cannot_be_written_is_unknown_and_no_warning(tmp_path: Path, option: str) -> None:
+    done = in_shell(f"status --check {tmp_path} {option} >/dev/full")
     assert done.returncode == CheckState.UNKNOWN
     assert done.stderr.endswith("The output could not be written: No space left on device.\n")
 
@@ -131,28 +119,21 @@ def test_a_line_that_cannot_be_written_is_unknown_and_no_warning(tmp_path: Path,
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
 def test_a_closed_stream_is_no_warning(tmp_path: Path, closed: str) -> None:
     """Some daemons start their plugins so."""
-    line = f'"$0" -m corotui status --check "$1" {closed}'
-    done = subprocess.run(
-        ["sh", "-c", line, sys.executable, str(tmp_path)], capture_output=True, text=True, timeout=60, check=False
-    )
+    done = in_shell(f"status --check {tmp_path} {closed}")
     assert done.returncode == CheckState.UNKNOWN
     assert done.stdout.startswith("COROSYNC UNKNOWN - ") is (">&-" not in closed.replace("2>&-", ""))
     assert done.stderr == ("The output could not be written: Bad file descriptor.\n" if closed == ">&-" else "")
 
 
 @pytest.mark.parametrize("option", ["--nonsense", "--all"])
-def test_wrong_arguments_are_unknown_and_not_critical(option: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["status", "--check", option]) == 3
-    said = capsys.readouterr()
-    assert said.out.startswith("COROSYNC UNKNOWN - ")
-    assert option in said.out
-    assert main(["status", "--check", option, "--json"]) == 3
-    assert json.loads(capsys.readouterr().out)["state"] == "UNKNOWN"
+def test_wrong_arguments_are_unknown_and_not_critical(option: str, run: CommandLine) -> None:
+    assert run("status", "--check", option, code=3).out.startswith("COROSYNC UNKNOWN - ")
+    assert option in run.out
+    assert run.json("status", "--check", option, code=3)["state"] == "UNKNOWN"
 
 
-def test_a_node_that_cannot_be_reached(no_sshd: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["status", "--check", no_sshd]) == 3
-    assert capsys.readouterr().out.startswith("COROSYNC UNKNOWN - db: no node answers. a cannot")
+def test_a_node_that_cannot_be_reached(no_sshd: str, run: CommandLine) -> None:
+    assert run("status", "--check", no_sshd, code=3).out.startswith("COROSYNC UNKNOWN - db: no node answers. a cannot")
 
 
 PAIR = ("node1", "node2")
@@ -161,7 +142,6 @@ PAIR = ("node1", "node2")
 @pytest.fixture
 def clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Two clusters that nobody opened yet; `broken` has no quorum."""
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     use(connect=FakeConnections())
     for name in ("whole", "broken"):
         Directory.create(tmp_path / name, name).add_node(*(Node(each, f"{name}-{each}") for each in PAIR))
@@ -178,26 +158,20 @@ def clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_what_is_wrong_comes_first(clusters: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["status", "--all", str(clusters)]) == exit_codes.FAILED
-    broken, whole = capsys.readouterr().out.splitlines()
+def test_what_is_wrong_comes_first(clusters: Path, run: CommandLine) -> None:
+    broken, whole = run("status", "--all", clusters, code=exit_codes.FAILED).out.splitlines()
     assert broken.split("  ")[0] == "✗ broken"
     assert "no quorum" in broken
     assert "healthy, 2 of 2 nodes" in whole
     assert whole.endswith(str(clusters / "whole"))
 
 
-def test_a_cluster_that_cannot_be_read_hides_no_other(clusters: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_cluster_that_cannot_be_read_hides_no_other(clusters: Path, run: CommandLine) -> None:
     (clusters / "broken/cluster.toml").write_text("[")
-    assert main(["status", "--all", "--json", str(clusters)]) == exit_codes.USAGE
-    found = {each["cluster"]: each for each in json.loads(capsys.readouterr().out)["clusters"]}
+    found = {each["cluster"]: each for each in run.json("status", "--all", clusters, code=exit_codes.USAGE)["clusters"]}
     assert found["broken"]["error"]["exit_code"] == exit_codes.USAGE
     assert found["whole"]["ring"]["expected"] == len(PAIR)
 
 
-def test_without_a_cluster_it_says_how_to_get_one(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    assert main(["status", "--all", str(tmp_path)]) == exit_codes.DONE
-    assert "corotui new" in capsys.readouterr().err
+def test_without_a_cluster_it_says_how_to_get_one(tmp_path: Path, run: CommandLine) -> None:
+    assert "corotui new" in run("status", "--all", tmp_path).err

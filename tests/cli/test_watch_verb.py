@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from pathlib import Path
 
 import pytest
 
 from corotui.cli import exit_codes
 from corotui.cli.main import main
 from corotui.cli.output import Output
-from corotui.cluster.model import Node
 from corotui.directory import Directory
 from corotui.ring.model import LoggedLine, RingEvent
 from corotui.workflow.ring import WatchedRing
+from tests.support.command_line import CommandLine
 
 
 @pytest.fixture
-def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+def cluster(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> str:
     """A cluster whose node logs a line and then says nothing more, and whose ring changes soon after."""
 
     async def log(_: WatchedRing) -> AsyncIterator[LoggedLine]:
@@ -32,14 +31,11 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 
     monkeypatch.setattr(WatchedRing, "logged_lines", log)
     monkeypatch.setattr(WatchedRing, "changes", changes)
-    directory = Directory.create(tmp_path / "db", "db")
-    directory.add_node(Node("node1", "10.77.0.1"))
     return str(directory.path)
 
 
-def test_the_logs_end_with_the_watch(cluster: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["watch", cluster, "--logs", "--count", "1"]) == exit_codes.UNREACHABLE
-    logged, change = capsys.readouterr().out.splitlines()
+def test_the_logs_end_with_the_watch(cluster: str, run: CommandLine) -> None:
+    logged, change = run("watch", cluster, "--logs", "--count", "1", code=exit_codes.UNREACHABLE).out.splitlines()
     assert logged.endswith("node1: Ready to provide service.")
     assert change.endswith("node1 left")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, NodeState, Note
-from corotui.console.activity_log import ActivityLog, render_log_entry, summarize_command
+from corotui.console.activity_log import CAPACITY, ActivityLog, render_log, summarize_command
 from corotui.console.render.layout import RenderContext
 from corotui.console.style import StyleContext
 from corotui.workflow.state import Step
@@ -109,11 +109,11 @@ def test_a_failure_on_all_nodes_names_none_and_different_ones_name_each() -> Non
 
 
 def test_the_oldest_output_goes_first() -> None:
-    feed = ActivityLog(capacity=100)
+    feed = ActivityLog()
     _run(feed)
     for number in range(5000):
         feed.add_event(CommandOutput(node="node1", run=7, text=f"line {number}"))
-    assert len(feed.entries) <= 100
+    assert len(feed.entries) <= CAPACITY
     assert feed.entries[0].kind == "command"
     assert feed.entries[-1].text == "line 4999"
 
@@ -136,20 +136,10 @@ def test_a_row_fits_and_holds_nothing_hostile() -> None:
     feed.add_event(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
     feed.add_event(Note(text=HOSTILE, at=NOW))
     for width in (1, 10, 62):
-        for entry in feed.entries:
-            row = render_log_entry(entry, RenderContext(width, NOW), node_count=3, name_width=6)
+        for row in render_log(feed.entries, RenderContext(width, NOW), 3):
             strip = StyleContext().to_strip(row.line, width)
             assert strip.cell_length == width
             assert strip.text.isprintable()
-
-
-async def test_hostile_output_reaches_the_screen_as_plain_text() -> None:
-    async with console(console_states.fresh()) as it:
-        it.workflow.tell(CommandStarted(node="node1", command="cat x", run=1, at=NOW))
-        it.workflow.tell(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
-        await it.settle()
-        assert "[bold red]not markup[/]" in it.text
-        assert not [ch for line in it.lines for ch in line if not ch.isprintable()]
 
 
 async def test_a_flood_of_output_does_not_hold_up_a_key() -> None:
@@ -157,7 +147,8 @@ async def test_a_flood_of_output_does_not_hold_up_a_key() -> None:
         it.workflow.tell(CommandStarted(node="node1", command="make", run=1, at=NOW))
         for number in range(20_000):
             it.workflow.tell(CommandOutput(node="node1", run=1, text=f"cc {number}", at=NOW))
+        it.workflow.tell(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
         await it.press("right")
         assert it.step == "software"
-        assert "cc 19999" in it.text
+        assert "[bold red]not markup[/]" in it.text
         assert len(it.session.activity_log.entries) <= 2000

@@ -15,8 +15,8 @@ from corotui.directory import Directory
 from corotui.errors import WorkError
 from corotui.facts.model import NodeFacts
 from corotui.ssh.prompts import Prompter, Secret
-from tests.support.cluster_list import open_list, opened, press, text
 from tests.support.console_states import CONF
+from tests.support.open_console import cluster_list
 from tests.support.states import facts
 
 ANSWER = facts("node1", conf=CONF.decode().replace("cluster_name: db", ""))
@@ -28,18 +28,14 @@ async def test_a_running_cluster_is_adopted_and_opened(here: Path, monkeypatch: 
         return ANSWER
 
     monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
-    app, _ = open_list(here)
-    async with app.run_test(size=(80, 24)) as pilot:
-        await press(pilot, "a", *"root@10.77.0.1", "enter", *"web", "enter")
-        assert "exists already and is not empty" in " ".join(text(app).split())
-        await press(pilot, "2", "enter")
-        async with asyncio.timeout(60):
-            while not isinstance(app.screen, Sheet) or not app.screen.takes_keys:
-                await pilot.pause(0.05)
-            await press(pilot, "y")
-            while opened(app) is None:
-                await pilot.pause(0.05)
-        assert opened(app) == here / "web2"
+    async with cluster_list(here, (80, 24)) as it:
+        await it.press("a", *"root@10.77.0.1", "enter", *"web", "enter")
+        assert "exists already and is not empty" in it.words
+        await it.press("2", "enter")
+        await it.until(lambda: isinstance(it.app.screen, Sheet))
+        await it.press("y")
+        await it.until(lambda: it.opened)
+        assert it.opened == here / "web2"
     assert [node.name for node in Directory.open(here / "web2").read_cluster().nodes] == ["node1", "node2", "node3"]
 
 
@@ -53,11 +49,9 @@ class SlowNode:
     def __init__(self) -> None:
         self.asked = asyncio.Event()
         self.answers = asyncio.Event()
-        self.hosts: list[str] = []
         self.error: WorkError | None = None
 
-    async def ask(self, asked: Node, _: Path, __: Prompter, ___: EventSink) -> NodeFacts:
-        self.hosts.append(asked.host)
+    async def ask(self, *_: object) -> NodeFacts:
         self.asked.set()
         await self.answers.wait()
         if self.error is not None:
@@ -73,26 +67,20 @@ def node(monkeypatch: pytest.MonkeyPatch) -> SlowNode:
     return node
 
 
-def content(folder: Path) -> set[Path]:
-    return set(folder.iterdir())
-
-
 async def test_it_goes_on_while_another_cluster_is_open(here: Path, node: SlowNode) -> None:
-    app, clusters = open_list(here)
-    async with app.run_test(size=(100, 24)) as pilot, asyncio.timeout(60):
-        await press(pilot, *ADOPT)
+    async with cluster_list(here) as it:
+        await it.press(*ADOPT)
         await node.asked.wait()
-        await press(pilot, "enter")
-        assert opened(app) == here / "db"
+        await it.press("enter")
+        assert it.opened == here / "db"
         node.answers.set()
-        while here / "new" not in clusters.directories:
-            await pilot.pause(0.05)
-        await pilot.pause()
-        assert opened(app) == here / "db"
-        await press(pilot, "q")
-        assert "The cluster new was adopted." in text(app)
-        await press(pilot, "down", "enter")
-        assert opened(app) == here / "new"
+        await it.until(lambda: here / "new" in it.app.home.directories)
+        await it.settle()
+        assert it.opened == here / "db"
+        await it.press("q")
+        assert "The cluster new was adopted." in it.text
+        await it.press("down", "enter")
+        assert it.opened == here / "new"
 
 
 async def test_it_asks_nothing_while_another_cluster_is_open(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -104,57 +92,52 @@ async def test_it_asks_nothing_while_another_cluster_is_open(here: Path, monkeyp
         raise WorkError("It needs a password.", node="node1")
 
     monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
-    app, _ = open_list(here)
-    async with app.run_test(size=(100, 24)) as pilot, asyncio.timeout(60):
-        await press(pilot, *ADOPT, "enter")
-        assert opened(app) == here / "db"
+    async with cluster_list(here) as it:
+        await it.press(*ADOPT, "enter")
+        assert it.opened == here / "db"
         connected.set()
-        while not passwords:
-            await pilot.pause(0.05)
+        await it.until(lambda: passwords)
         assert passwords == [None]
-        await press(pilot, "q")
-        assert "It needs a password." in text(app)
+        await it.press("q")
+        assert "It needs a password." in it.text
 
 
 @pytest.mark.parametrize("key", ["n", "question_mark", "slash"])
 async def test_it_opens_over_nothing_that_takes_keys(here: Path, node: SlowNode, key: str) -> None:
-    app, clusters = open_list(here)
-    async with app.run_test(size=(100, 24)) as pilot, asyncio.timeout(60):
-        await press(pilot, *ADOPT, key)
-        shown = app.screen
+    async with cluster_list(here) as it:
+        await it.press(*ADOPT, key)
+        shown = it.app.screen
         node.answers.set()
-        while here / "new" not in clusters.directories:
-            await pilot.pause(0.05)
-        await press(pilot, "w")
-        assert (app.screen, app.session) == (shown, None)
-        await press(pilot, "escape")
-        assert "The cluster new was adopted." in text(app)
-        await press(pilot, "enter")
-        assert opened(app) == here / "new"
+        await it.until(lambda: here / "new" in it.app.home.directories)
+        await it.press("w")
+        assert (it.app.screen, it.app.session) == (shown, None)
+        await it.press("escape")
+        assert "The cluster new was adopted." in it.text
+        await it.press("enter")
+        assert it.opened == here / "new"
 
 
 async def test_its_failure_is_said_in_the_list_and_not_in_another_cluster(here: Path, node: SlowNode) -> None:
-    app, _ = open_list(here)
     node.error = WorkError("Its disk is full.", node="node1")
-    async with app.run_test(size=(100, 24)) as pilot, asyncio.timeout(60):
-        await press(pilot, *ADOPT)
+    async with cluster_list(here) as it:
+        await it.press(*ADOPT)
         await node.asked.wait()
-        await press(pilot, "enter")
+        await it.press("enter")
         node.answers.set()
-        while "Its disk is full." not in app.screen_stack[0].query_one(MessageBar).text:
-            await pilot.pause(0.05)
-        assert opened(app) == here / "db"
-        assert "Its disk is full." not in text(app)
-        await press(pilot, "q")
-        assert "Its disk is full." in text(app)
+        await it.until(lambda: "Its disk is full." in it.app.screen_stack[0].query_one(MessageBar).text)
+        assert it.opened == here / "db"
+        assert "Its disk is full." not in it.text
+        await it.press("q")
+        assert "Its disk is full." in it.text
+
+
+def content(folder: Path) -> list[str]:
+    return sorted(path.name for path in folder.iterdir())
 
 
 async def test_it_ends_with_the_list_and_leaves_nothing(here: Path, node: SlowNode) -> None:
-    app, clusters = open_list(here)
-    before = content(here)
-    async with app.run_test(size=(100, 24)) as pilot, asyncio.timeout(60):
-        await press(pilot, *ADOPT)
+    async with cluster_list(here) as it:
+        await it.press(*ADOPT)
         await node.asked.wait()
-        await press(pilot, "q")
-    await clusters.background.stop_watches()
-    assert content(here) == before
+        await it.press("q")
+    assert content(here) == ["db", "web"]

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from corotui.console.command_line import COMMANDS, all_entries, search
+from corotui.console.command_line import all_entries, commands, search
 from corotui.console.keys import EVERYWHERE, Keymap, parse_key, read_keymap
 from corotui.console.terminal.clipboard import osc52_sequence
 from corotui.workflow.state import STEP_NAMES, Step
@@ -45,7 +45,7 @@ async def test_the_help_names_commands_that_there_are() -> None:
     async with console(console_states.fresh()) as it:
         text = next(key.help for key in it.session.screen.global_keys if key.key == "colon")
     names = text.removeprefix("type a command: a step's name, ").removesuffix(" …").split(", ")
-    assert set(names) <= set(COMMANDS)
+    assert set(names) <= set(commands(it.session))
 
 
 async def test_tab_completes_a_command_and_escape_leaves_it() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,8 +12,7 @@ from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.version import Version
-from corotui.console.editor import Editor, option_at, read_draft, suggestion, to_text
-from corotui.console.panes.configuration import ConfigurationPane
+from corotui.console.editor import option_at, read_draft, suggestion, to_text
 from corotui.errors import RefusedError
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.state import Step, WorkflowState
@@ -23,18 +23,13 @@ from tests.support.open_console import Console, console
 TWICE = CONF.replace(b"nodeid: 2", b"nodeid: 1")
 
 
+def editing(data: bytes | None, directory: Path | None = None) -> AbstractAsyncContextManager[Console]:
+    return console(_at(data, directory), (100, 30))
+
+
 def _at(data: bytes | None, directory: Path | None = None) -> WorkflowState:
     picture = replace(console_states.at(Step.CONFIGURATION), conf=data, chosen_links=(states.link(0).network,))
     return replace(picture, directory=str(directory)) if directory else picture
-
-
-def _editor(it: Console) -> Editor:
-    return it.app.screen_stack[0].query_one(Editor)
-
-
-def _pane(it: Console) -> ConfigurationPane:
-    assert isinstance(it.pane, ConfigurationPane)
-    return it.pane
 
 
 @pytest.mark.parametrize(
@@ -42,8 +37,8 @@ def _pane(it: Console) -> ConfigurationPane:
     [b"", b"a\n", b"a", b"a\r\nb\r\n", b"\t# \xc3\xa4\n", CONF],
 )
 async def test_what_the_editor_keeps_it_gives_back_byte_for_byte(data: bytes) -> None:
-    async with console(_at(data), (100, 30)) as it:
-        pane = _pane(it)
+    async with editing(data) as it:
+        pane = it.pane
         assert pane.conf.data == data
         assert not pane.conf.modified
 
@@ -53,15 +48,15 @@ async def test_what_the_editor_keeps_it_gives_back_byte_for_byte(data: bytes) ->
 )
 async def test_what_it_would_change_is_only_shown(data: bytes) -> None:
     assert to_text(data) is None
-    async with console(_at(data), (100, 30)) as it:
-        assert _editor(it).read_only
+    async with editing(data) as it:
+        assert it.pane.editor.read_only
         assert "an editor would change" in it.words
         await it.press("e", "x", "escape")
-        assert _pane(it).conf.data == data
+        assert it.pane.conf.data == data
 
 
 async def test_diagnostics_stand_in_the_list_and_at_the_line() -> None:
-    async with console(_at(TWICE), (100, 30)) as it:
+    async with editing(TWICE) as it:
         rows = [i for i, line in enumerate(TWICE.decode().splitlines(), 1) if line.strip() == "nodeid: 1"]
         assert any(f"✗ {row}" in it.words for row in rows)
         await it.press("f8")
@@ -69,25 +64,25 @@ async def test_diagnostics_stand_in_the_list_and_at_the_line() -> None:
 
 
 async def test_typing_changes_the_diagnostics_at_once() -> None:
-    async with console(_at(CONF), (100, 30)) as it:
+    async with editing(CONF) as it:
         assert "Nothing is wrong with this text." in it.text
         await it.press("e", "ctrl+end", *"totem {", "enter")
         assert "Nothing is wrong with this text." not in it.text
         await it.press("ctrl+z")
         await it.press("ctrl+z")
-        assert _editor(it).text == CONF.decode()
+        assert it.pane.editor.text == CONF.decode()
 
 
 async def test_keys_act_in_the_order_in_which_they_were_typed() -> None:
-    async with console(_at(CONF), (100, 30)) as it:
+    async with editing(CONF) as it:
         await it.press("e", "ctrl+home")
         first, second, *_ = CONF.decode().splitlines()
         await it.press_at_once("a", "b", "backspace", "down", "end", "c", "d", "left", "delete")
-        assert _editor(it).text.splitlines()[:2] == [f"a{first}", f"{second}c"]
+        assert it.pane.editor.text.splitlines()[:2] == [f"a{first}", f"{second}c"]
 
 
 async def test_the_key_line_of_the_editor_says_how_to_get_out() -> None:
-    async with console(_at(CONF), (100, 30)) as it:
+    async with editing(CONF) as it:
         await it.press("e")
         assert "Esc done" in it.lines[-1]
         await it.press("left")
@@ -97,17 +92,17 @@ async def test_the_key_line_of_the_editor_says_how_to_get_out() -> None:
 
 
 async def test_keys_and_values_are_completed() -> None:
-    async with console(_at(b""), (100, 30)) as it:
+    async with editing(b"") as it:
         await it.press("e", *"tote", "tab")
-        assert _editor(it).text == "totem {"
+        assert it.pane.editor.text == "totem {"
         await it.press("enter", *"crypto_ci", "tab", *"aes12", "tab")
-        assert _editor(it).text == "totem {\ncrypto_cipher: aes128"
+        assert it.pane.editor.text == "totem {\ncrypto_cipher: aes128"
 
 
 async def test_a_new_line_begins_below_the_one_before() -> None:
-    async with console(_at(b"totem {\n    version: 2\n}\n"), (100, 30)) as it:
+    async with editing(b"totem {\n    version: 2\n}\n") as it:
         await it.press("e", "ctrl+home", "down", "end", "enter", *"token: 5000")
-        assert _editor(it).text == "totem {\n    version: 2\n    token: 5000\n}\n"
+        assert it.pane.editor.text == "totem {\n    version: 2\n    token: 5000\n}\n"
 
 
 def test_suggestions_know_the_section_and_what_is_there_already() -> None:
@@ -122,7 +117,6 @@ def test_the_option_of_a_line_is_found_by_its_section() -> None:
     rows = CONF.decode().splitlines()
     ring = next(i for i, line in enumerate(rows, 1) if "ring0_addr" in line)
     option = option_at(document, ring)
-    assert option is not None
     assert option.section == "nodelist.node"
     assert option_at(document, 1) is None
     assert option_at(document, 10_000) is None
@@ -138,34 +132,27 @@ async def test_a_certain_fix_is_done_by_one_key() -> None:
     broken = CONF.replace(b"cluster_name:", b"cluster_nam:")
     found = check(parse(broken))
     assert any(one.fix for one in found)
-    async with console(_at(broken), (100, 30)) as it:
+    async with editing(broken) as it:
         await it.press("home")
         for _ in found:
             if "There is no certain fix" in it.text:
                 await it.press("down")
             await it.press("f")
-        assert _editor(it).text == CONF.decode()
+        assert it.pane.editor.text == CONF.decode()
 
 
 async def test_a_file_that_windows_saved_is_mended_by_one_key_and_can_be_edited_then() -> None:
-    async with console(_at(CONF.decode().encode("utf-16")), (100, 30)) as it:
+    async with editing(CONF.decode().encode("utf-16")) as it:
         assert "The file is saved as UTF-16." in it.text
         await it.press("f", "e", "ctrl+end", *"# mine", "ctrl+s")
         assert ("save_conf", CONF + b"# mine") in it.workflow.calls
 
 
-async def test_saving_gives_the_workflow_what_was_typed() -> None:
-    async with console(_at(CONF), (100, 30)) as it:
-        await it.press("e", "ctrl+end", *"# mine", "ctrl+s")
-        assert ("save_conf", CONF + b"# mine") in it.workflow.calls
-        assert it.step == "configuration"
-
-
 async def test_saving_says_which_file_the_text_began_with() -> None:
     """Another console may save while somebody types here. It counts as seen once saving was refused for it."""
-    async with console(_at(CONF), (100, 30)) as it:
+    async with editing(CONF) as it:
         await it.press("e", "ctrl+end", *"# mine")
-        it.workflow.show(replace(it.workflow.state, conf=TWICE))
+        it.workflow.update(conf=TWICE)
         it.workflow.refuse = RefusedError("Somebody else has changed it")
         await it.settle()
         await it.press("ctrl+s")
@@ -173,11 +160,11 @@ async def test_saving_says_which_file_the_text_began_with() -> None:
         assert "Somebody else has changed it" in it.words
         await it.press("ctrl+s")
         assert it.workflow.begun_with == (TWICE,)
-        assert _editor(it).text.endswith("# mine")
+        assert it.pane.editor.text.endswith("# mine")
 
 
 async def test_enter_saves_and_stays_where_there_are_errors() -> None:
-    async with console(_at(CONF), (100, 30)) as it:
+    async with editing(CONF) as it:
         await it.press("e", "ctrl+end", *"totem {", "escape", "enter")
         assert "save_conf" in it.did
         assert it.step == "configuration"
@@ -185,74 +172,74 @@ async def test_enter_saves_and_stays_where_there_are_errors() -> None:
 
 async def test_text_that_was_not_saved_is_there_again(tmp_path: Path) -> None:
     (tmp_path / ".corotui").mkdir()
-    async with console(_at(CONF, tmp_path), (100, 30)) as it:
+    async with editing(CONF, tmp_path) as it:
         await it.press("e", "ctrl+end", *"# mine")
     async with console(replace(_at(CONF, tmp_path), step=Step.NODES)):
         pass
     assert read_draft(tmp_path / ".corotui/draft.conf") == CONF + b"# mine", (
         "whoever has not seen it does not give it up"
     )
-    async with console(_at(CONF, tmp_path), (100, 30)) as it:
-        assert _editor(it).text.endswith("# mine")
+    async with editing(CONF, tmp_path) as it:
+        assert it.pane.editor.text.endswith("# mine")
         assert "This is the unsaved text of your last session." in it.words
         await it.press("ctrl+s")
+        assert ("save_conf", CONF + b"# mine") in it.workflow.calls
+        assert it.step == "configuration"
     assert read_draft(tmp_path / ".corotui/draft.conf") is None
 
 
 async def test_undo_throws_the_text_of_the_last_session_away_after_asking(tmp_path: Path) -> None:
     (tmp_path / ".corotui").mkdir()
     (tmp_path / ".corotui/draft.conf").write_bytes(CONF + b"# mine")
-    async with console(_at(CONF, tmp_path), (100, 30)) as it:
+    async with editing(CONF, tmp_path) as it:
         await it.press("u", "enter")
-        assert _editor(it).text.endswith("# mine")
+        assert it.pane.editor.text.endswith("# mine")
         await it.press("u", "y")
-        assert _editor(it).text == CONF.decode()
+        assert it.pane.editor.text == CONF.decode()
         assert "undo_conf" not in it.did
     assert read_draft(tmp_path / ".corotui/draft.conf") is None
 
 
 async def test_undo_brings_the_file_back_that_a_proposal_replaced() -> None:
     own = CONF.replace(b"config_version: 1", b"config_version: 1\n    token: 5000")
-    async with console(_at(own), (100, 30)) as it:
+    async with editing(own) as it:
         await it.press("W", "y")
-        assert _editor(it).text == CONF.decode()
+        assert it.pane.editor.text == CONF.decode()
         await it.press("u")
-        assert _editor(it).text == own.decode()
+        assert it.pane.editor.text == own.decode()
         assert "save_conf" not in it.did
 
 
 async def test_text_that_was_typed_without_a_file_can_be_thrown_away() -> None:
-    async with console(_at(None), (100, 30)) as it:
+    async with editing(None) as it:
         await it.press("e", *"totem", "escape", "u", "y")
-        assert _editor(it).text == ""
+        assert it.pane.editor.text == ""
         assert "There is no configuration yet." in it.words
 
 
 async def test_text_that_was_not_saved_is_kept_where_the_file_is_only_shown(tmp_path: Path) -> None:
     (tmp_path / ".corotui").mkdir()
     (tmp_path / ".corotui/draft.conf").write_bytes(CONF)
-    async with console(_at(b"\xff\n", tmp_path), (100, 30)) as it:
-        assert _editor(it).text == CONF.decode()
+    async with editing(b"\xff\n", tmp_path) as it:
+        assert it.pane.editor.text == CONF.decode()
         assert "an editor would change" not in it.words
         await it.press("e", "ctrl+end", *"# mine", "ctrl+s")
         assert ("save_conf", CONF + b"# mine") in it.workflow.calls
 
 
 async def test_another_proposal_does_not_take_what_was_typed() -> None:
-    async with console(_at(CONF), (100, 30)) as it:
+    async with editing(CONF) as it:
         await it.press("e", "ctrl+end", *"# mine", "escape")
-        it.workflow.show(replace(it.workflow.state, proposed_conf=TWICE))
-        await it.settle()
-        assert _editor(it).text.endswith("# mine")
+        await it.become(replace(it.workflow.state, proposed_conf=TWICE))
+        assert it.pane.editor.text.endswith("# mine")
         await it.press("W", "y")
-        assert _editor(it).text == CONF.decode()
+        assert it.pane.editor.text == CONF.decode()
 
 
 async def test_a_proposal_that_was_dropped_is_shown_no_more() -> None:
     async with console(console_states.configured()) as it:
         assert "cluster_name: db" in it.text
-        it.workflow.show(replace(it.workflow.state, proposed_conf=None))
-        await it.settle()
+        await it.become(replace(it.workflow.state, proposed_conf=None))
         assert "There is no configuration yet." in it.words
         assert "cluster_name: db" not in it.text
         await it.press("e", *"totem", "escape", "ctrl+s")
@@ -269,7 +256,7 @@ async def test_the_difference_to_the_nodes_is_shown_by_settings() -> None:
 
 
 async def test_hostile_bytes_in_a_configuration_are_made_visible() -> None:
-    async with console(_at(b"# \x1b[2Jowned \xe2\x80\xae\n"), (100, 30)) as it:
+    async with editing(b"# \x1b[2Jowned \xe2\x80\xae\n") as it:
         assert "owned" in it.text
         assert not [ch for line in it.lines for ch in line if not ch.isprintable()]
 
@@ -278,10 +265,10 @@ async def test_the_editor_checks_for_the_same_corosync_as_the_findings_do() -> N
     state = _at(CONF)
     versions = dict(zip([node.name for node in state.nodes], ("3.1.7", "2.4.6", "3.1.7"), strict=True))
     nodes = tuple(replace(n, facts=states.facts(n.name, corosync=versions[n.name])) for n in state.nodes)
-    facts = {node.name: node.facts for node in nodes if node.facts is not None}
-    findings = conf_findings(CONF, facts, state.cluster.install)
-    async with console(replace(state, nodes=nodes), (100, 30)) as it:
-        conf = _pane(it).conf
+    state = replace(state, nodes=nodes)
+    findings = conf_findings(CONF, state.facts, state.cluster.install)
+    async with console(state, (100, 30)) as it:
+        conf = it.pane.conf
         assert conf.release == Version(2, 4, 6)
         assert [f"conf-{found.code}" for found in conf.diagnostics] == [found.code for found in findings]
 
@@ -292,6 +279,5 @@ async def test_an_address_that_a_node_has_got_since_is_no_error_once_it_was_aske
     nodes = tuple(replace(node, facts=bare) if node.name == "node2" else node for node in there.nodes)
     async with console(replace(there, nodes=nodes), (100, 30)) as it:
         assert "node2 has no address 10.77.0.2." in it.text
-        it.workflow.show(there)
-        await it.settle()
+        await it.become(there)
         assert "Nothing is wrong with this text." in it.text

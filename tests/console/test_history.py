@@ -18,7 +18,7 @@ from tests.support.open_console import console
 from tests.support.states import NAMES, NOW
 
 CONTEXT = RenderContext(76, NOW)
-RESTART = Run("Restart corosync on 3 nodes", "root@bastion", NOW - 60, NOW - 30)
+RESTART = Run("Restart corosync on 3 nodes", "root@bastion", NOW - 60, NOW - 25)
 LEFT = RingEvent(NOW - 50, "node1 left", Severity.WARNING, "node1", "2 members, quorum kept")
 BEFORE = replace(LEFT, at=NOW - 300, text="node2 vanished")
 AFTER = replace(LEFT, at=NOW - 5, text="node3 vanished")
@@ -57,15 +57,13 @@ async def test_what_planned_work_brings_about_is_not_shown_as_a_failure() -> Non
     working = Progress(ProgressKind.ROLLOUT, "Restart corosync on 3 nodes", ("start",), NAMES, running=True)
     async with console(broken) as it:
         assert "✗" in "".join(it.lines[3:])
-        it.workflow.show(replace(broken, progress=working))
-        await it.settle()
+        await it.become(replace(broken, progress=working))
         assert "belongs to the work under way." in it.words
         assert "✗" not in it.text
 
 
 def test_the_top_line_names_what_runs_where_there_is_room() -> None:
     state = console_states.ring()
-    assert state.ring is not None
     resources = tuple(Resource(name, "ocf:heartbeat:Dummy", ("node1",)) for name in ("db", "vip"))
     ring = replace(state.ring, pacemaker=Pacemaker(Standing.KNOWN, resources=resources))
     lines = [render_header(replace(state, ring=ring), RenderContext(width, NOW)).plain for width in (80, 60)]

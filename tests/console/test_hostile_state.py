@@ -11,8 +11,8 @@ from corotui.cluster.events import CommandOutput, CommandStarted, Note
 from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
-from corotui.console.activity_log import ActivityLog, render_entry_text, render_log_entry
-from corotui.console.app import format_event
+from corotui.console.activity_log import ActivityLog, render_entry_text, render_log
+from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
 from corotui.console.main_screen import render_header, render_step_list
 from corotui.console.panes import configuration, doctor, nodes, rollout, software
@@ -20,7 +20,6 @@ from corotui.console.render import network
 from corotui.console.render.layout import Row
 from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import DARK, StyleContext
-from corotui.console.terminal.app import print_line
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
@@ -72,8 +71,7 @@ async def test_the_screen_itself_holds_nothing_raw() -> None:
         it.workflow.tell(Note(text=HOSTILE))
         it.session.say(HOSTILE)
         for step in Step:
-            it.workflow.show(plant(console_states.at(step, console_states.planned()), keep=KEPT))
-            await it.settle()
+            await it.become(plant(console_states.at(step, console_states.planned()), keep=KEPT))
             assert r"\x1b" in it.text
             assert raw_characters(it.text) == [], step
 
@@ -100,8 +98,8 @@ def test_log_clipboard_and_files_hold_nothing_raw(tmp_path: Path, capsys: pytest
     )
     for event in events:
         log.add_event(event)
-        print_line(format_event(event))
-    rows = [render_log_entry(entry, context, node_count=3, name_width=16) for entry in log.entries]
+        print_event(event)
+    rows = render_log(log.entries, context, 3)
     rows += [row for entry in log.entries for row in render_entry_text(entry, context)]
     clipboard = Clipboard(sent.append, tmp_path)
     clipboard.copy(f"{HOSTILE}\n  key: 5ecret", "all")

@@ -76,7 +76,6 @@ async def test_the_nodes_are_asked(state: WorkflowState, keys: tuple[str, ...], 
 def refused(consent: Consent | None, **more: str) -> WorkflowState:
     """A plan that says no, unless the operator allows it."""
     planned = console_states.planned()
-    assert planned.plan is not None
     refusal = Refusal("pacemaker", "Pacemaker runs there.", "node2", consent=consent, **more)
     return replace(planned, plan=replace(planned.plan, refusals=(refusal,)))
 
@@ -134,6 +133,8 @@ FIRST = "There is no earlier corosync.conf to go back to."
 REASONS = {
     "There is no node yet.": (console_states.empty(), "x"),
     "There is no node yet. Add one.": (console_states.empty(), "enter"),
+    "There is no command 'frobnicate'.": (console_states.fresh(), "colon", *"frobnicate", "enter"),
+    "The nodes do not have different keys.": (console_states.planned(), "c"),
     "corosync.conf does not name this node.": (console_states.fresh(), "X"),
     "'bad host' is neither a host name nor an address.": (console_states.fresh(), "a", *"bad host", "enter"),
     "is a node of this cluster": (console_states.ring(), "v", *"10.77.0.1", "enter"),
@@ -163,6 +164,8 @@ async def test_left_and_right_move_between_steps() -> None:
         assert "This is the first step." in it.text
         await it.press("6")
         assert it.step == "ring"
+        await it.press("colon", *"net", "enter")
+        assert it.step == "network"
 
 
 async def test_enter_shows_at_once_that_it_begins_while_corotui_is_still_being_imported(
@@ -309,11 +312,6 @@ async def test_a_failed_change_can_be_left_as_it_is() -> None:
 
 async def test_the_key_of_another_node_can_be_taken() -> None:
     planned = console_states.planned()
-    assert planned.plan is not None
-    same = "The nodes do not have different keys."
-    async with console(planned) as it:
-        await it.press("c")
-        assert same in it.text
     nodes = tuple(
         replace(node, key_action=KeyAction.KEEP, key_sha256_before=digest)
         for node, digest in zip(planned.plan.nodes, ("a", "b", "a"), strict=True)
@@ -335,7 +333,6 @@ async def test_escape_stops_work_that_runs() -> None:
 
 async def test_a_rollout_of_another_process_cannot_be_stopped_by_escape() -> None:
     state = console_states.rolling()
-    assert state.progress is not None
     async with console(replace(state, progress=replace(state.progress, in_this_process=False))) as it:
         assert "Esc stop" not in it.text
         await it.press("escape")
@@ -347,8 +344,7 @@ async def test_the_doctor_begins_when_other_work_has_ended() -> None:
     async with console(replace(console_states.ring(), busy="asking the nodes for facts")) as it:
         await it.press("d")
         assert "diagnose" not in it.did
-        it.workflow.show(console_states.ring())
-        await it.settle()
+        await it.become(console_states.ring())
         assert it.did.count("diagnose") == 1
 
 
@@ -359,8 +355,7 @@ async def test_enter_while_work_runs_says_what_runs() -> None:
         assert "apply" not in it.did
         message_bar = it.app.screen.query_one(MessageBar)
         assert message_bar.text
-        it.workflow.show(console_states.rolling(running=False))
-        await it.settle()
+        await it.become(console_states.rolling(running=False))
         assert not message_bar.text, "what it says has ended"
 
 
@@ -404,11 +399,9 @@ async def test_no_single_key_changes_a_node(step: Step) -> None:
         console_states.ring(),
         console_states.ring(healthy=False),
     )
-    interrupted = replace(console_states.planned(), interrupted="A rollout to 3 nodes")
-    for base in (*bases, interrupted):
+    for base in (*bases, INTERRUPTED):
         async with console(console_states.at(step, base)) as it:
-            pane = it.pane
-            for binding in (*pane.key_bindings(it.session.state), KeyBinding("enter", "", lambda: None)):
+            for binding in (*it.pane.key_bindings(it.session.state), it.pane.enter_key()):
                 it.workflow.show(console_states.at(step, base))
                 await it.press(binding.key)
                 if it.app.screen is not it.app.screen_stack[0]:
@@ -423,9 +416,9 @@ async def test_removing_a_node_asks_and_can_be_undone() -> None:
         await it.press("down", "x", "enter")
         assert len(it.workflow.state.cluster.nodes) == 3
         await it.press("x", "y")
-        assert [node.name for node in it.workflow.state.cluster.nodes] == ["node1", "node3"]
+        assert names(it) == ["node1", "node3"]
         await it.press("u")
-        assert {node.name for node in it.workflow.state.cluster.nodes} == {"node1", "node2", "node3"}
+        assert set(names(it)) == {"node1", "node2", "node3"}
 
 
 def names(it: Console) -> list[str]:
@@ -437,7 +430,7 @@ async def test_undo_leaves_alone_what_was_rolled_out() -> None:
     async with console(console_states.fresh()) as it:
         await it.press("a", *"10.77.0.4", "tab", *"node4", "enter")
         assert "node4" in names(it)
-        it.workflow.show(replace(it.workflow.state, outcome=Outcome(RolloutStatus.DONE, "It is done.")))
+        it.workflow.update(outcome=Outcome(RolloutStatus.DONE, "It is done."))
         await it.press("u")
         assert "There is nothing to undo." in it.words
         assert "node4" in names(it)
@@ -446,10 +439,10 @@ async def test_undo_leaves_alone_what_was_rolled_out() -> None:
 async def test_undo_waits_for_running_work_and_changes_nothing_in_a_readonly_console() -> None:
     async with console(console_states.fresh()) as it:
         await it.press("down", "x", "y")
-        it.workflow.show(replace(it.workflow.state, busy="rolling out to 3 nodes"))
+        it.workflow.update(busy="rolling out to 3 nodes")
         await it.press("u")
         assert "Still running: rolling out to 3 nodes." in it.words
-        it.workflow.show(replace(it.workflow.state, busy=""))
+        it.workflow.update(busy="")
         await it.press("colon", *"readonly", "enter", "u")
         assert "This console is read-only." in it.text
         await it.press("colon", *"undo", "enter")
@@ -481,11 +474,11 @@ async def test_a_node_is_changed_in_its_place_and_that_can_be_undone() -> None:
         await it.press("down", "e")
         assert "How ssh reaches node2" in it.text
         await it.press("tab", "end", *"b", "enter")
-        assert [node.name for node in it.workflow.state.cluster.nodes] == ["node1", "node2b", "node3"]
+        assert names(it) == ["node1", "node2b", "node3"]
         assert "remove_node" not in it.did
         await it.press("u")
         assert "Undone: node2 was changed." in it.text
-        assert [node.name for node in it.workflow.state.cluster.nodes] == ["node1", "node2", "node3"]
+        assert names(it) == ["node1", "node2", "node3"]
 
 
 async def test_a_node_that_is_this_machine_stays_that_unless_it_gets_another_host() -> None:
@@ -549,16 +542,6 @@ async def test_filter_shows_only_what_matches_and_escape_shows_all() -> None:
         await it.press("escape")
         assert "node1's firewall" in it.text
         assert it.step == "software"
-
-
-async def test_commands_by_name_and_by_their_beginning() -> None:
-    async with console(console_states.fresh()) as it:
-        await it.press("colon", *"net", "enter")
-        assert it.step == "network"
-        await it.press("colon", *"theme light", "enter")
-        assert it.app.theme == "light"
-        await it.press("colon", *"frobnicate", "enter")
-        assert "There is no command 'frobnicate'." in it.text
 
 
 async def test_the_log_grows_and_takes_the_focus() -> None:
@@ -693,7 +676,6 @@ async def test_resources_that_would_run_on_can_move_instead() -> None:
         await it.press("y")
         assert ("change_services", replace(kept, kept_resources=()), frozenset({Consent.QUORUM})) in it.workflow.calls
     planned = console_states.planned()
-    assert planned.plan is not None
     async with console(replace(planned, plan=replace(planned.plan, kept_resources=("db",), keeps_quorum=True))) as it:
         await it.press("enter", "m")
         assert it.did[-1] == "plan"

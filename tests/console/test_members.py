@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from corotui.cluster.model import Node
 from corotui.errors import RefusedError
 from corotui.workflow.members import MemberEdit
 from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.open_console import console
 
+LISTED = replace(console_states.configured(), step=Step.NODES, conf=console_states.CONF)
+
 
 async def test_a_removal_is_a_proposal_that_can_be_forgotten() -> None:
-    async with console(replace(console_states.configured(), step=Step.NODES, conf=console_states.CONF)) as it:
+    async with console(LISTED) as it:
         await it.press("down", "x")
         assert it.workflow.state.step is Step.ROLLOUT
         assert "Proposed: Removal of node2" in it.text
@@ -23,7 +24,7 @@ async def test_a_removal_is_a_proposal_that_can_be_forgotten() -> None:
 
 
 async def test_going_on_without_a_node_is_shown_and_taken_back() -> None:
-    async with console(replace(console_states.configured(), step=Step.NODES, conf=console_states.CONF)) as it:
+    async with console(LISTED) as it:
         await it.press("down", "w")
         assert ("go_without", ("node2",)) in it.workflow.calls
         assert "Going on without node2" in it.text
@@ -44,12 +45,11 @@ async def test_a_form_that_is_typed_fast_fills_each_field() -> None:
         await it.press("a")
         await it.press_at_once(*"10x", "backspace", "down", *"n1", "tab", "up", *"2", "enter")
         (node,) = [call[1] for call in it.workflow.calls if call[0] == "add_node"]
-        assert isinstance(node, Node)
         assert (node.host, node.name) == ("10", "n12")
 
 
 async def test_a_name_that_is_refused_stays_in_the_form() -> None:
-    async with console(replace(console_states.configured(), step=Step.NODES, conf=console_states.CONF)) as it:
+    async with console(LISTED) as it:
         await it.press("e", "down")
         it.workflow.refuse = RefusedError("node2 is the name of another node")
         await it.press(*"x", "enter")

@@ -12,35 +12,25 @@ from textual import events
 from corotui.console import dialogs
 from corotui.console.dialogs import ConsolePrompter
 from tests.support import console_states, states
+from tests.support.console_scenes import FINGERPRINT
 from tests.support.open_console import console
 
-FINGERPRINT = "SHA256:1hCwNQV9mXDvGZL5sRP3hHcu2zFQk2Q0eZqzT1pLbCE"
+HOST = ("10.77.0.1", 22, "ssh-ed25519", FINGERPRINT)
 
 
 async def test_an_unknown_host_key_is_shown_and_refused_by_default() -> None:
     async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.host_key("node1", "10.77.0.1", 22, "ssh-ed25519", FINGERPRINT))
-        await it.settle()
+        asked = await it.asked(it.ask.host_key("node1", *HOST))
         assert FINGERPRINT in it.text
         assert "[n refuse]" in it.text
         await it.press("enter")
         assert await asked is False
 
 
-async def test_a_host_key_is_accepted_only_by_saying_so() -> None:
-    async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.host_key("node1", "10.77.0.1", 2222, "ssh-ed25519", FINGERPRINT))
-        await it.settle()
-        assert "10.77.0.1 port 2222" in it.text
-        await it.press("y")
-        assert await asked is True
-
-
 async def test_a_host_key_can_be_compared_whatever_its_type_and_the_width() -> None:
     async with console(console_states.fresh(), (60, 24)) as it:
         question = it.ask.host_key("node1", "10.77.0.1", 22, "ecdsa-sha2-nistp256", FINGERPRINT)
-        asked = asyncio.create_task(question)
-        await it.settle()
+        asked = await it.asked(question)
         assert "ssh-keygen -lf /etc/ssh/ssh_host_ecdsa_key.pub" in it.words
         assert FINGERPRINT in "".join(it.text.split())
         await it.press("enter")
@@ -50,27 +40,26 @@ async def test_a_host_key_can_be_compared_whatever_its_type_and_the_width() -> N
 async def test_questions_of_several_nodes_come_one_after_another() -> None:
     async with console(console_states.fresh()) as it:
         asked = [
-            asyncio.create_task(it.ask.host_key(name, "10.77.0.1", 22, "ssh-ed25519", FINGERPRINT))
+            asyncio.create_task(it.ask.host_key(name, "10.77.0.1", 2222, "ssh-ed25519", FINGERPRINT))
             for name in states.NAMES
         ]
         for name in states.NAMES:
             await it.settle()
             assert f"First contact with {name}" in it.text
+            assert "10.77.0.1 port 2222" in it.text
             await it.press("y")
         assert await asyncio.gather(*asked) == [True, True, True]
 
 
 async def test_a_password_is_never_shown() -> None:
     async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.sudo_password("node1", "ec2-user", ()))
-        await it.settle()
+        asked = await it.asked(it.ask.sudo_password("node1", "ec2-user", ()))
         assert "sudo on node1 asks for ec2-user's password." in it.words
         assert "used on node1 only" in it.words
         await it.press(*"geheim")
         assert "geheim" not in it.text
         await it.press("enter")
         answer = await asked
-        assert answer is not None
         assert (answer.password.text(), answer.nodes) == ("geheim", ("node1",))
         assert not any("geheim" in entry.text for entry in it.session.activity_log.entries)
 
@@ -89,8 +78,7 @@ async def test_a_password_goes_to_the_nodes_that_the_operator_read_and_chose(
     keys: list[str], nodes: tuple[str, ...]
 ) -> None:
     async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.sudo_password("node1", "ec2-user", ["node2", "node3"]))
-        await it.settle()
+        asked = await it.asked(it.ask.sudo_password("node1", "ec2-user", ["node2", "node3"]))
         assert "node2 and node3 can be given it too" in it.words
         await it.press(*"geheim", *keys)
         answer = await asked
@@ -107,7 +95,6 @@ async def test_a_question_may_come_from_a_task_that_is_none_of_the_consoles() ->
         assert "is protected by a passphrase" in it.words
         await it.press(*"geheim", "enter")
         secret = await asked
-        assert secret is not None
         assert secret.text() == "geheim"
 
 
@@ -155,7 +142,6 @@ async def test_a_password_that_was_begun_too_early_is_typed_anew(
         assert "What you typed was not taken" in it.words
         await it.press(*"geheim", "enter")
         secret = await asked
-        assert secret is not None
         assert secret.text() == "geheim"
 
 
@@ -182,8 +168,7 @@ async def test_without_a_screen_everything_is_declined() -> None:
 
 async def test_a_question_that_is_no_longer_asked_goes_away() -> None:
     async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.password("node1", "Password:"))
-        await it.settle()
+        asked = await it.asked(it.ask.password("node1", "Password:"))
         assert len(it.app.screen_stack) == 2
         asked.cancel()
         await it.settle()
@@ -192,8 +177,7 @@ async def test_a_question_that_is_no_longer_asked_goes_away() -> None:
 
 async def test_a_key_pressed_twice_answers_once() -> None:
     async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.host_key("node1", "10.77.0.1", 22, "ssh-ed25519", FINGERPRINT))
-        await it.settle()
+        asked = await it.asked(it.ask.host_key("node1", *HOST))
         it.app.simulate_key("enter")
         it.app.simulate_key("enter")
         it.app.simulate_key("escape")
@@ -204,7 +188,6 @@ async def test_a_key_pressed_twice_answers_once() -> None:
 
 async def test_a_screen_that_goes_declines_the_open_question() -> None:
     async with console(console_states.fresh()) as it:
-        asked = asyncio.create_task(it.ask.password("node1", "Password:"))
-        await it.settle()
+        asked = await it.asked(it.ask.password("node1", "Password:"))
         it.app.detach()
         assert await asked is None

@@ -43,8 +43,7 @@ async def test_what_changes_behind_a_dialog_is_seen_beside_it() -> None:
     async def drive(it: RecordedConsole) -> None:
         await it.press("a")
         assert "quorate" not in it.terminal.screen.lines[0]
-        it.workflow.show(console_states.at(Step.NODES, console_states.ring()))
-        await it.settle()
+        await it.become(console_states.at(Step.NODES, console_states.ring()))
         assert "quorate" in it.terminal.screen.lines[0]
         assert "Add a node" in it.terminal.screen.text
 
@@ -55,8 +54,7 @@ async def test_what_changed_behind_a_dialog_is_seen_when_it_closes() -> None:
     async def drive(it: RecordedConsole) -> None:
         await it.press("question_mark")
         for healthy in (False, True, False):
-            it.workflow.show(console_states.ring(healthy=healthy))
-            await it.settle()
+            await it.become(console_states.ring(healthy=healthy))
         await it.press("escape")
         assert "lost" in it.terminal.screen.text
         assert it.terminal.screen.cells == meant(it).cells
@@ -67,11 +65,10 @@ async def test_what_changed_behind_a_dialog_is_seen_when_it_closes() -> None:
 async def test_what_changes_behind_two_dialogs_is_seen_beside_them() -> None:
     async def drive(it: RecordedConsole) -> None:
         for title in ("First?", "Second?"):
-            it.app.push_screen(ask_to_confirm(title))
+            it.app.push_screen(ask_to_confirm(title, "", (), 3))
             await it.settle()
         for healthy in (False, True):
-            it.workflow.show(console_states.ring(healthy=healthy))
-            await it.settle()
+            await it.become(console_states.ring(healthy=healthy))
             assert it.terminal.screen.cells == meant(it).cells, healthy
 
     await run_recorded(console_states.ring(), (80, 24), drive)
@@ -89,8 +86,7 @@ async def test_a_row_that_cannot_be_rendered_leaves_the_rest_of_the_screen() -> 
             patch.object(type(it.app), "handle_defect", handle),
             patch.object(RowList, "_render_row", side_effect=ValueError("a defect")),
         ):
-            it.workflow.show(console_states.ring())
-            await it.settle()
+            await it.become(console_states.ring())
             assert "quorate" in it.terminal.screen.lines[0]
         assert errors
         await it.press("ctrl+l")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -11,7 +10,6 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.console.command_line import run_command
 from corotui.console.render.ring import render_matrix, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.directory import Directory
@@ -23,7 +21,7 @@ from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.ready import Need
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
-from tests.support.open_console import console
+from tests.support.open_console import Console, console
 from tests.support.ring_outputs import node_view
 from tests.support.states import NOW
 
@@ -54,32 +52,32 @@ def state(directory: Directory) -> WorkflowState:
     return replace(console_states.ring(), directory=str(directory.path), ring_events=())
 
 
+async def looked(it: Console, *keys: str) -> str:
+    """The screen after keys that read the history."""
+    await it.press(*keys)
+    await it.session.background.join()
+    await it.settle()
+    return it.words
+
+
 async def test_keys_go_back_and_on_through_the_changes(directory: Directory) -> None:
     async with console(state(directory)) as it:
-
-        async def press(key: str) -> str:
-            await it.press(key)
-            await it.session.background.join()
-            await it.settle()
-            return it.words
-
         assert "THE PAST" not in it.words
-        assert f"THE PAST: {format_clock(JOINED)}, 4 h ago" in await press("<")
-        earlier = await press("<")
+        assert f"THE PAST: {format_clock(JOINED)}, 4 h ago" in await looked(it, "<")
+        earlier = await looked(it, "<")
         assert f"THE PAST: {format_clock(LEFT)}, 5 h ago" in earlier
         assert "node3 lost (no leave message)" in earlier
         assert "node3 joined" not in earlier
         assert it.lines[0].endswith("quorate, 3 of 3 members ")  # the top line is the present
-        assert "no other change" in await press("<")
-        assert format_clock(JOINED) in await press(">")
-        assert "THE PAST" not in await press("escape")
+        assert "no other change" in await looked(it, "<")
+        assert format_clock(JOINED) in await looked(it, ">")
+        assert "THE PAST" not in await looked(it, "escape")
         assert it.step == "ring"
 
 
 async def test_what_changes_nodes_is_of_the_present_only(directory: Directory) -> None:
     async with console(state(directory)) as it:
-        await it.press("<")
-        await it.session.background.join()
+        await looked(it, "<")
         before = it.did
         await it.press("R", "s", "U")
         assert it.did == before
@@ -88,10 +86,7 @@ async def test_what_changes_nodes_is_of_the_present_only(directory: Directory) -
 async def test_enter_on_a_change_shows_the_ring_of_then(directory: Directory) -> None:
     events = (RingEvent(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3"),)
     async with console(replace(state(directory), ring_events=events), (120, 40)) as it:
-        await it.press("end", "enter")
-        await it.session.background.join()
-        await it.settle()
-        assert f"THE PAST: {format_clock(LEFT)}" in it.words
+        assert f"THE PAST: {format_clock(LEFT)}" in await looked(it, "end", "enter")
 
 
 async def test_a_ring_of_which_nobody_was_heard_has_no_age(directory: Directory) -> None:
@@ -103,25 +98,14 @@ async def test_a_ring_of_which_nobody_was_heard_has_no_age(directory: Directory)
 async def test_a_typed_time(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.console.command_line.time.time", lambda: NOW)
     async with console(state(directory)) as it:
-        run_command(it.session, "at 210m")
-        await it.settle()
-        await it.session.background.join()
-        await it.settle()
-        assert f"THE PAST: {format_clock(NOW - 3.5 * HOUR)}, 3 h ago" in it.words
-        await it.press("escape", "o")
-        run_command(it.session, "at 210m")
-        await it.settle()
-        await it.session.background.join()
-        await it.settle()
-        assert "THE PAST" in it.words, "a log is shown no more"
-        run_command(it.session, "at noon")
-        await it.settle()
-        assert "'noon' is no time." in it.words
+        typed = ("colon", *"at 210m", "enter")
+        assert f"THE PAST: {format_clock(NOW - 3.5 * HOUR)}, 3 h ago" in await looked(it, *typed)
+        assert "THE PAST" in await looked(it, "escape", "o", *typed), "a log is shown no more"
+        assert "'noon' is no time." in await looked(it, "colon", *"at noon", "enter")
 
 
 def test_the_time_line_tells_changes_silence_and_gaps_apart(directory: Directory) -> None:
     moment = look_back(directory, JOINED, NOW)
-    assert moment is not None
     line = moment.line
     assert line.marks[line.cell_of(LEFT, CELLS)] is Severity.WARNING
     assert line.marks[line.cell_of(JOINED, CELLS)] is Severity.INFO
@@ -146,8 +130,7 @@ async def test_the_logs_of_all_nodes_are_on_one_time_axis_and_explained() -> Non
     async with console(console_states.ring(), (100, 30)) as it:
         it.workflow.log = LOG
         await it.press("o")
-        while "Members[2]" not in it.words:
-            await it.settle()
+        await it.until(lambda: "Members[2]" in it.words)
         order = [line for line in it.lines if "[" in line and "node" in line]
         assert [next(word for word in ("Members", "failed", "is down") if word in line) for line in order] == [
             "Members",
@@ -168,8 +151,7 @@ async def test_enter_on_a_node_shows_its_links_and_its_own_log(size: tuple[int, 
     async with console(console_states.ring(), size) as it:
         it.workflow.log = LOG
         await it.press("down", "enter")
-        while "Members[2]" not in it.words:
-            await it.settle()
+        await it.until(lambda: "Members[2]" in it.words)
         assert "A processor failed" not in it.words
         assert "messages sent again" in it.words
         assert "mtu downs" in it.words  # the last columns
@@ -178,23 +160,20 @@ async def test_enter_on_a_node_shows_its_links_and_its_own_log(size: tuple[int, 
 
 async def test_latency_and_loss_of_a_node_over_the_chosen_span(tmp_path: Path) -> None:
     directory = Directory.create(tmp_path / "db", "db")
-    expected = ExpectedRing(("node1", "node2", "node3"))
-    views = [node_view(name) for name in expected.nodes]
+    views = [node_view(name) for name in NAMES]
     lossy = [replace(view, links=tuple(replace(link, latency=900, loss=40) for link in view.links)) for view in views]
     samples = tuple(
-        make_sample(merge_views(seen, expected), expected, NOW - age)
+        make_sample(merge_views(seen, EXPECTED), EXPECTED, NOW - age)
         for age, seen in ((1000, views), (500, lossy), (400, views), (100, views), (5, views))
     )
     with RingHistory(directory) as history:
         history.write(HistoryEntry(Watched(NOW - 1000, NOW, NOW), samples, ()))
     async with console(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as it:
         await it.press("down", "enter")
-        while "█" not in it.words:
-            await it.settle()
+        await it.until(lambda: "█" in it.words)
         assert "▇▇" in it.words  # 40 % lost
         await it.press("c")
-        while "hour" not in it.words:
-            await it.settle()
+        await it.until(lambda: "hour" in it.words)
 
 
 def test_a_log_keeps_the_newest_lines() -> None:
@@ -273,6 +252,4 @@ async def test_what_another_process_begins_later_is_shown_too(
             await it.settle()
         assert it.did.count("follow") == 1
         with directory.lock("rollout"):
-            async with asyncio.timeout(60):
-                while it.did.count("follow") < 2:
-                    await it.settle()
+            await it.until(lambda: it.did.count("follow") > 1)

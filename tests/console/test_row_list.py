@@ -18,8 +18,7 @@ async def test_the_selected_item_stays_in_sight_when_rows_come_above_it() -> Non
         selected = it.pane.selected
         assert isinstance(selected, RingEvent)
         assert selected.text in it.text
-        it.workflow.show(replace(console_states.ring(healthy=False), ring_events=events))
-        await it.settle()
+        await it.become(replace(console_states.ring(healthy=False), ring_events=events))
         assert it.pane.selected == selected
         assert selected.text in it.text
 

@@ -39,8 +39,7 @@ ODD = [(1, 1), (2, 3), (5, 3), (10, 5), (20, 8), (40, 12), (69, 13), (79, 23), (
 async def test_renders_at_every_size(size: tuple[int, int]) -> None:
     async with console(console_states.empty(), size) as it:
         for picture in SCENES.values():
-            it.workflow.show(picture)
-            await it.settle()
+            await it.become(picture)
             assert [len(line) for line in it.lines] == [size[0]] * size[1]
         await it.press("d")
         await it.press("question_mark")
@@ -61,16 +60,14 @@ async def test_resizing_with_a_dialog_open() -> None:
 async def test_every_theme(theme: str) -> None:
     async with console(console_states.lacking(), theme=theme) as it:
         for name in ("rolling", "ring", "configured"):
-            it.workflow.show(SCENES[name])
-            await it.settle()
+            await it.become(SCENES[name])
             assert it.text.strip()
 
 
 async def test_ascii_only_is_ascii() -> None:
     async with console(console_states.empty(), ascii_only=True) as it:
         for picture in SCENES.values():
-            it.workflow.show(picture)
-            await it.settle()
+            await it.become(picture)
             assert it.text.isascii(), it.text
         for key in ("question_mark", "escape", "1", "a"):
             await it.press(key)
@@ -147,7 +144,6 @@ async def test_what_is_fine_is_counted_and_shown_on_demand() -> None:
 
 async def test_what_was_under_way_when_work_ended_no_longer_counts() -> None:
     running = console_states.at(Step.SOFTWARE, console_states.rolling())
-    assert running.progress is not None
     ended = replace(running.progress, kind=ProgressKind.INSTALL, running=False, error="The build was stopped.")
     async with console(replace(running, progress=ended, busy="", busy_since=None), (100, 40)) as it:
         assert "· ended here" in it.text

@@ -16,25 +16,15 @@ from tests.support import console_states
 from tests.support.fake_workflow import FakeWorkflow
 
 
-class StoppedWorkflow(FakeWorkflow):
-    """Says when it is told to stop."""
-
-    stopped = False
-
-    def stop(self) -> None:
-        super().stop()
-        self.stopped = True
-
-
 async def test_it_goes_on_without_its_terminal_and_stops_when_it_is_told_to(tmp_path: Path) -> None:
-    workflow, background = StoppedWorkflow(console_states.rolling()), BackgroundTasks(lambda _: None, tmp_path / "log")
+    workflow, background = FakeWorkflow(console_states.rolling()), BackgroundTasks(lambda _: None, tmp_path / "log")
     seen: list[bool] = []
 
     async def work() -> None:
         for number in (signal.SIGHUP, signal.SIGTERM):
             os.kill(os.getpid(), number)
             await asyncio.sleep(0.05)
-            seen.append(workflow.stopped)
+            seen.append(("stop",) in workflow.calls)
 
     background.start(work)
     async with asyncio.timeout(60):
@@ -46,7 +36,7 @@ async def test_it_goes_on_without_its_terminal_and_stops_when_it_is_told_to(tmp_
 async def test_it_stops_at_a_safe_point_also_while_watches_of_lost_nodes_end(
     tmp_path: Path, number: signal.Signals
 ) -> None:
-    workflow, background = StoppedWorkflow(console_states.rolling()), BackgroundTasks(lambda _: None, tmp_path / "log")
+    workflow, background = FakeWorkflow(console_states.rolling()), BackgroundTasks(lambda _: None, tmp_path / "log")
     workflow.gate = asyncio.Event()
     watched = asyncio.Event()
     unheeded: list[int] = []
@@ -68,7 +58,7 @@ async def test_it_stops_at_a_safe_point_also_while_watches_of_lost_nodes_end(
             await finish(workflow, background, report=True)
     finally:
         signal.signal(number, before)
-    assert (workflow.stopped, unheeded) == (True, [])
+    assert (("stop",) in workflow.calls, unheeded) == (True, [])
 
 
 async def test_refusals_of_several_nodes_are_said_and_are_no_defect(tmp_path: Path) -> None:

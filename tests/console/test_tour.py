@@ -51,7 +51,6 @@ def test_each_stage_ends_with_what_it_asks_for() -> None:
 
 
 def test_a_ring_with_pacemaker_has_a_look_at_its_resources_before_the_end() -> None:
-    assert RING.ring is not None
     above = replace(rolled_out("the one before"), ring=replace(RING.ring, pacemaker=Pacemaker(Standing.KNOWN)))
     tour = Tour("node3", Stage.GO_BACK).advance(above)
     assert tour.stage is Stage.RESOURCES
@@ -67,8 +66,7 @@ async def test_the_guide_keeps_its_height_and_leaves_the_console_as_it_is(size: 
                 rows = render_guide(Tour("node3", stage), console_states.at(step, RING), context)
                 assert len(rows) <= HEIGHT
         for state in (console_states.network(), RING, LOST):
-            it.workflow.show(state)
-            await it.settle()
+            await it.become(state)
             assert [len(line) for line in it.lines] == [size[0]] * size[1]
 
 

@@ -9,6 +9,7 @@ from typing import Any
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, Event, Note, ProgressState
 from corotui.cluster.finding import Severity
 from corotui.console.dialogs import ConsolePrompter
+from corotui.errors import WorkError
 from corotui.ring.model import Ring, RingEvent
 from corotui.rollout.model import Consent, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
@@ -53,7 +54,8 @@ def _loading(step: Step) -> WorkflowState:
 
 def _lost(base: WorkflowState) -> WorkflowState:
     """The same with the connection to node3 lost; what is known of it is 42 s old."""
-    gone = NodeStatus("node3", Connection.LOST, SILENT, facts("node3", age=42.0), next_step="Look whether it runs.")
+    failure = WorkError(SILENT, next_step="Look whether it runs.")
+    gone = NodeStatus("node3", Connection.LOST, SILENT, facts("node3", age=42.0), failure=failure)
     return replace(base, nodes=(*base.nodes[:2], gone))
 
 

@@ -41,7 +41,7 @@ class FakeWorkflow(Workflow):
         """What the file held when the text was begun that was saved last."""
         self.gate: asyncio.Event | None = None
         self.log: tuple[LoggedLine, ...] = ()
-        self.service_plan: Plan | None = None
+        self.service_plan = Plan("db", CONF, "", ())
 
     # It is each of its groups of operations.
     edit = nodes = members = rollout = qdevice = ring = doctor = property(lambda self: self)
@@ -65,9 +65,9 @@ class FakeWorkflow(Workflow):
 
     @asynccontextmanager
     async def busy(self, text: str) -> AsyncIterator[None]:
-        self.show(replace(self.state, busy=text))
+        self.update(busy=text)
         yield
-        self.show(replace(self.state, busy=""))
+        self.update(busy="")
 
     async def _work(self, *what: object) -> None:
         self._call(*what)
@@ -82,7 +82,7 @@ class FakeWorkflow(Workflow):
 
     def go_to(self, step: Step) -> None:
         self._call("go_to", step)
-        self.show(replace(self.state, step=step))
+        self.update(step=step)
 
     def add_node(self, node: Node) -> None:
         self._call("add_node", node)
@@ -113,66 +113,61 @@ class FakeWorkflow(Workflow):
         cluster = self.state.cluster
         nodes = tuple(node if other.name == name else other for other in cluster.nodes)
         statuses = tuple(NodeStatus(node.name) if other.name == name else other for other in self.state.nodes)
-        self.show(replace(self.state, cluster=replace(cluster, nodes=nodes), nodes=statuses))
+        self.update(cluster=replace(cluster, nodes=nodes), nodes=statuses)
 
     def go_without(self, names: Sequence[str]) -> None:
         self._call("go_without", tuple(names))
-        self.show(replace(self.state, without=tuple(names)))
+        self.update(without=tuple(names))
 
     def propose_removal(self, name: str, *, dead: bool = False) -> None:
         self._call("propose_removal", name, dead)
-        self.show(replace(self.state, member_edit=MemberEdit(f"Removal of {name}", b"", CONF, (b"", CONF))))
+        self.update(member_edit=MemberEdit(f"Removal of {name}", b"", CONF, (b"", CONF)))
 
     def propose_rename(self, name: str, new_name: str) -> None:
         self._call("propose_rename", name, new_name)
 
     async def propose_addition(self, node: Node, addresses: Sequence[str] = ()) -> None:
         await self._work("propose_addition", node.name)
-        self.show(replace(self.state, member_edit=MemberEdit(f"Addition of {node.name}", b"", CONF, (b"", CONF))))
+        self.update(member_edit=MemberEdit(f"Addition of {node.name}", b"", CONF, (b"", CONF)))
 
     def drop_proposal(self) -> None:
         self._call("drop_proposal")
-        self.show(replace(self.state, member_edit=None))
+        self.update(member_edit=None)
 
     def set_install(self, install: Install) -> None:
         self._call("set_install", install)
-        self.show(replace(self.state, cluster=replace(self.state.cluster, install=install)))
+        self.update(cluster=replace(self.state.cluster, install=install))
 
     def choose_links(self, networks: Sequence[IpNetwork]) -> None:
         self._call("choose_links", tuple(networks))
-        self.show(replace(self.state, chosen_links=tuple(networks)))
+        self.update(chosen_links=tuple(networks))
 
     def choose_key(self, choice: KeyChoice) -> None:
         self._call("choose_key", choice)
-        self.show(replace(self.state, key_choice=choice))
+        self.update(key_choice=choice)
 
     def propose_conf(self, *, anew: bool = False) -> bytes:
         self._call("propose_conf")
-        self.show(replace(self.state, proposed_conf=CONF))
+        self.update(proposed_conf=CONF)
         return CONF
 
     def save_conf(self, data: bytes, begun_with: Collection[bytes | None] = ()) -> None:
         self.begun_with = begun_with
         self._call("save_conf", data)
-        self.show(replace(self.state, conf=data, proposed_conf=None))
+        self.update(conf=data, proposed_conf=None)
 
     ready_conf = Edit.ready_conf
 
     def undo_conf(self) -> bool:
         self._call("undo_conf")
         was_proposed = self.state.conf is not None and self.state.proposed_conf is not None
-        self.show(replace(self.state, proposed_conf=None if was_proposed else self.state.proposed_conf))
+        self.update(proposed_conf=None if was_proposed else self.state.proposed_conf)
         return was_proposed
-
-    async def connect(self, names: Sequence[str] | None = None) -> None:
-        await self._work("connect")
-        nodes = tuple(replace(node, connection=Connection.CONNECTED) for node in self.state.nodes)
-        self.show(replace(self.state, nodes=nodes))
 
     async def discover(self, names: Sequence[str] | None = None, *, again: bool = False) -> None:
         await self._work("discover")
         nodes = tuple(replace(node, connection=Connection.CONNECTED) for node in self.state.nodes)
-        self.show(replace(self.state, nodes=nodes))
+        self.update(nodes=nodes)
 
     async def pull(self, source: str = "") -> None:
         await self._work("pull", source)
@@ -184,18 +179,10 @@ class FakeWorkflow(Workflow):
         await self._work("fix", tuple(finding.code for finding in findings))
         if self.fix_error is not None:
             self.failures = (self.fix_error,)
-            self.show(replace(self.state, error=str(self.fix_error)))
+            self.update(error=str(self.fix_error))
 
     async def install(self) -> None:
         await self._work("install")
-
-    async def plan_adding(self, host: Node, algorithm: Algorithm | None = None) -> QdevicePlan | None:
-        await self._work("plan_device", host.host)
-        return self._device_plan("add", host.host)
-
-    async def plan_removing(self) -> QdevicePlan | None:
-        await self._work("plan_device_removal")
-        return self._device_plan("remove", "10.77.0.9")
 
     def _device_plan(self, action: str, host: str) -> QdevicePlan:
         names = tuple(node.name for node in self.state.nodes)
@@ -210,11 +197,12 @@ class FakeWorkflow(Workflow):
     async def remove(self) -> None:
         await self._work("remove_device")
 
-    def move_resources(self, wanted: bool) -> None:
-        self.show(replace(self.state, moves_resources=wanted))
-
-    async def plan(self) -> None:
-        await self._work("plan")
+    async def plan(self, *host: Node | None) -> QdevicePlan | None:
+        """That of a rollout, or with a host that of the quorum device."""
+        await self._work("plan_device" if host else "plan")
+        if not host:
+            return None
+        return self._device_plan("add", host[0].host) if host[0] else self._device_plan("remove", "10.77.0.9")
 
     async def apply(self, consents: frozenset[Consent] = frozenset(), *, is_last: bool = False) -> None:
         await self._work("apply", consents)
@@ -229,10 +217,13 @@ class FakeWorkflow(Workflow):
     async def forget(self, why: str = "") -> None:
         await self._work("forget", why)
 
-    def find_generation(self, number: int | None) -> int:
-        return number or 1
+    def generation(self, number: int | None) -> tuple[int, bytes]:
+        return number or 1, CONF
 
-    async def plan_restore(self, number: int) -> Plan | None:
+    def update(self, **changes: object) -> None:
+        self.show(replace(self.state, **changes))
+
+    async def plan_conf(self, conf: bytes) -> Plan | None:
         return self.state.plan
 
     async def restore(self, generation: int | None, consents: frozenset[Consent] = frozenset()) -> None:
@@ -255,7 +246,7 @@ class FakeWorkflow(Workflow):
 
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:
         await self._work("verify_fix")
-        self.show(replace(self.state, doctor=tuple(set(self.state.doctor or ()) - set(fixed))))
+        self.update(doctor=tuple(set(self.state.doctor or ()) - set(fixed)))
 
     def stop(self) -> None:
         self._call("stop")

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import unicodedata
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Any
+from pathlib import Path
+from typing import Any, TypeVar
 
 from textual import events
 from textual.pilot import Pilot
 
 from corotui.console import dialogs
 from corotui.console.background import import_the_rest
+from corotui.console.clusters import ClusterListScreen
 from corotui.console.dialogs import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.panes.base import StepPane
@@ -27,6 +29,7 @@ from tests.support.states import NOW
 
 asyncio.run(import_the_rest())  # else the first test would wait for it, at any of its keys
 dialogs.PAUSE = 0.01  # the operator of a test looks at a question before answering it
+T = TypeVar("T")
 _ROUNDS = 3  # a message, what comes of it, and what comes of that
 _CHARACTERS = {"space": " ", "question_mark": "?", "colon": ":", "slash": "/"}
 
@@ -76,9 +79,26 @@ class Console:
         """Waits until everything that is due has been rendered, and a question takes its answer."""
         await self.let_widgets_work()
         await self._notice_question()
-        if self.app.is_running and self.app.screen is not None:
+        if self.app.is_running and self.app.session is not None:
             self.session.screen.render_all()
             await self.let_widgets_work()
+
+    async def until(self, condition: Callable[[], object]) -> None:
+        """Waits for what work in the background brings about."""
+        async with asyncio.timeout(60):
+            while not condition():
+                await self.settle()
+
+    async def asked(self, question: Coroutine[object, object, T]) -> asyncio.Task[T]:
+        """Shows a question of `ask`; returns it, and it waits for its answer."""
+        task = asyncio.create_task(question)
+        await self.settle()
+        return task
+
+    async def become(self, state: WorkflowState) -> None:
+        """Shows another state."""
+        self.workflow.show(state)
+        await self.settle()
 
     async def _notice_question(self) -> None:
         """Waits until a question that came unexpectedly takes its answer."""
@@ -97,13 +117,11 @@ class Console:
         """Reports the scene's events and shows its state."""
         for event in scene.events:
             self.workflow.tell(event)
-        self.workflow.show(scene.state)
-        await self.settle()
+        await self.become(scene.state)
 
     async def perform(self, scene: Scene) -> asyncio.Task[object] | None:
         """Asks the scene's question and presses its keys; returns the question, which waits for its answer."""
-        asked = asyncio.create_task(scene.question(self.ask)) if scene.question is not None else None
-        await self.settle()
+        asked = await self.asked(scene.question(self.ask)) if scene.question is not None else None
         await self.press(*scene.keys)
         return asked
 
@@ -112,6 +130,11 @@ class Console:
         """The opened cluster."""
         assert self.app.session is not None
         return self.app.session
+
+    @property
+    def opened(self) -> Path | None:
+        """The cluster that lies over the list of clusters."""
+        return Path(self.session.state.directory) if self.app.session and len(self.app.screen_stack) > 1 else None
 
     @property
     def pane(self) -> StepPane:
@@ -172,3 +195,17 @@ async def console(state: WorkflowState, size: tuple[int, int] = (80, 24), **opti
         finally:
             app.detach()
             await it.session.background.stop_watches()
+
+
+@asynccontextmanager
+async def cluster_list(
+    here: Path, size: tuple[int, int] = (100, 24), *, selected: str = "", readonly: bool = False, **style: Any
+) -> AsyncIterator[Console]:
+    """The open list of the clusters in a folder. A cluster that is opened from it has a real workflow."""
+    app = ConsoleApp(StyleContext(now=lambda: NOW, **style))
+    app.home = ClusterListScreen(app, here, here / selected, readonly=readonly)
+    async with app.run_test(size=size) as pilot:
+        it = Console(app, None, None, pilot)
+        await it.settle()
+        yield it
+    await app.home.background.stop_watches()

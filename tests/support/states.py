@@ -14,7 +14,8 @@ from corotui.conf.constants import CONF_PATH
 from corotui.facts.model import Address, Corosync, File, Interface, NodeFacts, Os
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.rollout.model import ConfAction, NodePlan, Plan, Refusal
-from corotui.workflow.state import NodeStatus, Step, WorkflowState
+from corotui.workflow.state import NodeStatus, Step, StepState, WorkflowState
+from corotui.workflow.step_status import step_statuses
 
 NOW = 1_700_000_000.0
 SSH = Ssh(user="ec2-user", sudo=True)
@@ -107,4 +108,9 @@ def workflow_state(*, live: bool = True, corosync: str = "3.1.7", known: bool = 
 
 def at(step: Step, /, **changes: Any) -> WorkflowState:
     """The same at another step, with other fields replaced."""
-    return replace(replace(workflow_state(), step=step), **changes)
+    return replace(workflow_state(), step=step, **changes)
+
+
+def step_states(state: WorkflowState) -> dict[Step, StepState]:
+    """How far each step is."""
+    return {status.step: status.state for status in step_statuses(state)}

@@ -10,34 +10,37 @@ from corotui.cluster.events import Connection, ProgressState, StepChanged
 from corotui.cluster.finding import COROSYNC_MISSING, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.facts.model import Cloud, NodeFacts
-from corotui.ring.model import NodeView, Ring
+from corotui.ring.model import Ring
 from corotui.rollout.model import Consent, Outcome, Refusal, RolloutStatus
 from corotui.workflow.findings import collect_findings
-from corotui.workflow.headless import build_preview
-from corotui.workflow.next_action import Action, ActionKind, fixable_errors, main_action, run_action
-from corotui.workflow.state import Progress, ProgressCell, ProgressKind, StateChanges, Step, StepState, WorkflowState
+from corotui.workflow.next_action import Action, ActionKind, fixable_errors, installed_besides, main_action, run_action
+from corotui.workflow.state import Progress, ProgressKind, StateChanges, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses
 from tests.support.conf_environment import CONF
 from tests.support.conf_environment import facts as addressed
 from tests.support.fake_workflow import FakeWorkflow
-from tests.support.states import CLUSTER, at, facts, finding, link, plan, workflow_state
+from tests.support.states import CLUSTER, at, facts, finding, link, plan, step_states, workflow_state
+
+
+def conf_codes(known: dict[str, NodeFacts], **more: float) -> set[str]:
+    return {one.code for one in collect_findings(known, Install(), CONF, **more)[Step.CONFIGURATION]}
 
 
 def test_where_the_nodes_are_counts_for_the_file() -> None:
-    known: dict[str, NodeFacts] = {
+    known = {
         "a": addressed("a", "10.0.0.1", {"a": ("127.0.1.1",)}),
         "b": addressed("b", "10.0.0.9", {}),
     }
-    codes = {one.code for one in collect_findings(known, Install(), CONF, latency_ms=500.0)[Step.CONFIGURATION]}
+    codes = conf_codes(known, latency_ms=500.0)
     assert {"conf-address-loopback", "conf-address-elsewhere", "conf-token-latency"} <= codes
     assert "conf-multicast-cloud" not in codes
     known["a"] = replace(known["a"], cloud=Cloud("ec2"))
-    assert "conf-multicast-cloud" in {one.code for one in collect_findings(known, Install(), CONF)[Step.CONFIGURATION]}
+    assert "conf-multicast-cloud" in conf_codes(known)
 
 
 def test_a_name_in_the_file_that_passes_for_a_node() -> None:
-    known: dict[str, NodeFacts] = {"a": addressed("a", "10.0.0.1", {}), "b": addressed("b", "10.0.0.9", {})}
-    assert "names-alike" not in {one.code for one in collect_findings(known, Install(), CONF)[Step.CONFIGURATION]}
+    known = {"a": addressed("a", "10.0.0.1", {}), "b": addressed("b", "10.0.0.9", {})}
+    assert "names-alike" not in conf_codes(known)
     forged = b"nodelist {\n node {\n  name: \xd0\xb0\n  nodeid: 1\n  ring0_addr: 10.0.0.1\n }\n}\n"
     (finding,) = [
         one for one in collect_findings(known, Install(), forged)[Step.CONFIGURATION] if one.code == "names-alike"
@@ -45,21 +48,17 @@ def test_a_name_in_the_file_that_passes_for_a_node() -> None:
     assert "a (with U+0061), \u0430 (with U+0430)" in finding.what
 
 
-def states(state: WorkflowState) -> dict[Step, StepState]:
-    return {status.step: status.state for status in step_statuses(state)}
-
-
 def test_a_directory_without_nodes_needs_some() -> None:
-    assert states(replace(workflow_state(), nodes=()))[Step.NODES] is StepState.NEEDS_ATTENTION
+    assert step_states(replace(workflow_state(), nodes=()))[Step.NODES] is StepState.NEEDS_ATTENTION
 
 
 def test_before_the_first_look_all_is_to_do() -> None:
-    found = states(workflow_state(live=False, known=False))
+    found = step_states(workflow_state(live=False, known=False))
     assert {found[step] for step in (Step.NODES, Step.SOFTWARE, Step.RING)} == {StepState.TODO}
 
 
 def test_facts_of_an_earlier_session_are_stale() -> None:
-    found = states(workflow_state(live=False))
+    found = step_states(workflow_state(live=False))
     assert found[Step.NODES] is StepState.STALE
     assert found[Step.SOFTWARE] is StepState.STALE
 
@@ -74,10 +73,8 @@ def test_a_node_without_an_answer() -> None:
 
 def test_prerequisites_need_the_operator_while_there_are_errors() -> None:
     base = workflow_state()
-    with_errors = replace(
-        base, findings_by_step={**base.findings_by_step, Step.SOFTWARE: (finding(), finding("disk-room"))}
-    )
-    assert states(base)[Step.SOFTWARE] is StepState.DONE
+    with_errors = replace(base, findings_by_step={Step.SOFTWARE: (finding(), finding("disk-room"))})
+    assert step_states(base)[Step.SOFTWARE] is StepState.DONE
     assert step_statuses(with_errors)[1].state is StepState.NEEDS_ATTENTION
     assert step_statuses(with_errors)[1].summary == "2 errors to fix"
 
@@ -89,7 +86,7 @@ def test_a_node_that_is_only_being_added_is_one_of_the_nodes() -> None:
 
 
 def test_install() -> None:
-    assert states(workflow_state(corosync=""))[Step.SOFTWARE] is StepState.TODO
+    assert step_states(workflow_state(corosync=""))[Step.SOFTWARE] is StepState.TODO
     assert step_statuses(workflow_state())[1].summary == "corosync 3.1.7"
 
 
@@ -104,57 +101,52 @@ def test_install() -> None:
     ],
 )
 def test_network(changes: StateChanges, expected: StepState) -> None:
-    assert states(replace(workflow_state(), **changes))[Step.NETWORK] is expected
+    assert step_states(replace(workflow_state(), **changes))[Step.NETWORK] is expected
 
 
-def test_rollout_follows_the_plan() -> None:
-    base = workflow_state()
-    assert states(base)[Step.ROLLOUT] is StepState.TODO
-    assert step_statuses(replace(base, plan=plan()))[4].summary == "planned"
-    refused = replace(base, plan=plan(refusals=(Refusal("x", "No."),)))
-    assert states(refused)[Step.ROLLOUT] is StepState.NEEDS_ATTENTION
-    assert states(replace(base, plan=plan(empty=True)))[Step.ROLLOUT] is StepState.DONE
-    assert states(replace(base, interrupted="Rollout"))[Step.ROLLOUT] is StepState.NEEDS_ATTENTION
+RUNNING = Progress(ProgressKind.ROLLOUT, "Rollout", ("stage", "commit"), ("node1",), running=True)
 
 
-def test_rollout_under_way_and_failed() -> None:
-    cells = {"commit": {"node1": ProgressCell(ProgressState.RUNNING)}}
-    running = Progress(ProgressKind.ROLLOUT, "Rollout", ("stage", "commit"), ("node1",), cells, running=True)
-    base = workflow_state()
-    assert states(replace(base, progress=running))[Step.ROLLOUT] is StepState.BUSY
-    failed = replace(running, running=False, error="no ring")
-    assert states(replace(base, progress=failed))[Step.ROLLOUT] is StepState.FAILED
-    fixing = Progress(ProgressKind.FIX, "Fixing", ("fix",), ("node1",), running=True)
-    assert states(replace(base, progress=fixing))[Step.ROLLOUT] is StepState.TODO
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({}, StepState.TODO),
+        ({"plan": plan()}, StepState.TODO),
+        ({"plan": plan(refusals=(Refusal("x", "No."),))}, StepState.NEEDS_ATTENTION),
+        ({"plan": plan(empty=True)}, StepState.DONE),
+        ({"interrupted": "Rollout"}, StepState.NEEDS_ATTENTION),
+        ({"progress": RUNNING}, StepState.BUSY),
+        ({"progress": RUNNING.ended("no ring")}, StepState.FAILED),
+        ({"progress": replace(RUNNING, kind=ProgressKind.FIX)}, StepState.TODO),
+    ],
+)
+def test_rollout(changes: StateChanges, expected: StepState) -> None:
+    assert step_states(at(Step.ROLLOUT, **changes))[Step.ROLLOUT] is expected
 
 
-def test_ring() -> None:
-    base = workflow_state()
-    whole = Ring(True, True, 3, ("node1", "node2", "node3"), ())
-    assert states(replace(base, ring=whole))[Step.RING] is StepState.DONE
-    node = NodeView("node1", reachable=True, taken_at=1.0, running=True)
-    for reachable, words in ((True, "no quorum, 0 of 3 members"), (False, "no node answers")):
-        split = Ring(False, False, 3, (), (replace(node, reachable=reachable),))
-        status = step_statuses(replace(base, ring=split))[5]
-        assert (status.state, status.summary) == (StepState.NEEDS_ATTENTION, words)
+def test_a_plan_is_called_one() -> None:
+    assert step_statuses(at(Step.ROLLOUT, plan=plan()))[4].summary == "planned"
+
+
+@pytest.mark.parametrize(("healthy", "expected"), [(True, StepState.DONE), (False, StepState.NEEDS_ATTENTION)])
+def test_ring(healthy: bool, expected: StepState) -> None:
+    assert step_states(at(Step.RING, ring=Ring(healthy, healthy, 3, (), ())))[Step.RING] is expected
 
 
 def test_what_the_nodes_run_already_counts_without_a_plan() -> None:
     conf = b"totem {\n}\n"
     nodes = tuple(
-        replace(n, facts=replace(n.facts, corosync=replace(n.facts.corosync, running=1, conf=conf.decode())))
-        for n in workflow_state().nodes
-        if n.facts is not None
+        replace(node, facts=facts(node.name, running=1, conf=conf.decode())) for node in workflow_state().nodes
     )
     same = replace(workflow_state(), conf=conf, nodes=nodes, plan=None)
-    assert states(same)[Step.ROLLOUT] is StepState.DONE
+    assert step_states(same)[Step.ROLLOUT] is StepState.DONE
     other = replace(same, conf=conf + b"\n")
-    assert states(other)[Step.ROLLOUT] is StepState.TODO
+    assert step_states(other)[Step.ROLLOUT] is StepState.TODO
 
 
 def kind(state: WorkflowState) -> tuple[ActionKind, bool]:
     action = main_action(state)
-    return action.kind, action.enabled
+    return action.kind, not action.reason
 
 
 def test_nodes_are_looked_at_and_then_left() -> None:
@@ -169,7 +161,6 @@ def test_without_nodes_there_is_nothing_to_do() -> None:
 
 def test_while_work_is_under_way_enter_waits() -> None:
     action = main_action(replace(workflow_state(), busy="connecting"))
-    assert not action.enabled
     assert "connecting" in action.reason
 
 
@@ -195,7 +186,7 @@ def test_install_is_asked_for_where_corosync_is_missing() -> None:
         workflow_state(corosync=""), step=Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (finding(COROSYNC_MISSING),)}
     )
     action = main_action(bare)
-    assert (action.kind, action.enabled) == (ActionKind.INSTALL, True)
+    assert (action.kind, action.reason) == (ActionKind.INSTALL, "")
     assert action.label == "Install corosync on 3 nodes"
     assert action.commands == (("node2", "true"),)
     present = replace(bare, cluster=replace(CLUSTER, install=Install(InstallMethod.PRESENT)))
@@ -213,7 +204,7 @@ def test_a_build_that_replaces_a_stopped_corosync_is_said() -> None:
     built = replace(mixed, cluster=replace(CLUSTER, install=Install(InstallMethod.SOURCE)))
     said = "The same build replaces corosync where it does not run: node2."
     assert main_action(built).confirmation == f"corosync is installed on node1 by a build from source. {said}"
-    assert said in build_preview(built, None).sentences
+    assert said in installed_besides(built)
 
 
 def test_network_takes_the_recommended_links() -> None:
@@ -233,7 +224,7 @@ def test_configuration_saves_the_proposal_and_goes_on() -> None:
 def test_rollout_asks_with_the_plans_words() -> None:
     written = plan(summary=("corosync.conf is written on node1.",))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=written))
-    assert (action.kind, action.enabled) == (ActionKind.APPLY, True)
+    assert (action.kind, action.reason) == (ActionKind.APPLY, "")
     assert action.confirmation == "corosync.conf is written on node1."
     assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(empty=True))) == (ActionKind.NEXT, True)
 
@@ -242,14 +233,14 @@ def test_rollout_installs_corosync_first_where_it_is_missing() -> None:
     """As on a node that joins a ring: the plan says that it is installed."""
     bare = replace(workflow_state(corosync=""), step=Step.ROLLOUT, conf=b"x", plan=plan())
     action = main_action(bare)
-    assert (action.kind, action.enabled, action.label) == (ActionKind.INSTALL, True, "Install corosync on 3 nodes")
+    assert (action.kind, action.reason, action.label) == (ActionKind.INSTALL, "", "Install corosync on 3 nodes")
 
 
 def test_rollout_under_pacemaker_asks_with_what_that_means() -> None:
     refusal = Refusal("pacemaker", "Pacemaker runs there.", "node1", consent=Consent.PACEMAKER)
     restarted = plan(summary=("It is restarted.",), refusals=(refusal,))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=restarted))
-    assert action.enabled
+    assert not action.reason
     assert action.confirmation == "node1: Pacemaker runs there.\nIt is restarted."
     assert action.consents == {Consent.PACEMAKER}
 

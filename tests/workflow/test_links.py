@@ -9,20 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli.main import main
 from corotui.cluster.model import Cluster, Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.directory import Directory
 from corotui.errors import RefusedError, UsageError
 from corotui.facts.model import Cloud, Corosync, NodeFacts
 from corotui.network.proposals import propose_links
-from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.link_selection import conf_from_links
 from corotui.workflow.next_action import ActionKind, main_action
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.command_line import CommandLine
+from tests.support.fake_dependencies import gatherer
 from tests.support.networks import each
+from tests.support.open_workflow import opened
 
 TUNED = b"""# the shop's ring, tuned after the outage of March
 totem {
@@ -67,14 +67,12 @@ THREE = each(2, "eth0 10.0.0.{n}/24 gw=10.0.0.254", "eth1 10.1.0.{n}/24 speed=10
 THREE = {name: replace(node, corosync=Corosync("3.1.7", "/usr/sbin/corosync")) for name, node in THREE.items()}
 
 
-async def opened(path: Path, conf: bytes = TUNED, facts: dict[str, NodeFacts] = THREE) -> Workflow:
+async def at_network(path: Path, conf: bytes = TUNED, facts: dict[str, NodeFacts] = THREE) -> Workflow:
     directory = Directory.create(path / "db", "shop")
     for number, name in enumerate(facts, 1):
         directory.add_node(Node(name, f"10.0.0.{number}"))
     directory.write_conf(conf)
-    use(connect=FakeConnections(), gather_facts=gatherer(facts.__getitem__))
-    workflow = Workflow(directory, prompter=NonInteractive())
-    workflow.load()
+    workflow = opened(directory, gather_facts=gatherer(facts.__getitem__))
     await workflow.nodes.discover()
     workflow.go_to(Step.NETWORK)
     return workflow
@@ -92,19 +90,18 @@ def shown(workflow: Workflow) -> dict[int, str]:
 
 
 async def test_the_links_of_the_file_are_shown_and_no_recommended_or_remembered_ones(tmp_path: Path) -> None:
-    workflow = await opened(tmp_path)
+    workflow = await at_network(tmp_path)
     assert shown(workflow) == {0: "10.0.0.0/24"}
     assert main_action(workflow.state).kind is ActionKind.NEXT
     await chosen(workflow, "10.2.0.0/24")
     await workflow.close()
-    again = Workflow(Directory.open(tmp_path / "db"), prompter=NonInteractive())
-    again.load()
+    again = opened(workflow.directory)
     await again.judged()
     assert shown(again) == {0: "10.0.0.0/24"}
 
 
 async def test_a_further_link_is_one_more_line_for_each_node(tmp_path: Path) -> None:
-    workflow = await opened(tmp_path)
+    workflow = await at_network(tmp_path)
     expected = TUNED.replace(b"ring0_addr: 10.0.0.2\n", b"ring0_addr: 10.0.0.2\n    ring1_addr: 10.1.0.2\n")
     expected = expected.replace(b"ring0_addr: 10.0.0.1\n", b"ring0_addr: 10.0.0.1\n    ring1_addr: 10.1.0.1\n")
     assert await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24") == expected
@@ -119,18 +116,18 @@ async def test_a_further_link_is_one_more_line_for_each_node(tmp_path: Path) -> 
 
 
 async def test_a_link_in_place_of_another_keeps_its_number_and_settings(tmp_path: Path) -> None:
-    workflow = await opened(tmp_path)
+    workflow = await at_network(tmp_path)
     assert await chosen(workflow, "10.2.0.0/24") == TUNED.replace(b"ring0_addr: 10.0.0.", b"ring0_addr: 10.2.0.")
 
 
 async def test_two_links_in_one_network_both_stay(tmp_path: Path) -> None:
-    facts = {name: each(2, "eth0 10.0.0.{n}/24", "eth1 10.0.0.1{n}/24", "eth2 10.2.0.{n}/24")[name] for name in THREE}
+    facts = each(2, "eth0 10.0.0.{n}/24", "eth1 10.0.0.1{n}/24", "eth2 10.2.0.{n}/24")
     twice = TUNED
     for n in (b"1", b"2"):
         twice = twice.replace(
             b"ring0_addr: 10.0.0.%s\n" % n, b"ring0_addr: 10.0.0.%s\n    ring1_addr: 10.0.0.1%s\n" % (n, n)
         )
-    workflow = await opened(tmp_path, twice, facts)
+    workflow = await at_network(tmp_path, twice, facts)
     assert shown(workflow) == {0: "10.0.0.0/24", 1: "10.0.0.0/24"}
     for n in (b"1", b"2"):
         twice = twice.replace(
@@ -140,7 +137,7 @@ async def test_two_links_in_one_network_both_stay(tmp_path: Path) -> None:
 
 
 async def test_what_is_set_for_a_link_that_goes_would_be_refused_and_goes_too(tmp_path: Path) -> None:
-    workflow = await opened(tmp_path, await chosen(await opened(tmp_path / "a"), "10.0.0.0/24", "10.1.0.0/24"))
+    workflow = await at_network(tmp_path, await chosen(await at_network(tmp_path / "a"), "10.0.0.0/24", "10.1.0.0/24"))
     conf = await chosen(workflow, "10.1.0.0/24")
     assert b"interface" not in conf
     assert [dict(node.addresses) for node in conf_nodes(parse(conf))] == [{1: "10.1.0.2"}, {1: "10.1.0.1"}]
@@ -152,12 +149,12 @@ async def test_what_is_set_for_a_link_that_goes_would_be_refused_and_goes_too(tm
 async def test_nodes_without_a_name_keep_the_one_that_pacemaker_has_for_them(tmp_path: Path) -> None:
     """That is a ring0_addr that is a name, else what `uname -n` prints."""
     bare = TUNED.replace(b"    name: node2\n", b"").replace(b"    name: node1\n", b"")
-    both = await chosen(await opened(tmp_path, bare), "10.0.0.0/24", "10.1.0.0/24")
+    both = await chosen(await at_network(tmp_path, bare), "10.0.0.0/24", "10.1.0.0/24")
     assert [node.name for node in conf_nodes(parse(both))] == ["node2", "node1"]
     named = bare.replace(b"ring0_addr: 10.0.0.", b"ring0_addr: shop")
     names = {f"shop{n}": (ip_address(f"10.0.0.{n}"),) for n in (1, 2)}
     facts = {name: replace(node, resolves=names) for name, node in THREE.items()}
-    moved = await chosen(await opened(tmp_path / "a", named, facts), "10.2.0.0/24")
+    moved = await chosen(await at_network(tmp_path / "a", named, facts), "10.2.0.0/24")
     assert [(node.name, node.addresses[0]) for node in conf_nodes(parse(moved))] == [
         ("shop2", "10.2.0.2"),
         ("shop1", "10.2.0.1"),
@@ -173,29 +170,20 @@ async def test_nodes_without_a_name_keep_the_one_that_pacemaker_has_for_them(tmp
     ],
 )
 async def test_where_the_file_cannot_have_them_nothing_is_made_anew(tmp_path: Path, conf: bytes, why: str) -> None:
-    workflow = await opened(tmp_path, conf)
+    workflow = await at_network(tmp_path, conf)
     with pytest.raises(RefusedError, match=why):
         await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24")
     assert (tmp_path / "db" / "corosync.conf").read_bytes() == conf
 
 
-async def test_the_verb_changes_the_file(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    await (await opened(tmp_path)).close()
-    use(connect=FakeConnections(), gather_facts=gatherer(THREE.__getitem__))
-    path = tmp_path / "db" / "corosync.conf"
-
-    def verb(*networks: str) -> int:
-        return main(["network", str(path.parent), *(word for network in networks for word in ("--use", network))])
-
-    assert await asyncio.to_thread(verb, "10.0.0.0/24") == 0
-    assert path.read_bytes() == TUNED
-    assert await asyncio.to_thread(verb, "10.0.0.0/24", "10.2.0.0/24") == 0
-    said = capsys.readouterr()
-    assert "corosync.conf: link 1 is added.\nRoll it out: corotui apply" in said.err
-    assert "Link 1  10.2.0.0/24" in said.out
-    assert path.read_bytes().count(b"ring1_addr: 10.2.0.") == 2
+def test_the_verb_changes_the_file(tmp_path: Path, run: CommandLine) -> None:
+    directory = asyncio.run(at_network(tmp_path)).directory
+    run("network", directory.path, "--use", "10.0.0.0/24")
+    assert directory.read_conf() == TUNED
+    run("network", directory.path, "--use", "10.0.0.0/24", "--use", "10.2.0.0/24")
+    assert "corosync.conf: link 1 is added.\nRoll it out: corotui apply" in run.err
+    assert "Link 1  10.2.0.0/24" in run.out
+    assert directory.read_conf().count(b"ring1_addr: 10.2.0.") == 2
 
 
 CLUSTER = Cluster("db", tuple(Node(f"node{n}", f"10.0.0.{n}") for n in (1, 2)))

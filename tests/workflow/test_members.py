@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from corotui.cluster.model import Node
@@ -13,70 +11,43 @@ from corotui.errors import RefusedError, UsageError
 from corotui.rollout.execute.transaction import recover
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.model import Outcome, RolloutStatus
+from corotui.rollout.model import RolloutStatus
 from corotui.ssh.fanout import Shells
-from corotui.ssh.prompts import NonInteractive
 from corotui.workflow import earlier_files, headless
+from corotui.workflow.earlier_files import read_files
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.fake_dependencies import FakeConnections
+from tests.support.open_workflow import opened, rolled_out
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import with_device
-from tests.support.states import facts
 
 Machines = dict[str, Machine]
 
 
-def opened(directory: Directory, machines: Machines, *, down: tuple[str, ...] = ()) -> Workflow:
-    connect = FakeConnections(machines, down=down)
-    use(connect=connect, gather_facts=gatherer(lambda name: facts(name, corosync="3.1.7")))
-    made = Workflow(directory, prompter=NonInteractive())
-    made.load()
-    return made
-
-
-async def rolled_out(workflow: Workflow) -> Outcome:
-    """All steps as `corotui apply` does them."""
-    return await headless.run(workflow, await headless.preview(workflow))
-
-
 def listed(directory: Directory) -> list[tuple[str, int | None]]:
-    return [(node.name, node.nodeid) for node in conf_nodes(parse(directory.read_conf() or b""))]
+    return [(node.name, node.nodeid) for node in conf_nodes(parse(directory.read_conf()))]
 
 
 def states(directory: Directory) -> dict[str, MemberState]:
     return {record.node.name: record.state for record in MemberRegistry(directory).records()}
 
 
-def files(directory: Directory) -> tuple[bytes, bytes]:
-    return Path(directory.cluster_toml).read_bytes(), Path(directory.corosync_conf).read_bytes()
-
-
-@pytest.fixture
-async def ring(directory: Directory, machines: Machines) -> Workflow:
-    """A ring of the three machines."""
-    workflow = opened(directory, machines)
-    assert (await rolled_out(workflow)).status is RolloutStatus.DONE
-    return workflow
-
-
 async def test_a_proposed_removal_writes_nothing_until_it_is_done(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    before = files(directory)
+    before = read_files(directory)
     ring.members.propose_removal("node3")
     await ring.rollout.plan()
     plan = ring.state.plan
-    assert plan is not None
     assert plan.members.leaving_names == ("node3",)
     assert [node.name for node in ring.state.cluster.nodes] == ["node1", "node2"]
-    assert files(directory) == before
+    assert read_files(directory) == before
     ring.members.drop_proposal()
     assert [node.name for node in ring.state.cluster.nodes] == ["node1", "node2", "node3"]
 
     ring.members.propose_removal("node3")
-    outcome = await rolled_out(ring)
-    assert outcome.status is RolloutStatus.DONE, outcome
+    assert (await rolled_out(ring)).status is RolloutStatus.DONE
     assert listed(directory) == [("node1", 1), ("node2", 2)]
     assert not machines["node3"].running
     with Journal(directory) as journal:
@@ -108,10 +79,8 @@ async def test_a_directory_that_has_no_plan_behind_it_can_remove_a_node(
     fresh = opened(directory, machines)
     fresh.members.propose_removal("node3")
     await fresh.rollout.plan()
-    assert fresh.state.plan is not None
     assert not fresh.state.plan.refusals
-    outcome = await rolled_out(fresh)
-    assert outcome.status is RolloutStatus.DONE, outcome
+    assert (await rolled_out(fresh)).status is RolloutStatus.DONE
     assert not machines["node3"].running
     assert states(directory)["node3"] is MemberState.LEFT
 
@@ -119,13 +88,13 @@ async def test_a_directory_that_has_no_plan_behind_it_can_remove_a_node(
 async def test_a_removal_that_fails_gives_the_directory_its_files_back(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    before = files(directory)
+    before = read_files(directory)
     (machines["node3"].root / "bin" / "systemctl").write_text("#!/bin/sh\n[ $1 = disable ] && exit 1\nexit 0\n")
     (machines["node3"].root / "proc" / "7" / "comm").write_text("other\n")
     ring.members.propose_removal("node3")
     with pytest.raises(Exception, match="node3"):
         await rolled_out(ring)
-    assert files(directory) == before
+    assert read_files(directory) == before
     assert states(directory)["node3"] is MemberState.MEMBER
     assert [node.name for node in ring.state.cluster.nodes] == ["node1", "node2", "node3"]
 
@@ -134,17 +103,16 @@ async def test_a_removal_that_fails_gives_the_directory_its_files_back(
 async def test_a_removal_that_was_killed_and_undone_gives_the_directory_its_files_back(
     at: tuple[str, str, str], ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    before, known = files(directory), states(directory)
+    before, known = read_files(directory), states(directory)
     await ring.close()
     killed(directory, at, "remove", "node3")
-    assert files(directory) != before
+    assert read_files(directory) != before
     later = opened(directory, machines)
     await later.rollout.recover(undo=True)
     outcome = later.state.outcome
-    assert outcome is not None
     assert outcome.status is RolloutStatus.UNDONE
     assert outcome.what.endswith("cluster.toml and corosync.conf are what they were when the change began.")
-    assert files(directory) == before
+    assert read_files(directory) == before
     assert states(directory) == known
     assert (await rolled_out(opened(directory, machines))).status is RolloutStatus.NOTHING
     assert machines["node3"].running
@@ -155,34 +123,30 @@ async def test_files_that_changed_since_an_interrupted_removal_are_kept(
 ) -> None:
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "remove", "node3")
-    directory.write_conf((directory.read_conf() or b"") + b"# mine\n")
-    mine = files(directory)
+    directory.write_conf(directory.read_conf() + b"# mine\n")
+    mine = read_files(directory)
     later = opened(directory, machines)
     await later.rollout.recover(undo=True)
-    assert later.state.outcome is not None
     assert "cluster.toml or corosync.conf was changed since" in later.state.outcome.what
-    assert files(directory) == mine
+    assert read_files(directory) == mine
 
 
 async def test_a_removal_that_was_killed_before_its_rollout_is_taken_back_as_well(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     """Between the two files, and before the journal has a run."""
-    before = files(directory)
+    before = read_files(directory)
     ring.members.propose_removal("node3")
     edit = ring.state.member_edit
-    assert edit is not None
-    assert edit.conf is not None
     earlier_files.replace_files(directory, (edit.cluster_toml, edit.conf))
     (directory.cluster_toml).write_bytes(before[0])
     later = opened(directory, machines)
     await later.rollout.recover()
-    assert later.state.outcome is not None
     assert later.state.outcome.what == (
         "No rollout was interrupted. The directory's cluster.toml and corosync.conf are what they were when the change "
         "began."
     )
-    assert files(directory) == before
+    assert read_files(directory) == before
 
 
 async def test_a_removal_that_was_killed_and_finished_stays(
@@ -190,9 +154,9 @@ async def test_a_removal_that_was_killed_and_finished_stays(
 ) -> None:
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "remove", "node3")
-    written = files(directory)
+    written = read_files(directory)
     await opened(directory, machines).rollout.recover()
-    assert files(directory) == written
+    assert read_files(directory) == written
     assert not machines["node3"].running
     assert not list(directory.state_dir.rglob("before.json"))
 
@@ -200,10 +164,10 @@ async def test_a_removal_that_was_killed_and_finished_stays(
 async def test_files_that_changed_since_the_proposal_are_kept(ring: Workflow, directory: Directory) -> None:
     ring.members.propose_removal("node3")
     preview = await headless.preview(ring)
-    directory.write_conf((directory.read_conf() or b"") + b"# mine\n")
+    directory.write_conf(directory.read_conf() + b"# mine\n")
     with pytest.raises(RefusedError, match="changed meanwhile"):
         await headless.run(ring, preview)
-    assert (directory.read_conf() or b"").endswith(b"# mine\n")
+    assert directory.read_conf().endswith(b"# mine\n")
 
 
 async def test_a_node_that_both_files_lost_by_hand_is_found_in_another_session(
@@ -211,8 +175,6 @@ async def test_a_node_that_both_files_lost_by_hand_is_found_in_another_session(
 ) -> None:
     ring.members.propose_removal("node3")
     edit = ring.state.member_edit
-    assert edit is not None
-    assert edit.conf is not None
     directory.cluster_toml.write_bytes(edit.cluster_toml)
     directory.write_conf(edit.conf)
     outcome = await rolled_out(opened(directory, machines))
@@ -225,13 +187,12 @@ async def test_all_dead_nodes_go_in_one_rollout(ring: Workflow, directory: Direc
     for name in ("node2", "node3"):
         ring.members.propose_removal(name, dead=True)
     edit = ring.state.member_edit
-    assert edit is not None
     assert edit.title == "Removal of node2, node3"
     assert edit.notes == (), "two_node is set for no rollout"
     assert [node.name for node in ring.state.cluster.nodes] == ["node1"]
     assert [record.node.name for record in edit.removed] == ["node2", "node3"]
     assert [node.name for node in conf_nodes(parse(edit.conf))] == ["node1"]
-    assert edit.before == files(directory)
+    assert edit.before == read_files(directory)
 
 
 async def test_a_node_is_added_by_its_facts_and_gets_its_number_back(
@@ -242,24 +203,19 @@ async def test_a_node_is_added_by_its_facts_and_gets_its_number_back(
     await rolled_out(ring)
     node = Node("node3", "10.0.0.3")
     await ring.members.propose_addition(node)
-    assert ring.state.member_edit is not None
-    outcome = await rolled_out(ring)
-    assert outcome.status is RolloutStatus.DONE, outcome
+    assert (await rolled_out(ring)).status is RolloutStatus.DONE
     assert listed(directory) == before
     assert machines["node3"].running
     assert states(directory)["node3"] is MemberState.MEMBER
 
 
-async def test_who_adds_a_node_is_told_how_it_gets_the_quorum_device(
-    ring: Workflow, directory: Directory, machines: Machines
-) -> None:
+async def test_who_adds_a_node_is_told_how_it_gets_the_quorum_device(ring: Workflow, directory: Directory) -> None:
     ring.members.propose_removal("node3")
     await rolled_out(ring)
-    directory.write_conf(with_device(directory.read_conf() or b""))
+    directory.write_conf(with_device(directory.read_conf()))
     ring.load()
     await ring.members.propose_addition(Node("node3", "10.0.0.3"))
     step = "`corotui qdevice add arbiter` then sets the quorum device up on node3, too."
-    assert ring.state.member_edit is not None
     assert step in ring.state.member_edit.notes
     outcome = await rolled_out(ring)
     assert (outcome.status, outcome.next_step) == (RolloutStatus.DONE, step)
@@ -273,10 +229,8 @@ async def test_a_node_takes_the_place_of_another_in_one_rollout(
     if dead:
         (machines["node3"].root / "running").unlink()
     await ring.members.propose_addition(Node("node4", "10.0.0.4"), replaced="node3", dead=dead)
-    assert ring.state.member_edit is not None
     assert ring.state.member_edit.notes == ()  # the number of nodes stays
-    outcome = await rolled_out(ring)
-    assert outcome.status is RolloutStatus.DONE, outcome
+    assert (await rolled_out(ring)).status is RolloutStatus.DONE
     assert listed(directory) == [("node1", 1), ("node2", 2), ("node4", 4)]
     assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2", "node4"]
     assert machines["node4"].running
@@ -287,20 +241,19 @@ async def test_a_node_takes_the_place_of_another_in_one_rollout(
 async def test_a_node_without_an_address_on_the_link_is_not_added(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    before = files(directory)
+    before = read_files(directory)
     machines["node4"] = Machine("node4", machines["node1"].root.parent / "node4")
     with pytest.raises(UsageError):
         await ring.members.propose_addition(Node("node4", "10.0.0.4"), ["10.9.0.4", "10.9.1.4", "10.9.2.4"])
     assert ring.state.member_edit is None
-    assert files(directory) == before
+    assert read_files(directory) == before
 
 
-async def test_another_name_keeps_the_number(ring: Workflow, directory: Directory, machines: Machines) -> None:
+async def test_another_name_keeps_the_number(ring: Workflow, machines: Machines) -> None:
     machines["node9"] = machines["node3"]
     ring.members.propose_rename("node3", "node9")
     await ring.rollout.plan()
     plan = ring.state.plan
-    assert plan is not None
     assert not plan.members.leaving
     # What the double says of node9's addresses is not what node3 has.
     assert {refusal.code for refusal in plan.refusals} <= {"address-absent"}
@@ -311,10 +264,10 @@ async def test_another_name_keeps_the_number(ring: Workflow, directory: Director
 async def test_a_change_without_a_node_is_owed_until_it_has_it(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    conf = (directory.read_conf() or b"").replace(b"transport: knet", b"transport: knet\n    token: 4000")
+    conf = directory.read_conf().replace(b"transport: knet", b"transport: knet\n    token: 4000")
     directory.write_conf(conf)
     machines["node3"].lost = True
-    workflow = opened(directory, machines, down=("node3",))
+    workflow = opened(directory, connect=FakeConnections(machines, down=["node3"]))
     with pytest.raises(UsageError):
         workflow.members.go_without(["nobody"])
     workflow.members.go_without(["node3"])
@@ -323,15 +276,12 @@ async def test_a_change_without_a_node_is_owed_until_it_has_it(
     assert "node3 owes this change" in outcome.what
     debts = MemberRegistry(directory).debts()
     assert [debt.node for debt in debts] == ["node3"]
-    await workflow.ring.query()
-    assert workflow.state.ring is not None
-    assert "not-up-to-date" in {finding.code for finding in workflow.state.ring.findings}
+    assert "not-up-to-date" in {finding.code for finding in (await workflow.ring.query()).findings}
 
     assert "node3 (generation" in (await recover(Shells(dict(machines)), directory)).next_step
     machines["node3"].lost = False
     later = opened(directory, machines)
     preview = await headless.preview(later)
-    assert preview.plan is not None
     assert any("node3 misses generation" in warning for warning in preview.plan.warnings)
     assert (await rolled_out(opened(directory, machines))).status is RolloutStatus.DONE
     assert not MemberRegistry(directory).debts()

@@ -15,12 +15,10 @@ from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import QnetdHost
 from corotui.rollout.qdevice.plan import CERTIFICATES, QdevicePlan
-from corotui.ssh.prompts import NonInteractive
-from corotui.workflow import headless, qdevice
+from corotui.workflow import qdevice
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.open_workflow import opened, rolled_out
 from tests.support.rollout.machines import Machine
-from tests.support.states import facts
 
 ARBITER = Node("arbiter", "10.0.0.9")
 
@@ -29,12 +27,9 @@ ARBITER = Node("arbiter", "10.0.0.9")
 async def workflow(machines: dict[str, Machine], directory: Directory, monkeypatch: pytest.MonkeyPatch) -> Workflow:
     """A cluster that runs, with a plan for a device whose steps do nothing."""
     shells = {**machines, "arbiter": Machine("arbiter", directory.path.parent / "arbiter")}
-    use(connect=FakeConnections(shells), gather_facts=gatherer(facts))
-    made = Workflow(directory, prompter=NonInteractive())
-    made.load()
-    await headless.run(made, await headless.preview(made))
+    made = opened(directory, shells)
+    await rolled_out(made)
     before = directory.read_conf()
-    assert before is not None
     conf = before.replace(b"config_version: 1", b"config_version: 2\n    token: 5000")
     names = tuple(machines)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -19,23 +19,28 @@ from corotui.ring.history.store import HistoryEntry, RingHistory, Watched, histo
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring, RingEvent
 from corotui.ssh.fanout import Shells
-from corotui.ssh.prompts import NonInteractive
 from corotui.workflow import ring
+from corotui.workflow.state import WorkflowState
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, use
+from tests.support.open_workflow import opened
 from tests.support.recorded_evidence import CLUSTER, recorded_nodes
 from tests.support.ring_outputs import framed, node_view, ring_shell, sections_317
 
 
-def opened(path: Path) -> Workflow:
-    directory = Directory.create(path / "db", "db")
+@pytest.fixture
+def workflow(tmp_path: Path) -> Workflow:
+    """A cluster of node1; node2 answers, too."""
+    directory = Directory.create(tmp_path / "db", "db")
     directory.add_node(Node("node1", "10.77.0.1"))
     shells = {name: ring_shell(name, lambda mark: framed(sections_317(), mark)) for name in ("node1", "node2")}
-    connections = FakeConnections(shells)
-    use(connect=connections)
-    workflow = Workflow(directory, prompter=NonInteractive())
-    workflow.load()
-    return workflow
+    return opened(directory, shells)
+
+
+async def until(workflow: Workflow, condition: Callable[[WorkflowState], object]) -> None:
+    """Waits for a new state that is so."""
+    reached = asyncio.Event()
+    workflow.subscribe(lambda state: condition(state) and reached.set())
+    await reached.wait()
 
 
 @asynccontextmanager
@@ -43,16 +48,16 @@ async def watching(workflow: Workflow) -> AsyncGenerator[None, None]:
     """The watch of the console, which is cancelled when it closes."""
     watch = asyncio.create_task(workflow.ring.watch())
     try:
-        yield
+        async with asyncio.timeout(30):
+            yield
     finally:
         watch.cancel()
         with suppress(asyncio.CancelledError):
             await watch
 
 
-async def test_only_a_recorded_watch_writes(tmp_path: Path) -> None:
-    workflow = opened(tmp_path)
-    directory = Directory(tmp_path / "db")
+async def test_only_a_recorded_watch_writes(workflow: Workflow) -> None:
+    directory = workflow.directory
     for record in (False, True):
         async with aclosing(workflow.ring.changes(0.1, record=record)) as changes:
             seen = await anext(changes)
@@ -60,31 +65,24 @@ async def test_only_a_recorded_watch_writes(tmp_path: Path) -> None:
     with RingHistory(directory) as history:
         sample = history.sample_at(time.time())
     assert isinstance(seen, Ring)
-    assert sample is not None
     assert [view["members"] for view in sample.state["nodes"]] == [list(seen.nodes[0].members)]
 
 
-async def test_the_watch_follows_the_nodes_of_the_cluster(tmp_path: Path) -> None:
+async def test_the_watch_follows_the_nodes_of_the_cluster(workflow: Workflow) -> None:
     """Else a node that was removed while the console was open is missed in the ring until it is opened again."""
-    workflow = opened(tmp_path)
     workflow.edit.add_node(Node("node2", "10.77.0.2"))
-    counts = asyncio.Queue[int]()
-    workflow.subscribe(lambda state: counts.put_nowait(len(state.ring.nodes)) if state.ring else None)
-    async with watching(workflow), asyncio.timeout(30):
-        while await counts.get() != 2:
-            pass
+    async with watching(workflow):
+        await until(workflow, lambda state: state.ring and len(state.ring.nodes) == 2)
         workflow.edit.remove_node("node2")
-        while await counts.get() != 1:
-            pass
+        await until(workflow, lambda state: len(state.ring.nodes) == 1)
 
 
-async def test_the_console_follows_what_others_do_with_the_directory(tmp_path: Path) -> None:
+async def test_the_console_follows_what_others_do_with_the_directory(workflow: Workflow) -> None:
     """Else it blames a node that another corotui took into the ring."""
-    workflow = opened(tmp_path)
-    directory = Directory(tmp_path / "db")
+    directory = workflow.directory
     counts = asyncio.Queue[int]()
     workflow.subscribe(lambda state: counts.put_nowait(len(state.ring.nodes)) if state.ring else None)
-    async with watching(workflow), asyncio.timeout(30):
+    async with watching(workflow):
         await counts.get()
         with directory.lock("rollout"):  # until its work has ended, the ring is not what the files say
             directory.add_node(Node("node2", "10.77.0.2"))
@@ -97,9 +95,8 @@ async def test_the_console_follows_what_others_do_with_the_directory(tmp_path: P
     await workflow.close()
 
 
-async def test_a_long_watch_follows_what_others_do_with_the_directory(tmp_path: Path) -> None:
-    workflow = opened(tmp_path)
-    directory = Directory(tmp_path / "db")
+async def test_a_long_watch_follows_what_others_do_with_the_directory(workflow: Workflow) -> None:
+    directory = workflow.directory
     async with asyncio.timeout(30), aclosing(workflow.ring.changes(0.1)) as changes:
         await anext(changes)
         text = directory.cluster_toml.read_text()
@@ -113,7 +110,7 @@ async def test_a_long_watch_follows_what_others_do_with_the_directory(tmp_path: 
 
 
 async def test_what_changed_in_a_pause_of_the_watch_is_told_once(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The watch notices it when the machine wakes up; the nodes' journals say when it was."""
     left = RingEvent(time.time() - 60, "node3 left", detail=f"2 members, {FROM_JOURNALS}")
@@ -132,15 +129,12 @@ async def test_what_changed_in_a_pause_of_the_watch_is_told_once(
     monkeypatch.setattr(ring, "watch_ring", watch_ring)
     monkeypatch.setattr(ring, "fill_last_gap", fill_last_gap)
     monkeypatch.setattr(ring, "longest_pause", lambda interval: 0.0)
-    workflow = opened(tmp_path)
-    filled = asyncio.Event()
-    workflow.subscribe(lambda state: filled.set() if left in state.ring_events else None)
-    async with watching(workflow), asyncio.timeout(30):
-        await filled.wait()
+    async with watching(workflow):
+        await until(workflow, lambda state: left in state.ring_events)
     assert workflow.state.ring_events == (left,)
 
 
-async def test_a_change_after_a_slow_login_was_seen(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_change_after_a_slow_login_was_seen(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
     left = RingEvent(time.time(), "node3 left", detail="2 members")
 
     async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent, None]:
@@ -150,24 +144,18 @@ async def test_a_change_after_a_slow_login_was_seen(tmp_path: Path, monkeypatch:
 
     monkeypatch.setattr(ring, "watch_ring", watch_ring)
     monkeypatch.setattr(ring, "longest_pause", lambda interval: 0.0)
-    workflow = opened(tmp_path)
-    told = asyncio.Event()
-    workflow.subscribe(lambda state: told.set() if state.ring_events else None)
-    async with watching(workflow), asyncio.timeout(30):
-        await told.wait()
+    async with watching(workflow):
+        await until(workflow, lambda state: state.ring_events)
     assert workflow.state.ring_events == (left,)
 
 
-async def test_a_console_that_opens_knows_what_happened_before(tmp_path: Path) -> None:
-    workflow = opened(tmp_path)
+async def test_a_console_that_opens_knows_what_happened_before(workflow: Workflow) -> None:
     now = time.time()
     events = tuple(RingEvent(now - hours * 3600, f"{hours} hours ago") for hours in (20, 2, 1))
-    with RingHistory(Directory(tmp_path / "db")) as history:
+    with RingHistory(workflow.directory) as history:
         history.write(HistoryEntry(Watched(now - 9e4, now - 60, now - 60), events=events))
-    seen = asyncio.Event()
-    workflow.subscribe(lambda state: seen.set() if state.ring else None)
-    async with watching(workflow), asyncio.timeout(20):
-        await seen.wait()
+    async with watching(workflow):
+        await until(workflow, lambda state: state.ring)
     assert [event.text for event in workflow.state.ring_events] == ["2 hours ago", "1 hours ago"]
 
 
@@ -181,12 +169,8 @@ async def test_ids_of_the_logs_are_names_of_nodes(tmp_path: Path, monkeypatch: p
 
     monkeypatch.setattr("corotui.workflow.doctor.past_logs", past_logs)
     directory = Directory.create(tmp_path / "db", "db")
-    for node in CLUSTER.nodes:
-        directory.add_node(node)
-    connections = FakeConnections(recorded_nodes())
-    use(connect=connections)
-    workflow = Workflow(directory, prompter=NonInteractive())
-    workflow.load()
+    directory.add_node(*CLUSTER.nodes)
+    workflow = opened(directory, recorded_nodes())
     await workflow.doctor.diagnose(AT)
     assert [finding.node for finding in workflow.state.doctor or ()] == ["node3"]
     await workflow.close()

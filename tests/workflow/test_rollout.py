@@ -9,7 +9,6 @@ from argparse import Namespace
 from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_address
-from pathlib import Path
 
 import pytest
 
@@ -17,9 +16,7 @@ from corotui.cli.commands.rollout import consents
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import CopyConf, Remedy, Risk, RollOut, Severity
 from corotui.cluster.model import Install, InstallMethod
-from corotui.conf import edit
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.document import parse
 from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.directory import Directory
@@ -27,52 +24,44 @@ from corotui.doctor import Examination
 from corotui.errors import LockedError, RefusedError, UsageError
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.history.journal import Journal, RunState, RunSubject
-from corotui.rollout.model import Consent, KeyChoice, Outcome, RolloutStatus, ServiceRequest
+from corotui.rollout.model import Consent, KeyChoice, RolloutStatus, ServiceRequest
 from corotui.rollout.qdevice.execute import DeviceChange
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells
-from corotui.ssh.prompts import NonInteractive
 from corotui.workflow import headless, qdevice
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.next_action import ActionKind, main_action, run_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.fake_dependencies import gatherer, use
+from tests.support.open_workflow import opened, rolled_out
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.secrets.forms import Secret, search
-from tests.support.states import NAMES, facts, finding
+from tests.support.states import NAMES, facts, finding, step_states
 
-HEALTHY = gatherer(facts)
+
+def changed(first: bytes, version: int) -> bytes:
+    """The first corosync.conf with another token and config_version."""
+    return first.replace(b"config_version: 1", b"config_version: %d\n    token: 5000" % version)
+
+
+def on_machines(machines: dict[str, Machine], name: str = "corosync.conf") -> set[bytes]:
+    """The different contents of a file."""
+    return {(machine.etc / name).read_bytes() for machine in machines.values()}
 
 
 @pytest.fixture
-def workflow(machines: dict[str, Machine], directory: Directory) -> Workflow:
-    return opened(directory, machines)
-
-
-def opened(
-    directory: Directory,
-    machines: dict[str, Machine],
-    gather: object = HEALTHY,
-    **doubles: object,
-) -> Workflow:
-    """A workflow on machines; what only a real node tells comes from `gather`."""
-    use(connect=FakeConnections(machines), gather_facts=gather, **doubles)
-    made = Workflow(directory, prompter=NonInteractive())
-    made.load()
-    return made
-
-
-def state_of_step(state: WorkflowState, step: Step) -> StepState:
-    return next(status.state for status in state.steps if status.step is step)
+def first(ring: Workflow) -> bytes:
+    """The corosync.conf that `workflow` has rolled out."""
+    return ring.state.conf
 
 
 async def test_enter_from_the_first_step_to_the_ring(workflow: Workflow, machines: dict[str, Machine]) -> None:
     kinds: list[ActionKind] = []
     while workflow.state.step is not Step.RING:
         action = main_action(workflow.state)
-        assert action.enabled, action
+        assert not action.reason
         assert len(kinds) < 20
         kinds.append(action.kind)
         await run_action(workflow, action)
@@ -85,12 +74,10 @@ async def test_enter_from_the_first_step_to_the_ring(workflow: Workflow, machine
     ]
     state = workflow.state
     assert {status.state for status in state.steps} == {StepState.DONE}
-    assert state.plan is not None
     assert state.plan.is_empty
-    assert state.progress is not None
     assert not state.progress.running
     assert state.progress.cells["commit"]["node2"].state is ProgressState.DONE
-    assert all((machine.etc / "corosync.conf").read_bytes() == state.conf for machine in machines.values())
+    assert on_machines(machines) == {state.conf}
 
 
 async def test_the_table_moves_while_it_runs(workflow: Workflow) -> None:
@@ -101,7 +88,7 @@ async def test_the_table_moves_while_it_runs(workflow: Workflow) -> None:
             seen.update(step for step, row in state.progress.cells.items() if row)
 
     workflow.subscribe(paint)
-    await headless.run(workflow, await headless.preview(workflow))
+    await rolled_out(workflow)
     assert seen == {"stage", "test", "commit", "start", "ring"}
 
 
@@ -116,14 +103,9 @@ async def test_unattended_a_second_time_nothing_is_meant_to_be_done(workflow: Wo
     assert (await headless.run(workflow, second)).status is RolloutStatus.NOTHING
 
 
-async def test_nobody_asks_the_nodes_again_after_the_last_rollout(workflow: Workflow) -> None:
-    await headless.run(workflow, await headless.preview(workflow))
-    conf = workflow.state.conf
-    assert conf is not None
-    changed = edit.set_option(parse(conf), "totem.token", "4321").document
-    workflow.edit.save_conf(edit.set_option(changed, "totem.config_version", "2").document.data)
-    assert (await headless.run(workflow, await headless.preview(workflow))).healthy
-    assert workflow.state.plan is not None
+async def test_nobody_asks_the_nodes_again_after_the_last_rollout(workflow: Workflow, first: bytes) -> None:
+    workflow.edit.save_conf(changed(first, 2))
+    assert (await rolled_out(workflow)).healthy
     assert not workflow.state.plan.is_empty, "a plan that was made afterwards has nothing to change"
 
 
@@ -155,30 +137,34 @@ async def test_a_daemon_that_refuses_is_reported_by_the_state_too(
     workflow: Workflow, machines: dict[str, Machine]
 ) -> None:
     (machines["node2"].root / "refuse").touch()
-    intent = await headless.preview(workflow)
     with pytest.raises(RefusedError) as caught:
-        await headless.run(workflow, intent)
+        await rolled_out(workflow)
     assert caught.value.node == "node2"
     state = workflow.state
     assert state.busy == ""
     assert "node2" in state.error
-    assert state_of_step(state, Step.ROLLOUT) is StepState.FAILED
+    assert step_states(state)[Step.ROLLOUT] is StepState.FAILED
 
 
-async def test_a_failure_is_no_exception_of_the_workflow(workflow: Workflow, machines: dict[str, Machine]) -> None:
-    machines["node3"].fail_put = "corosync.conf"
+@pytest.fixture
+async def configured(workflow: Workflow) -> None:
+    """`workflow` has saved the proposed corosync.conf."""
     await workflow.nodes.discover()
     workflow.edit.save_conf(workflow.edit.propose_conf())
+
+
+@pytest.mark.usefixtures("configured")
+async def test_a_failure_is_no_exception_of_the_workflow(workflow: Workflow, machines: dict[str, Machine]) -> None:
+    machines["node3"].fail_put = "corosync.conf"
     await workflow.rollout.apply()
     assert "No space left" in workflow.state.error
     assert [error.node for error in workflow.failures] == ["node3"]
     assert workflow.state.outcome is None
 
 
+@pytest.mark.usefixtures("configured")
 async def test_what_was_cut_off_is_offered_first(workflow: Workflow, machines: dict[str, Machine]) -> None:
     machines["node3"].lost_at = "sh -s commit"
-    await workflow.nodes.discover()
-    workflow.edit.save_conf(workflow.edit.propose_conf())
     workflow.go_to(Step.ROLLOUT)
     await workflow.rollout.apply()
     assert workflow.state.interrupted
@@ -186,32 +172,26 @@ async def test_what_was_cut_off_is_offered_first(workflow: Workflow, machines: d
     action = main_action(workflow.state)
     assert action.kind is ActionKind.RECOVER
     await run_action(workflow, action)
-    outcome: Outcome | None = workflow.state.outcome
-    assert outcome is not None
-    assert outcome.status is RolloutStatus.UNDONE
+    assert workflow.state.outcome.status is RolloutStatus.UNDONE
     assert not workflow.state.interrupted
 
 
-async def test_going_back_a_generation(workflow: Workflow, machines: dict[str, Machine]) -> None:
-    await headless.run(workflow, await headless.preview(workflow))
-    first = workflow.state.conf
-    assert first is not None
-    workflow.edit.save_conf(first.replace(b"config_version: 1", b"config_version: 2\n    token: 5000"))
+async def test_going_back_a_generation(workflow: Workflow, first: bytes, machines: dict[str, Machine]) -> None:
+    workflow.edit.save_conf(changed(first, 2))
     await workflow.rollout.apply()
     await workflow.rollout.restore(None)
     back = first.replace(b"config_version: 1", b"config_version: 3")
     assert workflow.state.conf == back
-    assert (Path(workflow.state.directory) / "corosync.conf").read_bytes() == back
-    assert {(machine.etc / "corosync.conf").read_bytes() for machine in machines.values()} == {back}
+    assert workflow.directory.read_conf() == back
+    assert on_machines(machines) == {back}
 
 
 async def test_the_state_says_whether_there_is_an_earlier_file(workflow: Workflow) -> None:
     assert workflow.state.no_earlier_conf == "There is no earlier corosync.conf to go back to."
-    await headless.run(workflow, await headless.preview(workflow))
+    await rolled_out(workflow)
     assert workflow.state.no_earlier_conf
     first = workflow.state.conf
-    assert first is not None
-    workflow.edit.save_conf(first.replace(b"config_version: 1", b"config_version: 2\n    token: 5000"))
+    workflow.edit.save_conf(changed(first, 2))
     await workflow.judged()
     assert not workflow.state.no_earlier_conf
     workflow.edit.undo_conf()
@@ -219,59 +199,48 @@ async def test_the_state_says_whether_there_is_an_earlier_file(workflow: Workflo
     assert workflow.state.no_earlier_conf
 
 
-async def test_a_restore_is_planned_without_touching_the_directory(workflow: Workflow) -> None:
-    await headless.run(workflow, await headless.preview(workflow))
-    first = workflow.state.conf
-    assert first is not None
-    second = first.replace(b"config_version: 1", b"config_version: 2\n    token: 5000")
+async def test_a_restore_is_planned_without_touching_the_directory(workflow: Workflow, first: bytes) -> None:
+    second = changed(first, 2)
     workflow.edit.save_conf(second)
     await workflow.rollout.apply()
-    number = workflow.rollout.find_generation(None)
+    number, conf = workflow.rollout.generation(None)
     assert number == 1
     shown = workflow.state.plan
-    plan = await workflow.rollout.plan_restore(number)
+    plan = await workflow.rollout.plan_conf(conf)
     assert workflow.state.plan is shown
-    assert plan is not None
-    assert plan.version_raise is not None
     assert (plan.version_raise.old, plan.version_raise.new) == (1, 3)
     assert "config_version 3 in place of 1" in plan.summary[0]
     assert "-    token: 5000" in plan.nodes[0].diff
-    assert (Path(workflow.state.directory) / "corosync.conf").read_bytes() == second
+    assert workflow.directory.read_conf() == second
 
 
 async def test_a_number_that_goes_backwards_is_raised_in_the_directory(
-    workflow: Workflow, machines: dict[str, Machine]
+    workflow: Workflow, first: bytes, machines: dict[str, Machine]
 ) -> None:
-    await headless.run(workflow, await headless.preview(workflow))
-    first = workflow.state.conf
-    assert first is not None
     workflow.edit.save_conf(first.replace(b"config_version: 1", b"config_version: 118"))
     await workflow.rollout.apply()
-    workflow.edit.save_conf(first.replace(b"config_version: 1", b"config_version: 50\n    token: 5000"))
+    workflow.edit.save_conf(changed(first, 50))
     await workflow.rollout.apply()
-    raised = first.replace(b"config_version: 1", b"config_version: 119\n    token: 5000")
-    assert (Path(workflow.state.directory) / "corosync.conf").read_bytes() == raised
-    assert {(machine.etc / "corosync.conf").read_bytes() for machine in machines.values()} == {raised}
+    raised = changed(first, 119)
+    assert workflow.directory.read_conf() == raised
+    assert on_machines(machines) == {raised}
 
 
-async def test_a_raised_number_is_taken_back_with_the_rollout(workflow: Workflow, machines: dict[str, Machine]) -> None:
-    await headless.run(workflow, await headless.preview(workflow))
-    first = workflow.state.conf
-    assert first is not None
-    second = first.replace(b"config_version: 1", b"config_version: 1\n    token: 5000")
+async def test_a_raised_number_is_taken_back_with_the_rollout(
+    workflow: Workflow, first: bytes, machines: dict[str, Machine]
+) -> None:
+    second = changed(first, 1)
     workflow.edit.save_conf(second)
     machines["node3"].fail_put = "corosync.conf"
     await workflow.rollout.apply()
     assert "No space left" in workflow.state.error
-    assert (Path(workflow.state.directory) / "corosync.conf").read_bytes() == second
+    assert workflow.directory.read_conf() == second
 
 
-async def test_a_name_that_means_loopback_stops_no_ring(directory: Directory, machines: dict[str, Machine]) -> None:
+async def test_a_name_that_means_loopback_stops_no_ring(
+    first: bytes, directory: Directory, machines: dict[str, Machine]
+) -> None:
     """Neither by a rollout nor by a restart; what runs already is left alone."""
-    workflow = opened(directory, machines)
-    await headless.run(workflow, await headless.preview(workflow))
-    first = workflow.state.conf
-    assert first is not None
     named = re.sub(rb"ring0_addr: 10\.77\.0\.(\d)", rb"ring0_addr: node\1", first).replace(b"version: 1", b"version: 2")
     home = Address(ip_address("127.0.0.1"), 8)
 
@@ -280,23 +249,21 @@ async def test_a_name_that_means_loopback_stops_no_ring(directory: Directory, ma
         interfaces = (*own.interfaces, Interface("lo", up=True, loopback=True, addresses=(home,)))
         return replace(own, interfaces=interfaces, resolves={name: (home.ip,)})
 
-    later = opened(directory, machines, gatherer(looped))
+    later = opened(directory, machines, gather_facts=gatherer(looped))
     later.edit.save_conf(named)
     preview = await headless.preview(later)
     with pytest.raises(RefusedError, match=r"node1 resolves to a loopback .* node3 means 127\.0\.0\.1") as caught:
         await headless.run(later, preview)
     assert "--allow-finding conf-address-loopback --allow-finding name-on-loopback" in caught.value.next_step
-    assert preview.plan is not None
     assert not preview.plan.warnings, "what is refused is said once"
-    assert all((machine.etc / "corosync.conf").read_bytes() == first for machine in machines.values())
+    assert on_machines(machines) == {first}
 
     codes = ["name-on-loopback", "conf-address-loopback"]
     assert consents(Namespace(allow_finding=codes[:1]), preview.plan) == frozenset()
     allowed = consents(Namespace(allow_finding=codes), preview.plan)
     assert (await headless.run(later, preview, allowed)).status is RolloutStatus.DONE
-    assert (await headless.run(later, await headless.preview(later))).status is RolloutStatus.NOTHING
+    assert (await rolled_out(later)).status is RolloutStatus.NOTHING
     restart = await later.rollout.plan_service_change(ServiceRequest("restart"))
-    assert restart is not None
     assert set(codes) <= {refusal.code for refusal in restart.refusals}
 
 
@@ -309,11 +276,9 @@ async def test_the_doctor_gives_the_reason_of_a_failure_before_it_is_undone(
         seen.append((machines["node2"].etc / "corosync.conf").read_bytes())
         return Examination((finding("port-in-use", node="node2"),))
 
-    use(connect=FakeConnections(machines), gather_facts=HEALTHY, examine=examine)
-    workflow = Workflow(directory, prompter=NonInteractive())
-    workflow.load()
+    workflow = opened(directory, machines, examine=examine)
     (machines["node2"].root / "no-start").touch()
-    outcome = await headless.run(workflow, await headless.preview(workflow))
+    outcome = await rolled_out(workflow)
     assert outcome.status is RolloutStatus.UNDONE
     assert f"{finding('port-in-use').what} It is undone" in outcome.what
     assert seen == [workflow.state.conf]
@@ -321,12 +286,9 @@ async def test_the_doctor_gives_the_reason_of_a_failure_before_it_is_undone(
 
 
 async def test_a_restore_that_was_killed_and_undone_gives_the_directory_its_file_back(
-    workflow: Workflow, directory: Directory, machines: dict[str, Machine]
+    workflow: Workflow, first: bytes, directory: Directory, machines: dict[str, Machine]
 ) -> None:
-    await headless.run(workflow, await headless.preview(workflow))
-    first = workflow.state.conf
-    assert first is not None
-    second = first.replace(b"config_version: 1", b"config_version: 2\n    token: 5000")
+    second = changed(first, 2)
     workflow.edit.save_conf(second)
     await workflow.rollout.apply()
     await workflow.close()
@@ -334,12 +296,10 @@ async def test_a_restore_that_was_killed_and_undone_gives_the_directory_its_file
     assert directory.read_conf() != second
     later = opened(directory, machines)
     await later.rollout.recover(undo=True)
-    assert later.state.outcome is not None
     assert later.state.outcome.what.endswith(
         "The directory's cluster.toml and corosync.conf are what they were when the change began."
     )
     assert directory.read_conf() == second
-    assert later.state.plan is not None
     assert later.state.plan.is_empty
 
 
@@ -353,14 +313,12 @@ async def test_a_rollout_of_another_process_is_followed(workflow: Workflow, dire
             following = asyncio.create_task(workflow.ring.follow())
             await moved.wait()
             shown = workflow.state.progress
-            assert shown is not None
             assert (shown.in_this_process, shown.running, shown.title) == (False, True, "Rollout to 3 nodes")
             assert shown.cells["stage"]["node1"].state is ProgressState.RUNNING
             journal.add_entries(run, "stage", ProgressState.DONE, ["node1"])
             journal.end(run, RunState.DONE)
         await following
     ended = workflow.state.progress
-    assert ended is not None
     assert not ended.running
     assert ended.cells["stage"]["node1"].state is ProgressState.DONE
 
@@ -370,37 +328,41 @@ async def test_a_build_locks_each_node_that_it_changes_and_is_checked(
 ) -> None:
     locked: list[str] = []
 
-    async def build(cluster: object, shells: object, facts_by_node: Mapping[str, NodeFacts], *_: object) -> None:
+    async def build(
+        cluster: object, shells: object, facts_by_node: Mapping[str, NodeFacts], *_: object, **__: object
+    ) -> None:
         locked.extend(name for name in facts_by_node if (machines[name].root / "run/corotui/lock").exists())
 
     gather = gatherer(lambda name: facts(name, corosync="3.1.7" if name == "node2" or locked else ""))
-    workflow = opened(directory, machines, gather, install_from_source=build)
+    workflow = opened(directory, machines, gather_facts=gather, install_from_source=build)
     workflow.edit.set_install(Install(InstallMethod.SOURCE))
     await workflow.nodes.discover()
     await workflow.nodes.install()
     assert locked == list(NAMES)
-    assert state_of_step(workflow.state, Step.SOFTWARE) is StepState.DONE
+    assert step_states(workflow.state)[Step.SOFTWARE] is StepState.DONE
 
 
 async def test_pacemaker_that_is_wanted_is_planned_work_and_no_error(workflow: Workflow) -> None:
     workflow.edit.set_install(Install(pacemaker=True))
     assert "Pacemaker is installed on node1, node2, node3." in (await headless.preview(workflow)).sentences
     workflow.go_to(Step.SOFTWARE)
-    assert state_of_step(workflow.state, Step.SOFTWARE) is StepState.TODO
+    assert step_states(workflow.state)[Step.SOFTWARE] is StepState.TODO
     assert main_action(workflow.state).label == "Install Pacemaker on 3 nodes"
 
 
 async def test_a_build_that_is_stopped_ends_at_once(directory: Directory, machines: dict[str, Machine]) -> None:
     cleaned: list[bool] = []
 
-    async def build(*_: object) -> None:
+    async def build(*_: object, **__: object) -> None:
         stopped.stop()
         try:
             await asyncio.Event().wait()
         finally:
             cleaned.append(True)
 
-    stopped = opened(directory, machines, gatherer(lambda name: facts(name, corosync="")), install_from_source=build)
+    stopped = opened(
+        directory, machines, gather_facts=gatherer(lambda name: facts(name, corosync="")), install_from_source=build
+    )
     stopped.edit.set_install(Install(InstallMethod.SOURCE))
     await stopped.nodes.discover()
     await stopped.nodes.install()
@@ -419,7 +381,7 @@ async def test_nothing_is_fixed_where_corosync_cannot_be_installed(
         service = replace(known.corosync.service, load="masked" if name == "node1" else "loaded")
         return replace(known, corosync=replace(known.corosync, service=service))
 
-    workflow = opened(directory, machines, gatherer(masked))
+    workflow = opened(directory, machines, gather_facts=gatherer(masked))
     workflow.edit.set_install(Install(InstallMethod.PRESENT))
     preview = await headless.preview(workflow)
     assert next(command for _, command in preview.commands) == "systemctl unmask corosync.service"
@@ -429,23 +391,20 @@ async def test_nothing_is_fixed_where_corosync_cannot_be_installed(
     assert not any("unmask" in command for command in machines["node1"].commands)
 
 
+@pytest.mark.usefixtures("configured")
 async def test_a_locked_directory_is_said(workflow: Workflow, directory: Directory) -> None:
-    await workflow.nodes.discover()
-    workflow.edit.save_conf(workflow.edit.propose_conf())
     with directory.lock(), pytest.raises(LockedError):
         await workflow.rollout.apply()
     assert "works on" in workflow.state.error
     assert workflow.state.busy == ""
 
 
+@pytest.mark.usefixtures("configured")
 async def test_a_remedy_that_is_a_rollout(workflow: Workflow, machines: dict[str, Machine]) -> None:
-    await workflow.nodes.discover()
-    workflow.edit.save_conf(workflow.edit.propose_conf())
     by_command = finding("host-firewall", "node2", commands=("echo fixed >> $ROOT/fixed",))
     by_rollout = replace(finding("conf-differs"), remedies=(Remedy("roll out", action=RollOut()),))
     await workflow.nodes.fix([by_rollout, by_command, by_rollout])
     assert (machines["node2"].root / "fixed").read_text() == "fixed\n"
-    assert workflow.state.outcome is not None
     assert workflow.state.outcome.healthy
 
 
@@ -495,10 +454,8 @@ async def test_a_key_in_the_configuration_stays_in_files_of_its_own(workflow: Wo
     workflow.edit.save_conf(conf.replace(b"totem {", b"totem {\n    key: " + key.value, 1))
     for token in (b"4000", b"5000"):
         await workflow.rollout.apply()
-        assert workflow.state.conf is not None
         workflow.edit.save_conf(workflow.state.conf.replace(b"totem {", b"totem {\n    token: " + token, 1))
     assert workflow.edit.undo_conf()
-    assert workflow.state.outcome is not None
     assert workflow.state.outcome.healthy
     files = [path for path in directory.path.rglob("*") if path.is_file() and search(path.read_bytes(), [key], "")]
     assert {str(path.parent.relative_to(directory.path)) for path in files} == {
@@ -517,20 +474,19 @@ def give_different_keys(machines: dict[str, Machine]) -> None:
 
 async def test_yes_covers_no_key_that_would_be_replaced(workflow: Workflow, machines: dict[str, Machine]) -> None:
     give_different_keys(machines)
-    preview = await headless.preview(workflow)
     with pytest.raises(RefusedError, match="different keys") as caught:
-        await headless.run(workflow, preview)
+        await rolled_out(workflow)
     assert "--key-from node1" in caught.value.next_step
     assert caught.value.exit_code == 4
-    assert len({(machine.etc / "authkey").read_bytes() for machine in machines.values()}) == 3
+    assert len(on_machines(machines, "authkey")) == 3
 
 
 async def test_the_chosen_key_goes_to_all_nodes_once(workflow: Workflow, machines: dict[str, Machine]) -> None:
     give_different_keys(machines)
     workflow.edit.choose_key(KeyChoice("node2"))
-    outcome = await headless.run(workflow, await headless.preview(workflow))
+    outcome = await rolled_out(workflow)
     assert outcome.healthy
-    assert {(machine.etc / "authkey").read_bytes() for machine in machines.values()} == {b"2" * 256}
+    assert on_machines(machines, "authkey") == {b"2" * 256}
     assert workflow.state.key_choice == KeyChoice(), "the next rollout asks again"
 
 
@@ -541,7 +497,7 @@ async def test_a_consent_is_for_the_key_that_was_shown(workflow: Workflow, machi
     (machines["node3"].etc / "authkey").write_bytes(b"2" * 256)
     (machines["node3"].etc / "authkey").chmod(0o400)  # by now most nodes have node2's
     await headless.run(workflow, preview, frozenset({Consent.KEY_SOURCE}))
-    assert {(machine.etc / "authkey").read_bytes() for machine in machines.values()} == {b"1" * 256}
+    assert on_machines(machines, "authkey") == {b"1" * 256}
 
 
 def test_a_key_cannot_come_from_an_unknown_node(workflow: Workflow) -> None:

@@ -16,12 +16,11 @@ from corotui.directory.database import STATE_TABLES, connect
 from corotui.errors import FileError, LockedError
 from corotui.facts.model import Corosync
 from corotui.rollout.history.journal import Journal
-from corotui.ssh.prompts import NonInteractive
-from corotui.workflow import earlier_files, headless, saved_session
+from corotui.workflow import earlier_files, saved_session
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.workflow import Workflow
-from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.open_workflow import opened, rolled_out
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.secrets.forms import Secret, search
@@ -77,7 +76,6 @@ def test_facts_and_journal_hold_no_key(directory: Directory) -> None:
         journal.forget(run, "root@here", text, [("node1", text)])
         assert in_database(directory) == []
         record = journal.last_run()
-        assert record is not None
         assert record.plan["nodes"][0]["conf"].startswith("totem {\r\n\tkey: (left out)\n\tversion: 2\n}")
 
 
@@ -99,8 +97,7 @@ def test_a_damaged_file_is_told_to_who_listens_later(directory: Directory) -> No
     (directory.make_state_dir() / "state.db").write_bytes(b"not a database " * 1000)
     first: list[Event] = []
     second: list[Event] = []
-    workflow = Workflow(directory, prompter=NonInteractive())
-    workflow.load()
+    workflow = opened(directory)
     workflow.subscribe(lambda state: None)
     workflow.subscribe(lambda state: None, first.append)
     workflow.subscribe(lambda state: None, second.append)
@@ -113,23 +110,8 @@ def test_a_damaged_file_is_told_to_who_listens_later(directory: Directory) -> No
 Machines = dict[str, Machine]
 
 
-def opened(directory: Directory, machines: Machines) -> Workflow:
-    use(connect=FakeConnections(machines), gather_facts=gatherer(facts))
-    made = Workflow(directory, prompter=NonInteractive())
-    made.load()
-    return made
-
-
-@pytest.fixture
-async def ring(directory: Directory, machines: Machines) -> Workflow:
-    """A ring of the three machines."""
-    workflow = opened(directory, machines)
-    await headless.run(workflow, await headless.preview(workflow))
-    return workflow
-
-
 def with_token(directory: Directory, token: int) -> bytes:
-    return (directory.read_conf() or b"").replace(b"totem {\n", b"totem {\n    token: %d\n" % token, 1)
+    return directory.read_conf().replace(b"totem {\n", b"totem {\n    token: %d\n" % token, 1)
 
 
 async def test_recover_leaves_the_files_while_another_process_works(ring: Workflow, directory: Directory) -> None:
@@ -149,9 +131,8 @@ async def test_a_rollout_that_the_console_left_open_is_undone_elsewhere(
     before = read_files(directory)
     machines["node1"].lost_at = "sh -s commit"
     ring.members.propose_removal("node3")
-    preview = await headless.preview(ring)
     with pytest.raises(Exception, match="node1"):
-        await headless.run(ring, preview)
+        await rolled_out(ring)
     machines["node1"].lost, machines["node1"].lost_at = False, ""
     assert read_files(directory) != before
     await opened(directory, machines).rollout.recover(undo=True)
@@ -168,6 +149,6 @@ async def test_an_undo_knows_nothing_of_a_change_that_recover_took_back(
     killed(directory, ("commit", "done", "node2"), "restore", "1")
     later = opened(directory, machines)
     await later.rollout.recover(undo=True)
-    assert b"token: 5000" in (directory.read_conf() or b"")
+    assert b"token: 5000" in directory.read_conf()
     assert later.edit.undo_conf()
     assert directory.read_conf() == first

@@ -45,12 +45,9 @@ async def _run_build(args: argparse.Namespace, workflow: Workflow) -> tuple[Mapp
     builds, options = workflow.builds, build_options(args, workflow.state.cluster)
     if args.plan:
         plan = await builds.plan(options)
-        raise_failures(workflow)
-        assert plan is not None
         return plan.to_json(), [line for platform in plan.platforms for line in platform_lines(platform.to_json())]
     if args.remove:
         names = await builds.remove()
-        raise_failures(workflow)
         said = f"Removed on {', '.join(names)}." if names else "There was nothing to remove."
         return {"event": "done", "removed": names}, [said]
     if args.install:
@@ -59,8 +56,6 @@ async def _run_build(args: argparse.Namespace, workflow: Workflow) -> tuple[Mapp
         names = workflow.state.node_names
         return {"event": "done", "installed": names}, [f"Installed on {', '.join(names)}."]
     result = await builds.build(options)
-    raise_failures(workflow)
-    assert result is not None
     packages = [package.file for built in result.packages.values() for package in built]
     said = f"Built: {', '.join(packages)}. `corotui build --install` installs them."
     return {"event": "done", "packages": packages}, [said]
@@ -85,21 +80,15 @@ def build_options(args: argparse.Namespace, cluster: Cluster) -> BuildOptions:
 
 def _list_releases(out: Output) -> int:
     manifest = read_manifest()
-    releases = [
-        {
-            **asdict(release),
-            "goes_with": dict(manifest.companions(release)),
-            "vulnerabilities": [asdict(each) for each in manifest.vulnerabilities_of(release)],
-        }
-        for release in manifest.releases
-    ]
-    out.document({"releases": releases})
+    releases = []
     for release in manifest.releases:
+        companions, known = dict(manifest.companions(release)), manifest.vulnerabilities_of(release)
+        releases.append({**asdict(release), "goes_with": companions, "vulnerabilities": list(map(asdict, known))})
         line = f"{release.component:17} {release.version:8} {release.sha256 or 'checksum not known: needs --sha256':64}"
-        beside = ", ".join(f"{name} {version}" for name, version in manifest.companions(release).items())
+        beside = ", ".join(f"{name} {version}" for name, version in companions.items())
         out.data(f"{line}  {f'with {beside}' if beside else ''}".rstrip())
-        for each in manifest.vulnerabilities_of(release):
-            out.data(f"{'':26} has {each.phrase}")
+        out.lines([f"{'':26} has {each.phrase}" for each in known])
+    out.document({"releases": releases})
     return 0
 
 

@@ -9,15 +9,15 @@ from pathlib import Path
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.session import StepReporter, open_workflow
-from corotui.cluster.cluster_toml import resolve_key
 from corotui.cluster.commands import command
 from corotui.cluster.events import ignore_event
-from corotui.cluster.model import Node, Ssh, name_from_host
+from corotui.cluster.model import Node, Ssh, name_from_host, port_fault, split_destination
 from corotui.cluster.phrasing import format_count
 from corotui.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import NodeUnreachableError, UsageError
 from corotui.workflow import clusters
+from corotui.workflow.members import with_absolute_key
 
 
 async def new(args: argparse.Namespace, out: Output) -> int:
@@ -65,9 +65,9 @@ async def _adopt(args: argparse.Namespace, out: Output) -> int:
             for node in workflow.state.nodes:
                 if node.error:
                     out.say(f"{node.name}: {node.error}")
-    out.document({"directory": str(target.absolute()), "cluster": adopted.name, "nodes": adopted.nodes})
-    count = format_count(len(adopted.nodes), "node")
-    out.say(f"{target} holds the cluster {adopted.name} with {count}: {', '.join(adopted.nodes)}.")
+    names = [node.name for node in adopted.nodes]
+    out.document({"directory": str(target.absolute()), "cluster": adopted.name, "nodes": names})
+    out.say(f"{target} holds the cluster {adopted.name} with {format_count(len(names), 'node')}: {', '.join(names)}.")
     out.say(f"Show its ring: {command('corotui', 'status', str(target))}")
     return 0
 
@@ -77,31 +77,13 @@ def parse_node(text: str, *, sudo: bool = False, key: str | None = None) -> Node
 
     The path of the private key starts in the working directory.
     """
-    name, equals, rest = text.partition("=")
-    if not equals:
-        name, rest = "", text
-    user, at, address = rest.rpartition("@")
-    host, port = _parse_host_port(address, text)
-    looks_like_option = any(part.startswith("-") for part in (name, user, host))
-    if not host or (at and not user) or looks_like_option:
+    name, _, destination = text.partition("=") if "=" in text else ("", "", text)
+    user, host, port = split_destination(destination)
+    looks_like_option = any(part.startswith("-") for part in (name, user or "", host))
+    if not host or user == "" or looks_like_option:
         raise UsageError(f"{text!r} is not of the form [NAME=][USER@]HOST[:PORT].")
-    short = host.split(".")[0] if host[0].isalpha() else host
-    key = resolve_key(key or "", str(Path("cluster.toml").absolute()))
-    ssh = Ssh(user=user or None, port=port, sudo=sudo and user != "root", key=key)
-    return Node(name=name or name_from_host(short), host=host, ssh=ssh)
-
-
-def _parse_host_port(address: str, text: str) -> tuple[str, int | None]:
-    if address.startswith("["):
-        host, _, tail = address[1:].partition("]")
-        port = tail.removeprefix(":")
-    elif address.count(":") == 1:
-        host, _, port = address.partition(":")
-    else:
-        host, port = address, ""
-    if not port:
-        return host, None
-    is_number = port.isascii() and port.isdigit() and len(port) <= 5
-    if not is_number or not 0 < int(port) < 65536:
+    if port and (not re.fullmatch("[0-9]{1,5}", port) or port_fault(int(port))):
         raise UsageError(f"{text!r}: {port!r} is not a port number between 1 and 65535.")
-    return host, int(port)
+    short = host.split(".")[0] if host[0].isalpha() else host
+    ssh = Ssh(user=user, port=int(port) if port else None, sudo=sudo and user != "root", key=key)
+    return with_absolute_key(Node(name=name or name_from_host(short), host=host, ssh=ssh))

@@ -6,7 +6,7 @@ import argparse
 import difflib
 import json
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -64,12 +64,15 @@ def _check(args: argparse.Namespace, out: Output) -> int:
     code = 0
     for path in args.files:
         try:
-            document = parse(_of_real_size(read_file(path), path))
+            data = read_file(path)
+            if len(data) > MAX_CONF_SIZE:  # it could have a million findings
+                raise FileError(path, f"it has more than {MAX_CONF_SIZE >> 10} KiB, which no corosync.conf needs")
         except FileError as error:
             out.document({"file": path, **error.to_json()})  # each file gets a document, even one that cannot be read
             out.tell(str(error))
             code = error.exit_code
             continue
+        document = parse(data)
         host = _host_for(document, args.node, facts)
         context = Environment(cloud=args.cloud, latency_ms=args.latency, host=host)
         fixed: Sequence[Diagnostic] = ()
@@ -90,13 +93,6 @@ def _check(args: argparse.Namespace, out: Output) -> int:
         _print_diagnostics(path, document, diagnostics, host_verdict, out)
         _print_effects(effects, out)
     return code
-
-
-def _of_real_size(conf: bytes, path: str) -> bytes:
-    """Returns the file unchanged. Raises FileError for one so large that it could have a million findings."""
-    if len(conf) > MAX_CONF_SIZE:
-        raise FileError(path, f"it has more than {MAX_CONF_SIZE >> 10} KiB, which no corosync.conf needs")
-    return conf
 
 
 def _load_host_facts(path: str, out: Output) -> Host:
@@ -175,11 +171,7 @@ def _get(args: argparse.Namespace, out: Output) -> int:
         step = f"corosync uses {default} then." if default else ""
         raise CorotuiError(f"{args.file} does not set {args.key or 'anything'}", changed="", next_step=step)
     out.document({"values": chosen})
-    if args.key in chosen:
-        out.data(chosen[args.key])
-    else:
-        for key, value in chosen.items():
-            out.data(f"{key} = {value}")
+    out.lines([chosen[args.key]] if args.key in chosen else [f"{key} = {value}" for key, value in chosen.items()])
     return exit_codes.DONE
 
 
@@ -240,18 +232,18 @@ def _explain(args: argparse.Namespace, out: Output) -> int:
 
 
 def _new(args: argparse.Namespace, out: Output) -> int:
-    nodes = tuple(_parse_node(text, number) for number, text in enumerate(args.nodes, 1))
+    nodes = tuple(_parse_nodes(args.nodes))
     ring = RingSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), bool(args.cloud))
     return _print_conf(generate_conf(ring), out, {})
 
 
-def _parse_node(text: str, number: int) -> NodeSpec:
-    name, equals, addresses = text.partition("=")
-    if not equals or not name or not addresses:
-        raise UsageError(
-            f"{text!r} is not a node", next_step="Write NAME=ADDRESS, with further addresses after commas."
-        )
-    return NodeSpec(name, number, tuple(addresses.split(",")))
+def _parse_nodes(texts: Iterable[str]) -> Iterator[NodeSpec]:
+    for number, text in enumerate(texts, 1):
+        name, _, addresses = text.partition("=")
+        if not name or not addresses:
+            step = "Write NAME=ADDRESS, with further addresses after commas."
+            raise UsageError(f"{text!r} is not a node", next_step=step)
+        yield NodeSpec(name, number, tuple(addresses.split(",")))
 
 
 def _diff(args: argparse.Namespace, out: Output) -> int:
@@ -290,7 +282,7 @@ def _diagnostic_line(diagnostic: Diagnostic, file: str, out: Output) -> str:
 
 def _convert(args: argparse.Namespace, out: Output) -> int:
     document = parse(read_file(args.files[0]))
-    nodes = [_parse_node(text, number) for number, text in enumerate(args.nodes, 1)]
+    nodes = list(_parse_nodes(args.nodes))
     conversion = convert(document, release=_release(args), names=parse_names(args.name, document), nodes=nodes)
     for entry in conversion.report:
         place = f"line {entry.line}: " if entry.line else ""

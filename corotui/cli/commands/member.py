@@ -95,10 +95,8 @@ async def _remove_with_new_key(
     try:
         if not workflow.stop_requested():  # each operation begins without the stop request of the one before
             plan = await workflow.rollout.plan_service_change(KeyRotationRequest())
-            headless.raise_failures(workflow)
-            if plan is not None and not workflow.stop_requested():
+            if not workflow.stop_requested():
                 await workflow.rollout.change_services(plan, granted)
-                headless.raise_failures(workflow)
                 outcome = headless.outcome_of(workflow)
                 return replace(outcome, what=f"{removal.what} Then a new key: {outcome.what}")
     except* CorotuiError as group:
@@ -114,23 +112,14 @@ async def _remove_with_new_key(
 def _list(args: argparse.Namespace, out: Output) -> int:
     registry = MemberRegistry(Directory.open(args.directory))
     records, missed = registry.records(), {debt.node: debt.generation for debt in registry.debts()}
-    members = [
-        {
-            "name": record.node.name,
-            "nodeid": record.nodeid,
-            "host": record.node.host,
-            "state": record.state,
-            "since": record.since,
-            "misses": missed.get(record.node.name),
-        }
-        for record in records
-    ]
-    out.document({"members": members})
+    members = []
     for record in records:
-        clock = format_moment(record.since)
-        misses = f"  misses generation {missed[record.node.name]}" if record.node.name in missed else ""
-        number = "-" if record.nodeid is None else str(record.nodeid)
-        out.data(f"{record.node.name:16} {number:>5}  {record.node.host:20} {record.state.value:7} {clock}{misses}")
+        name, host, misses = record.node.name, record.node.host, missed.get(record.node.name)
+        listed = {"name": name, "nodeid": record.nodeid, "host": host, "state": record.state, "since": record.since}
+        members.append({**listed, "misses": misses})
+        line = f"{name:16} {record.nodeid or '-':>5}  {host:20} {record.state.value:7} {format_moment(record.since)}"
+        out.data(line if misses is None else f"{line}  misses generation {misses}")
+    out.document({"members": members})
     if not records:
         out.say("No node was seen as a member from this directory yet.")
     return exit_codes.DONE

@@ -37,10 +37,7 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
         with _served(workflow.state.cluster.name, lambda: last, *args.listen) as url, suppress(TimeoutError):
             out.document({"event": "listening", "url": url})
             out.say(f"The ring's metrics are at {url} until this is interrupted.")
-            async with (
-                asyncio.timeout(args.duration),
-                aclosing(watched_ring(workflow, args, out)) as changes,
-            ):
+            async with asyncio.timeout(args.duration), aclosing(watched_ring(workflow, args, out)) as changes:
                 async for change in changes:
                     if isinstance(change, Ring):
                         last = change
@@ -160,7 +157,7 @@ def _of_corosync(view: NodeView) -> Iterator[Value]:
     yield "quorum_votes", view.expected_votes, (*node, "expected_votes")
     yield "quorum_votes", view.total_votes, (*node, "total_votes")
     yield "quorum_votes", view.quorum, (*node, "quorum")
-    yield "member_votes", view.votes, ("" if view.node_id is None else view.node_id, *node, "true")
+    yield "member_votes", view.votes, (view.node_id or "", *node, "true")
     if view.device is not None:
         yield "qdevice_votes", view.device.votes or 0, node
 
@@ -168,7 +165,7 @@ def _of_corosync(view: NodeView) -> Iterator[Value]:
 def _of_links(view: NodeView, *, most: int) -> Iterator[Value]:
     faulty = {link.link for link in view.links if not link.connected}
     for number in dict.fromkeys(link.link for link in view.links):
-        yield "rings", number not in faulty, ("" if view.node_id is None else view.node_id, view.name, number)
+        yield "rings", number not in faulty, (view.node_id or "", view.name, number)
     yield "ring_errors", len(faulty), (view.name,)
     for link in view.links[:most]:
         ends = (view.name, link.peer, link.link)

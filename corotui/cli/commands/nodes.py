@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from ipaddress import ip_network
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
-from corotui.cli.session import errors_exit_code, open_workflow
+from corotui.cli.session import open_workflow
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Severity, worst_severity
 from corotui.cluster.phrasing import format_count
@@ -28,20 +28,22 @@ from corotui.workflow.workflow import Workflow
 async def facts(args: argparse.Namespace, out: Output) -> int:
     """Asks the nodes and prints their facts. Returns the exit code."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
-        names = [name for name in workflow.state.node_names if args.node is None or name in args.node]
-        if strangers := set(args.node or ()).difference(names):
-            raise UsageError(f"There is no node {min(strangers)} in {workflow.state.directory}/cluster.toml.")
+        names = [workflow.nodes.node(name).name for name in dict.fromkeys(args.node or workflow.state.node_names)]
         await workflow.nodes.discover(names)
         raise_failures(workflow)
         errors = {name: error for name, error in workflow.unreached_nodes.items() if name in names}
-        nodes = {
-            node.name: node.facts for node in workflow.state.nodes if node.name in names and node.live and node.facts
-        }
+        nodes = {name: workflow.state.facts[name] for name in names if name not in errors}
     out.document({"nodes": {name: to_json(facts) for name, facts in nodes.items()} | errors})
     for name in names:
         lines = facts_lines(nodes[name]) if name in nodes else [str(errors[name])]
         out.lines([name, *(f"  {line}" for line in lines)])
-    return errors_exit_code(errors.values())
+    return _exit_code(errors.values())
+
+
+def _exit_code(errors: Iterable[CorotuiError]) -> int:
+    """The exit code for these errors of nodes: UNREACHABLE outweighs all others; DONE without errors."""
+    codes = {error.exit_code for error in errors}
+    return exit_codes.UNREACHABLE if exit_codes.UNREACHABLE in codes else max(codes, default=exit_codes.DONE)
 
 
 def facts_lines(facts: NodeFacts) -> list[str]:
@@ -86,13 +88,8 @@ def _interface(interface: Interface, stack: InterfaceStack) -> str:
 
 async def check(args: argparse.Namespace, out: Output) -> int:
     """Asks the nodes and prints all findings. Returns the exit code."""
-    async with open_workflow(args, out, show_waiting=True) as workflow:
-        await workflow.nodes.discover()
-        if args.prove:
-            await workflow.nodes.probe()
-        raise_failures(workflow)
-        failed, state = workflow.unreached_nodes, workflow.state
-    out.document({"findings": state.findings, **_links_document(state, failed)})
+    state, failed = await _examine(args, out)
+    out.document({"findings": state.findings, "links": state.links, "probe": state.probe, "failed": failed})
     out.findings(state.findings)
     is_proved = state.probe is None or state.probe.ok
     is_harmless = worst_severity(state.findings).rank > Severity.WARNING.rank  # a graver severity has a lower rank
@@ -101,22 +98,10 @@ async def check(args: argparse.Namespace, out: Output) -> int:
     return _conclude(state.findings, failed, out)
 
 
-def _conclude(findings: tuple[Finding, ...], failed: Mapping[str, CorotuiError], out: Output) -> int:
-    """Says why nodes did not answer. Returns the exit code."""
-    for error in failed.values():
-        out.tell(str(error))
-    found = exit_codes.FAILED if worst_severity(findings) is Severity.ERROR else exit_codes.DONE
-    return errors_exit_code(failed.values()) or found
-
-
-def _links_document(state: WorkflowState, failed: Mapping[str, CorotuiError]) -> dict[str, object]:
-    """What the documents of `check` and `network` have in common: possible links, the probe, nodes that failed."""
-    return {"links": state.links, "probe": state.probe, "failed": failed}
-
-
-async def network(args: argparse.Namespace, out: Output) -> int:
-    """Asks the nodes and prints the links with their reasons. Returns the exit code."""
-    networks = _networks(args.use)
+async def _examine(
+    args: argparse.Namespace, out: Output, networks: list[IpNetwork] | None = None
+) -> tuple[WorkflowState, Mapping[str, CorotuiError]]:
+    """Asks the nodes, uses `networks` as links, and probes with --prove. Returns the state, and nodes that failed."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.discover()
         raise_failures(workflow)
@@ -125,7 +110,20 @@ async def network(args: argparse.Namespace, out: Output) -> int:
         if args.prove:
             await workflow.nodes.probe()
             raise_failures(workflow)
-        failed, state = workflow.unreached_nodes, workflow.state
+        return workflow.state, workflow.unreached_nodes
+
+
+def _conclude(findings: tuple[Finding, ...], failed: Mapping[str, CorotuiError], out: Output) -> int:
+    """Says why nodes did not answer. Returns the exit code."""
+    for error in failed.values():
+        out.tell(str(error))
+    found = exit_codes.FAILED if worst_severity(findings) is Severity.ERROR else exit_codes.DONE
+    return _exit_code(failed.values()) or found
+
+
+async def network(args: argparse.Namespace, out: Output) -> int:
+    """Asks the nodes and prints the links with their reasons. Returns the exit code."""
+    state, failed = await _examine(args, out, _networks(args.use))
     findings = state.findings_of(Step.NETWORK)
     chosen = state.chosen_links or [link.network for link in state.conf_links.values()]
     out.document(
@@ -137,7 +135,9 @@ async def network(args: argparse.Namespace, out: Output) -> int:
                 for node, facts in state.facts.items()
             },
             "findings": findings,
-            **_links_document(state, failed),
+            "links": state.links,
+            "probe": state.probe,
+            "failed": failed,
         }
     )
     page = render_network(replace(state, findings_by_step={}), out.context())
@@ -166,9 +166,9 @@ async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> No
 
 def _networks(texts: list[str] | None) -> list[IpNetwork] | None:
     """The networks of `--use`: an empty list for `recommended`, None without the option. Raises UsageError."""
-    if texts is None or texts == ["recommended"]:
-        return None if texts is None else []
+    if texts == ["recommended"]:
+        return []
     try:
-        return [ip_network(text, strict=False) for text in texts]
+        return [ip_network(text, strict=False) for text in texts] if texts else None
     except ValueError as error:
         raise UsageError(f"{error}", next_step="Write a network as 10.0.0.0/24.") from error

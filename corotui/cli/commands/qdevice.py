@@ -8,23 +8,21 @@ from functools import partial
 
 from corotui.cli import exit_codes
 from corotui.cli.commands.clusters import parse_node
-from corotui.cli.commands.ring import votes_words, voting_view
 from corotui.cli.commands.rollout import step_lines
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
 from corotui.cli.prompts import confirm
 from corotui.cli.session import Work, open_workflow, run_rollout
 from corotui.cluster.finding import Finding
-from corotui.cluster.model import Node
 from corotui.conf.document import cluster_name, parse
-from corotui.directory import Directory
-from corotui.errors import UsageError
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport, day, find_qdevice_faults
 from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
 from corotui.rollout.qdevice.plan import Algorithm, QdevicePlan
 from corotui.workflow import headless
 from corotui.workflow.members import with_ssh_defaults
+from corotui.workflow.qdevice import describe_device, require_outside
+from corotui.workflow.ring import votes_words, voting_view
 from corotui.workflow.workflow import Workflow
 
 
@@ -34,49 +32,30 @@ async def qdevice(args: argparse.Namespace, out: Output) -> int:
         return await _status(args, out)
     if args.action == "add" and is_cluster(args.host):  # `qdevice add DIR HOST` is allowed, too
         args.host, args.directory = args.directory, args.host
-    host = _qnetd_node(args, Directory.open(args.directory)) if args.action == "add" else None
-    algorithm = Algorithm(args.algorithm) if args.action == "add" and args.algorithm else None
 
-    async def prepare(workflow: Workflow) -> Work | None:
-        headless.require_nodes(workflow)
-        await workflow.nodes.connect()
-        headless.raise_errors(workflow)
-        add, remove = workflow.qdevice.plan_adding, workflow.qdevice.plan_removing
-        plan = await (remove() if host is None else add(host, algorithm))
-        headless.raise_errors(workflow)
-        assert plan is not None
+    async def prepare(workflow: Workflow) -> Work:
+        host = algorithm = None
+        if args.action == "add":
+            cluster = workflow.state.cluster
+            host = with_ssh_defaults(parse_node(args.host, sudo=args.sudo, key=args.key), cluster.ssh)
+            require_outside(host, cluster)
+            algorithm = args.algorithm and Algorithm(args.algorithm)
+        await headless.connect(workflow)
+        plan = await workflow.qdevice.plan(host, algorithm)
         print_plan(out, plan)
-        if args.dry_run:
-            return None
-        if not plan.is_done:
+        if not (plan.is_done or args.dry_run):
             await confirm(out, "Do this?", yes=args.yes, refusal="Not done.")
         return workflow.qdevice.remove if host is None else partial(workflow.qdevice.add, host, algorithm)
 
     return await run_rollout(args, out, prepare)
 
 
-def _qnetd_node(args: argparse.Namespace, directory: Directory) -> Node:
-    """The qnetd host of the command line. What the command line does not say of ssh, [ssh] in cluster.toml says.
-
-    Raises UsageError for a host that has the name of a node.
-    """
-    given = parse_node(args.host, sudo=args.sudo, key=args.key)
-    cluster = directory.read_cluster()
-    if any({given.host, given.name} & {node.host, node.name} for node in cluster.nodes):
-        raise UsageError(f"{args.host} is a node of this cluster; qnetd must be outside of it.")
-    return with_ssh_defaults(given, cluster.ssh)
-
-
 async def _status(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out, show_waiting=True) as workflow:
-        reports = await workflow.qdevice.query()
-        headless.raise_failures(workflow)
-        state = workflow.state
-    assert state.ring is not None
-    name = (cluster_name(parse(state.conf)) if state.conf is not None else "") or ""
-    findings = find_qdevice_faults(reports, name, state.ring.members)
-    unfinished = interrupted_change(Directory.open(args.directory))
-    print_status(out, reports, state.ring, findings, unfinished_sentence(unfinished) if unfinished else "")
+        reports, ring = await workflow.qdevice.query()
+    findings = find_qdevice_faults(reports, cluster_name(parse(workflow.state.conf or b"")) or "", ring.members)
+    unfinished = interrupted_change(workflow.directory)
+    print_status(out, reports, ring, findings, unfinished_sentence(unfinished) if unfinished else "")
     if any(report.error for report in reports):
         return exit_codes.UNREACHABLE
     votes = all(report.votes for report in reports if report.configured)
@@ -89,9 +68,8 @@ def print_plan(out: Output, plan: QdevicePlan) -> None:
     if plan.is_done:
         out.data("Nothing to change.")
     else:
-        algorithm = [f"Algorithm {plan.algorithm}: {plan.reason}."] if plan.algorithm else []
         notes = [f"{out.mark('warning')} {note}" for note in plan.notes]
-        out.lines([*algorithm, *plan.quorum, *notes, *step_lines(plan.steps)])
+        out.lines([*describe_device(plan), *notes, *step_lines(plan.steps)])
 
 
 def print_status(

@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 
 from corotui.cli import exit_codes
-from corotui.cli.commands.ring import overview_lines
-from corotui.cli.commands.rollout import approve, choose_key, show_preview
+from corotui.cli.commands.ring import print_overview
+from corotui.cli.commands.rollout import approve_conf
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter
 from corotui.cli.session import Work, run_rollout
@@ -31,8 +31,7 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
     directories = [Path(each) for each in args.directories] or known_clusters(Path())
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     clusters = [cluster async for cluster in survey(directories, prompter, on_disk=True)]
-    out.document({"clusters": clusters})
-    out.lines(overview_lines(clusters, out))
+    codes = print_overview(clusters, out)
     for cluster in clusters:
         out.lines(cluster.on_disk)
         apply = command("corotui", "ready", str(cluster.directory), "--apply")
@@ -49,20 +48,13 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
             )
         elif cluster.need or (cluster.need is None and cluster.ring is not None and cluster.ring.is_heard):
             out.say(f"`{apply}` shows the change and its price, and asks.")
-    codes = [cluster.error.exit_code for cluster in clusters if cluster.error is not None]
     codes += [exit_codes.FAILED for cluster in clusters if cluster.need != Need.NOTHING]
     return max(codes, default=exit_codes.DONE)
 
 
 async def _prepare(args: argparse.Namespace, out: Output, workflow: Workflow) -> Work:
-    choose_key(args, workflow)
-    await workflow.nodes.connect()
-    headless.raise_errors(workflow)
+    await headless.connect(workflow)
     await workflow.nodes.refresh_facts()
     conf = workflow.edit.ready_conf()
-    plan = await workflow.rollout.plan_conf(conf)
-    headless.raise_errors(workflow)
-    assert plan is not None
-    show_preview(args, out, headless.restore_preview(plan))
-    granted = await approve(args, out, plan, "" if plan.is_empty else "Do this?")
+    granted = await approve_conf(workflow, args, out, conf)
     return partial(workflow.rollout.replace_conf, conf, "Ready for corosync 3.2", granted)

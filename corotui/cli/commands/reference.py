@@ -18,7 +18,6 @@ from corotui.cli.completion import shell_script
 from corotui.cli.output import Output
 from corotui.cli.parser import Parser, subcommands
 from corotui.cli.verbs import VERBS, help_parser
-from corotui.errors import UsageError
 
 
 async def completion(args: argparse.Namespace, out: Output) -> int:
@@ -31,7 +30,6 @@ async def completion(args: argparse.Namespace, out: Output) -> int:
 
 async def schema(args: argparse.Namespace, out: Output) -> int:
     """Prints the schema, which is JSON in any case. Returns the exit code."""
-    _require_verb(args.verb)
     Output(json=False).file(f"{json.dumps(verb_schema(args.verb), indent=2)}\n".encode())
     return exit_codes.DONE
 
@@ -53,15 +51,8 @@ def verb_schema(verb: str) -> dict[str, Any]:  # Any: JSON
     }
 
 
-def _require_verb(name: str) -> None:
-    if name not in VERBS:
-        raise UsageError(f"corotui has no verb {name}.", changed="", next_step="`corotui --help` names them.")
-
-
 async def man(args: argparse.Namespace, out: Output) -> int:
     """Shows the page. Returns the exit code."""
-    if args.verb is not None:
-        _require_verb(args.verb)
     page = manual_page(args.verb)
     out.document({"page": f"corotui-{args.verb}" if args.verb else "corotui", "source": page})
     if out.json or not sys.stdout.isatty() or not shutil.which("man"):

@@ -30,11 +30,11 @@ from corotui.errors import UsageError, WorkError
 from corotui.ring.history.store import RingHistory, gaps, history_path, past_ring
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
-from corotui.ring.model import NodeView, Ring, RingEvent
+from corotui.ring.model import Ring, RingEvent
 from corotui.rollout.history.journal import Journal
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import ClusterOverview, survey
-from corotui.workflow.headless import raise_failures
+from corotui.workflow.ring import votes_words, voting_view
 from corotui.workflow.workflow import Workflow
 
 
@@ -43,12 +43,9 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     if args.all:
         return await _list_clusters(args, out)
     async with open_workflow(args, out, show_waiting=True, judge=False) as workflow:
-        await workflow.ring.query()
-        raise_failures(workflow)
-        ring, cluster = workflow.state.ring, workflow.state.cluster.name
-    assert ring is not None
-    state = check_state(ring)
+        ring, cluster = await workflow.ring.query(), workflow.state.cluster.name
     if args.check:
+        state = check_state(ring)
         out.document({"state": state.name, **ring.to_json()})
         out.data(check_line(cluster, ring))
         return state
@@ -76,11 +73,9 @@ async def _list_clusters(args: argparse.Namespace, out: Output) -> int:
     out.show_status(f"asking {format_count(len(directories), 'cluster')} ...")
     prompter = NonInteractive(accept_new_host_keys=args.accept_new_host_keys)
     clusters = [cluster async for cluster in survey(directories, prompter)]
-    out.document({"clusters": clusters})
-    out.lines(overview_lines(clusters, out))
+    codes = print_overview(clusters, out)
     if not clusters:
         out.say("No cluster is known yet. `corotui new DIR` creates one, `corotui practice` one to practise on.")
-    codes = [cluster.error.exit_code for cluster in clusters if cluster.error is not None]
     codes += [ring_exit_code(cluster.ring) for cluster in clusters if cluster.ring is not None]
     return max(codes, default=exit_codes.DONE)
 
@@ -111,9 +106,8 @@ def check_state(ring: Ring) -> CheckState:
     """
     if not ring.is_heard or ring.unheard:
         return CheckState.UNKNOWN
-    if not ring.quorate or any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings):
-        return CheckState.CRITICAL
-    if ring.above is Severity.ERROR:
+    is_split = any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings)
+    if not ring.quorate or is_split or ring.above is Severity.ERROR:
         return CheckState.CRITICAL
     return CheckState.OK if ring.healthy and ring.above is Severity.OK else CheckState.WARNING
 
@@ -151,15 +145,14 @@ def _performance_data(ring: Ring) -> list[str]:
     return data
 
 
-def overview_lines(clusters: Sequence[ClusterOverview], out: Output) -> list[str]:
-    """A line for each cluster, those with the gravest state first."""
-    ranked = sorted(clusters, key=lambda each: (each.severity.rank, each.name, each.directory))
-    width = max((len(each.name) for each in ranked), default=0)
-    state_width = max((len(each.summary) for each in ranked if each.error is None), default=0)
-    return [
-        f"{out.mark(each.severity)} {each.name:{width}}  {each.summary:{state_width}}  {each.directory}"
-        for each in ranked
-    ]
+def print_overview(clusters: Sequence[ClusterOverview], out: Output) -> list[int]:
+    """Prints a line for each cluster, the gravest state first. Returns the exit codes of those that gave no answer."""
+    out.document({"clusters": clusters})
+    width = max((len(each.name) for each in clusters), default=0)
+    state_width = max((len(each.summary) for each in clusters if each.error is None), default=0)
+    for each in sorted(clusters, key=lambda each: (each.severity.rank, each.name, each.directory)):
+        out.data(f"{out.mark(each.severity)} {each.name:{width}}  {each.summary:{state_width}}  {each.directory}")
+    return [each.error.exit_code for each in clusters if each.error is not None]
 
 
 async def watch(args: argparse.Namespace, out: Output) -> int:
@@ -179,7 +172,9 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                         _print_ring(workflow.state.cluster.name, last, change, out)
                         last = change
                         continue
-                    _print_change(change, out)
+                    out.document({"event": "change", **change.to_json()})
+                    out.data(event_line(change, out))
+                    out.flush()
                     change_count += 1
                     if args.count is not None and change_count >= args.count:
                         break
@@ -204,12 +199,6 @@ def _print_ring(cluster: str, last: Ring | None, ring: Ring, out: Output) -> Non
     if last is None:
         print_ring(out, cluster, ring, now=time.time())
         out.data()
-
-
-def _print_change(event: RingEvent, out: Output) -> None:
-    out.document({"event": "change", **event.to_json()})
-    out.data(event_line(event, out))
-    out.flush()
 
 
 def _gist(ring: Ring) -> object:
@@ -278,7 +267,8 @@ def _print_changes(
     if args.csv:
         out.lines(csv_lines(changes))
     elif changes:
-        out.lines(change_lines(changes, out))
+        for day, of_day in groupby(changes, lambda change: format_moment(change.at).partition(" ")[0]):
+            out.lines([day, *(event_line(change, out) for change in of_day)])
     else:
         out.say(f"Nothing changed since {format_moment(since)}.")
 
@@ -288,23 +278,10 @@ def _print_state(directory: Directory, history: RingHistory, at: float, now: flo
     if past is None:
         raise WorkError(f"Nothing is known of {format_moment(at)}: nobody had looked yet.", changed="")
     out.document({"at": at, "seen_at": past.seen_at, "gap": past.gap, "ring": past.ring})
-    out.lines([past_sentence(at, past.seen_at, now, is_gap=past.gap is not None), ""])
+    unseen = f" Nobody looked at that time. This was seen last before, at {format_moment(past.seen_at)}:"
+    out.lines([f"The past: {format_moment(at)}, {format_age(now - at)} ago.{unseen if past.gap else ''}", ""])
     print_ring(out, directory.read_cluster().name, past.ring, now=past.seen_at)
     out.findings(past.ring.findings, title="What was found then:")
-
-
-def past_sentence(at: float, seen_at: float, now: float, *, is_gap: bool) -> str:
-    """Says that what follows is the past. `is_gap`: whether nobody looked at that time."""
-    text = f"The past: {format_moment(at)}, {format_age(now - at)} ago."
-    if not is_gap:
-        return text
-    return f"{text} Nobody looked at that time. This was seen last before, at {format_moment(seen_at)}:"
-
-
-def change_lines(changes: Iterable[RingEvent], out: Output) -> list[str]:
-    """A line for each change, with a line before the first one of each day."""
-    days = groupby(changes, lambda change: format_moment(change.at).partition(" ")[0])
-    return [line for day, same in days for line in (day, *(event_line(change, out) for change in same))]
 
 
 def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
@@ -340,15 +317,3 @@ def event_line(event: RingEvent, out: Output) -> str:
 def ring_words(ring: Ring) -> str:
     """How many nodes are in the ring, and whether it has quorum."""
     return f"{ring.member_count} nodes in the ring, {ring.quorum_words}" if ring.is_heard else "no node answers"
-
-
-def voting_view(ring: Ring) -> NodeView | None:
-    """The view of a member that knows the votes, None if no member does."""
-    members = ring.members or [view.name for view in ring.nodes if view.reachable]
-    return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
-
-
-def votes_words(ring: Ring) -> list[str]:
-    """The votes of the ring on a line, none where no member tells them."""
-    view = voting_view(ring)
-    return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]

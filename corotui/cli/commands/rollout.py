@@ -35,6 +35,7 @@ from corotui.rollout.plan.report import diffs_by_content
 from corotui.rollout.qdevice.plan import QdeviceStep
 from corotui.workflow import headless
 from corotui.workflow.headless import RunPreview, raise_failures
+from corotui.workflow.next_action import needed_consents
 from corotui.workflow.rollout import LifecycleRequest
 from corotui.workflow.workflow import Workflow
 
@@ -54,7 +55,7 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
     if lost_journal:
         out.data(f"{out.mark('warning')} {lost_journal}")
     print_preview(out, preview, verbose=args.verbose)
-    return exit_codes.REFUSED if preview.plan and preview.plan.refusals else exit_codes.DONE
+    return exit_codes.REFUSED if preview.plan.refusals else exit_codes.DONE
 
 
 def choose_key(args: argparse.Namespace, workflow: Workflow) -> None:
@@ -93,9 +94,30 @@ async def approve_run(
     """Shows all that `headless.run` would do, and asks. Returns the preview and the consents that `run` takes."""
     choose_key(args, workflow)
     preview = await headless.preview(workflow)
-    assert preview.plan is not None
-    show_preview(args, out, preview)
-    return preview, await approve(args, out, preview.plan, "" if preview.empty else "Do this?")
+    return preview, await _approve_preview(args, out, preview)
+
+
+async def approve_conf(
+    workflow: Workflow, args: argparse.Namespace, out: Output, conf: bytes, question: str = ""
+) -> frozenset[Consent]:
+    """Shows what another corosync.conf would change, and asks; without `question` only if it changes anything."""
+    choose_key(args, workflow)
+    plan = await workflow.rollout.plan_conf(conf)
+    headless.raise_errors(workflow)
+    return await _approve_preview(
+        args, out, RunPreview(() if plan.is_empty else plan.summary, (), None, plan), question
+    )
+
+
+async def _approve_preview(
+    args: argparse.Namespace, out: Output, preview: RunPreview, question: str = ""
+) -> frozenset[Consent]:
+    """Shows the preview for the question, or for --dry-run, and asks."""
+    if args.dry_run:
+        out.document(plan_document(preview))
+    if args.dry_run or not (args.yes or preview.empty):
+        print_preview(out, preview)
+    return await approve(args, out, preview.plan, question or ("" if preview.empty else "Do this?"))
 
 
 async def approve(args: argparse.Namespace, out: Output, plan: Plan, question: str) -> frozenset[Consent]:
@@ -114,7 +136,7 @@ async def approve(args: argparse.Namespace, out: Output, plan: Plan, question: s
                 out.tell(refusal.sentence)
             refused = f"{refusals[0].what} {refusals[0].next_step}"
             await confirm(out, "Go on all the same?", yes=False, refusal=refused)
-        granted |= {refusal.consent for refusal in plan.refusals if refusal.consent is not None}
+        granted |= needed_consents(plan)
     raise_refusals(plan, granted)
     if question and not args.dry_run:
         await confirm(out, question, yes=args.yes, refusal="Not done.")
@@ -140,20 +162,13 @@ async def pull(args: argparse.Namespace, out: Output) -> int:
 async def restore(args: argparse.Namespace, out: Output) -> int:
     """Rolls out an earlier configuration, or lists the generations. Returns the exit code."""
     generation = _generation(take_directory(args, args.positionals))
-    directory = Directory.open(args.directory)
     if args.list:
-        return _list_generations(directory, out)
+        return _list_generations(Directory.open(args.directory), out)
 
     async def prepare(workflow: Workflow) -> Work:
-        choose_key(args, workflow)
-        number = workflow.rollout.find_generation(generation)
-        await workflow.nodes.connect()
-        headless.raise_errors(workflow)
-        plan = await workflow.rollout.plan_restore(number)
-        headless.raise_errors(workflow)
-        assert plan is not None
-        show_preview(args, out, headless.restore_preview(plan))
-        granted = await approve(args, out, plan, f"Roll out generation {number}?")
+        number, conf = workflow.rollout.generation(generation)
+        await headless.connect(workflow)
+        granted = await approve_conf(workflow, args, out, conf, f"Roll out generation {number}?")
         return partial(workflow.rollout.restore, number, granted)
 
     return await run_rollout(args, out, prepare)
@@ -173,12 +188,12 @@ def _list_generations(directory: Directory, out: Output) -> int:
         store = GenerationStore(directory, journal)
         generations = store.all()
         changes = describe_changes([store.read_conf(generation.number) for generation in generations])
-    listed = [{**each.to_json(), "changes": change} for each, change in zip(generations, changes, strict=True)]
-    out.document({"generations": listed})
+    listed = []
     for generation, change in zip(generations, changes, strict=True):
+        listed.append({**generation.to_json(), "changes": change})
         note = f" ({generation.note})" if generation.note in (AS_FOUND, LINKS_OUT, RECORD_LOST) else ""
-        moment = format_moment(generation.at)
-        out.data(f"{generation.number:4}  {moment}  {generation.sha256[:12]}  {change}{note}")
+        out.data(f"{generation.number:4}  {format_moment(generation.at)}  {generation.sha256[:12]}  {change}{note}")
+    out.document({"generations": listed})
     if not generations:
         out.say("Nothing was rolled out from this directory yet.")
     return exit_codes.DONE
@@ -193,7 +208,6 @@ async def recover(args: argparse.Namespace, out: Output) -> int:
             headless.raise_errors(workflow)
             return partial(workflow.rollout.recover, undo=args.undo)
         preview = await workflow.rollout.preview_forget()
-        headless.raise_failures(workflow)
         if preview is not None:
             say = out.say if args.yes else out.tell  # --quiet must not hide what the question is about
             say(f"{preview.title} was interrupted. This is left:")
@@ -223,25 +237,23 @@ async def start(args: argparse.Namespace, out: Output) -> int:
 
 async def upgrade(args: argparse.Namespace, out: Output) -> int:
     """Upgrades the packages. Returns the exit code."""
-    args.directory = args.place or args.directory
     return await run_request(args, out, UpgradeRequest(args.to))
 
 
 async def key(args: argparse.Namespace, out: Output) -> int:
     """Rotates the key. Returns the exit code."""
-    args.directory = args.place or args.directory
     return await run_request(args, out, KeyRotationRequest())
 
 
 async def run_request(args: argparse.Namespace, out: Output, request: LifecycleRequest) -> int:
     """Shows what the request does and what it costs, asks, and does it. Returns the exit code."""
 
+    args.directory = vars(args).get("place") or args.directory
+
     async def prepare(workflow: Workflow) -> Work:
         headless.require_nodes(workflow)
         await workflow.nodes.connect()
         plan = await workflow.rollout.plan_service_change(request)
-        headless.raise_failures(workflow)
-        assert plan is not None
         out.document({"event": "plan", **plan.to_json()})
         # Refusals without consent show up later: with their question, or as the error that ends the verb.
         allowed = consents(args)
@@ -254,14 +266,6 @@ async def run_request(args: argparse.Namespace, out: Output, request: LifecycleR
     return await run_rollout(args, out, prepare)
 
 
-def show_preview(args: argparse.Namespace, out: Output, preview: RunPreview) -> None:
-    """Shows the preview for the question that follows, or for --dry-run."""
-    if args.dry_run:
-        out.document(plan_document(preview))
-    if args.dry_run or not (args.yes or preview.empty):
-        print_preview(out, preview)
-
-
 def print_preview(out: Output, preview: RunPreview, *, verbose: bool = False) -> None:
     """Prints what would be done on stdout: what was found, one line for each step, commands, the proposed file or the
     diff of each node, and at the end the price in quorum and the way back.
@@ -270,7 +274,6 @@ def print_preview(out: Output, preview: RunPreview, *, verbose: bool = False) ->
     one line, unlike in the console, since programs search for it.
     """
     plan = preview.plan
-    assert plan is not None
     files = {f"corosync.conf on {', '.join(names)}:": diff for diff, names in diffs_by_content(plan).items()}
     if preview.proposed_conf is not None:
         files = {"The proposed corosync.conf:": preview.proposed_conf.decode("utf-8", "replace")}
@@ -303,7 +306,6 @@ def step_lines(steps: Sequence[PlanStep | QdeviceStep]) -> list[str]:
 
 def plan_document(preview: RunPreview, open_run: str = "") -> dict[str, object]:
     """The preview as one JSON object. `open_run`: an interrupted change, or why it is not known if there is one."""
-    assert preview.plan is not None
     return {
         **preview.plan.to_json(),
         "empty": preview.empty,

@@ -19,10 +19,9 @@ from corotui.console.render.progress import format_wait
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.errors import UsageError
-from corotui.rollout.model import Plan
-from corotui.workflow.next_action import Action, ActionKind, main_action, run_action
+from corotui.rollout.model import Consent, Plan
+from corotui.workflow.next_action import Action, ActionKind, main_action, needed_consents, remedy_commands, run_action
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.workflow import Workflow
 
 if TYPE_CHECKING:
     from corotui.console.session import Session
@@ -33,6 +32,14 @@ _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number
 def why_not_interrupted(state: WorkflowState) -> str:
     """Returns why no rollout can be finished or undone; "" if one was interrupted."""
     return "" if state.interrupted else state.lost_journal or "No rollout was interrupted."
+
+
+def allowed_by_yes(plan: Plan) -> frozenset[Consent]:
+    """Returns what a yes to a plan allows. Raises RefusedError if the plan refuses what nobody can allow."""
+    from corotui.rollout.execute.transaction import raise_if_refused  # the console opens sooner without it
+
+    raise_if_refused(plan, needed_consents(plan))
+    return needed_consents(plan)
 
 
 def can_move(plan: Plan) -> bool:
@@ -59,6 +66,7 @@ class StepPane(ConsolePart, Vertical):
     def __init__(self, console: Session) -> None:
         super().__init__()
         self.console = console
+        self.workflow = console.workflow
         self.title_line = StatusLine()
         """The first line, with an empty one below."""
         self.title_line.styles.height = 2
@@ -74,11 +82,6 @@ class StepPane(ConsolePart, Vertical):
     def state(self) -> WorkflowState:
         """The current state of the workflow."""
         return self.console.state
-
-    @property
-    def workflow(self) -> Workflow:
-        """The engine that does the work."""
-        return self.console.workflow
 
     @property
     def selected(self) -> object:
@@ -178,7 +181,7 @@ class StepPane(ConsolePart, Vertical):
         return ()
 
     def press(self, key_name: str) -> bool:
-        """Does what a key of the pane does, or says why it does nothing now. Returns False if it is none."""
+        """Does what a key of the pane does, or says why it does nothing now or was refused. False if it is none."""
         keys = (self.enter_key(), *self.key_bindings(self.state))
         key = next((key for key in keys if key.key == key_name), None)
         if key is None:
@@ -186,7 +189,7 @@ class StepPane(ConsolePart, Vertical):
         if key.disabled_reason:
             self.console.say(key.disabled_reason)
         else:
-            key.action()
+            self.console.attempt(key.action)
             self.console.screen.render_all()
         return True
 
@@ -205,7 +208,7 @@ class StepPane(ConsolePart, Vertical):
     def _run(self, action: Action) -> None:
         """Runs an action, after asking if it says so."""
         run = partial(self.start, run_action, self.workflow, action)
-        if action.confirmation or action.commands:
+        if action.confirmation:
             plan = self.state.plan if action.kind is ActionKind.APPLY else None
             move = partial(self.start, self._move_resources) if plan and can_move(plan) else None
             text, commands = action.confirmation, action.commands
@@ -215,17 +218,12 @@ class StepPane(ConsolePart, Vertical):
 
     async def _move_resources(self) -> None:
         """Plans anew, so that resources move; the next Enter asks again."""
-        self.workflow.rollout.move_resources(True)
+        self.workflow.update(moves_resources=True)
         await self.workflow.rollout.plan()
 
     def start(self, work: Callable[..., Coroutine[object, object, object]], *arguments: object) -> None:
         """Starts work on nodes in the background."""
         self.console.background.start(partial(work, *arguments))
-
-    def change(self, make: Callable[[], object], revert: Callable[[], object], description: str) -> None:
-        """Changes the cluster directory, and remembers how `u` takes that back; see `Session.push_undo`."""
-        if self.console.attempt(make):
-            self.console.push_undo(description, revert)
 
     def push_conf_undo(self, description: str) -> None:
         """Remembers how to bring back the corosync.conf before that which the directory has now."""
@@ -234,7 +232,7 @@ class StepPane(ConsolePart, Vertical):
         def revert() -> None:
             if self.state.conf != written:
                 raise UsageError("corosync.conf is another one since then.", changed="")
-            self.console.workflow.edit.undo_conf()
+            self.workflow.edit.undo_conf()
 
         self.console.push_undo(description, revert)
 
@@ -250,7 +248,7 @@ class StepPane(ConsolePart, Vertical):
         finding, reason, label = find_selected(findings, self.selected), self.console.refusal(), "fix"
         if finding is None:
             reason = reason or "Move the cursor to a finding first."
-        elif not any(remedy.is_automatic for remedy in finding.remedies):
+        elif not finding.chosen_remedies:
             reason = reason or "There is no command that fixes this."
         elif finding.node and all(remedy.node for remedy in finding.chosen_remedies):
             label = f"fix on {finding.node}"
@@ -262,8 +260,7 @@ class StepPane(ConsolePart, Vertical):
         remedies = finding.chosen_remedies
         titles = {remedy_title(remedy) for remedy in remedies}
         text = "\n".join(filter(None, (finding.what, *dict.fromkeys(remedy.consequence for remedy in remedies))))
-        commands = [(remedy.node or "", command) for remedy in remedies for command in remedy.commands]
-        run = partial(self.start, self.run_fix, finding)
+        run, commands = partial(self.start, self.run_fix, finding), remedy_commands([finding])
         self.console.confirm(titles.pop() if len(titles) == 1 else "Fix it", run, text=text, commands=commands)
 
     async def run_fix(self, finding: Finding) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from pathlib import Path
 
 from textual.app import ComposeResult
 from textual.containers import Horizontal
@@ -36,7 +35,7 @@ from corotui.workflow.state import Step, WorkflowState
 _STAGE_TEXT = {"parser": "refused when read", "start": "refused at start", "wrong": "accepted, but wrong"}
 
 
-def render_effects(effects: ConfEffects, context: RenderContext) -> list[Row]:
+def render_effects(effects: ConfEffects) -> list[Row]:
     """Returns what the file means, a figure per line."""
     slowest = max(effects.link_down_ms.values(), default=None)
     has_votes = effects.votes is not None and effects.quorum is not None
@@ -101,22 +100,19 @@ def render_differences(
             rows += context.text(sentence, first="  ", indent=4)
         need = f"Where corosync runs, that needs {meaning.apply_method_text}."
         rows += context.text(need if meaning.changes else "The meaning stays the same.", first="  ")
-        parts.append(rows + render_diff(lines, context))
+        parts.append(rows + render_diff(lines))
     return sections(*parts)
 
 
 class ConfigurationPane(StepPane):
     """The editor, what the text means beside it, and its diagnostics below, which are the rows of the pane."""
 
-    DEFAULT_CSS = """
-    ConfigurationPane > Horizontal { height: 1fr; }
-    """
     step = Step.CONFIGURATION
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
         self.editor = Editor()
-        self.conf = EditedConf(self.editor, Path(self.state.directory) / ".corotui" / "draft.conf")
+        self.conf = EditedConf(self.editor, self.workflow.directory.state_dir / "draft.conf")
         """The text with its diagnostics."""
         self._begun_with: bytes | None = None  # the directory's file when the operator began to change the text
         self._effects = RowList(focusable=False)
@@ -166,16 +162,14 @@ class ConfigurationPane(StepPane):
         self._take_file()
         effects, (width, height) = self._effects, self.size
         effects.display = width >= 52
-        effects.styles.width = effects_width = 36 if width >= 90 else 26
+        effects.styles.width = 36 if width >= 90 else 26
         about_line = 2 if width >= WIDE else 4  # lines that explain the option under the cursor
         needed = about_line + 2 * len(self.conf.diagnostics)
         self.row_list.styles.height = max(1, min(needed, 6 if height > 24 else 3, height // 4))
         super().update_content()
         if effects.display:
-            # Not as wide as it is now: at the first visit the first frame comes before it has a size.
-            context = self.style_context.render_context(effects_width - 2)
             known = compute_effects(self.conf.document, release=self.conf.release) if self.conf.data.strip() else None
-            effects.set_rows(render_effects(known, context) if known else [])
+            effects.set_rows(render_effects(known) if known else [])
 
     def _explanation(self, context: RenderContext) -> Sequence[Row]:
         """Explains the selected diagnostic, else the option in the line of the cursor."""
@@ -244,14 +238,14 @@ class ConfigurationPane(StepPane):
         )
 
     def _save_and_go_on(self) -> None:
-        if self._save():
-            self.start(self._go_on)
+        self._save()
+        self.start(self._go_on)
 
     async def _go_on(self) -> None:
         """Goes on if the file has no errors."""
         await self.workflow.judged()
         action = main_action(self.state)
-        if action.enabled and all(each.severity is not Severity.ERROR for each in self.conf.diagnostics):
+        if not action.reason and all(each.severity is not Severity.ERROR for each in self.conf.diagnostics):
             await run_action(self.workflow, action)
         else:
             self.console.say(action.reason)
@@ -273,45 +267,38 @@ class ConfigurationPane(StepPane):
     def _save_and_stay(self) -> None:
         if not self.conf.modified and self.state.proposed_conf is None:
             self.console.say("There is nothing to save: the text is the same as the file.")
-        elif self._save():
+        else:
+            self._save()
             self.console.say("corosync.conf is saved.")
 
-    def _save(self) -> bool:
+    def _save(self) -> None:
         data = self.conf.data
-        saved = self.console.attempt(lambda: self.workflow.edit.save_conf(data, (self._begun_with,)))
-        self._begun_with = self.state.conf  # the operator knows now if it is another one
-        if saved:
-            self.conf.original = data
-            self.conf.keep_draft()
-            self.push_conf_undo("corosync.conf was saved")
-        return saved
+        try:
+            self.workflow.edit.save_conf(data, (self._begun_with,))
+        finally:
+            self._begun_with = self.state.conf  # the operator knows now if it is another one
+        self.conf.original = data
+        self.conf.keep_draft()
+        self.push_conf_undo("corosync.conf was saved")
 
     def _undo(self) -> None:
-        def undo() -> None:
-            if not self.workflow.edit.undo_conf():
-                self.console.say("There is no corosync.conf before this one.")
-
         if self.conf.modified:
             text = "The text becomes what it was before you changed it. No file is changed."
             discard = partial(self.conf.load, self.conf.original)
             self.console.confirm("Throw away what is not saved", discard, text=text)
-        else:
-            self.console.attempt(undo)
+        elif not self.workflow.edit.undo_conf():
+            self.console.say("There is no corosync.conf before this one.")
 
     def _confirm_propose(self) -> None:
-        def ask() -> None:
-            state, old = self.state, self.conf.document
-            new = parse(conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts))
-            comments = [redact(line) for each in old.lines if (line := old.line_text(each.number).strip())[:1] == "#"]
-            changes = [
-                *(change.sentence for change in diff_documents(old, new, release=self.conf.release).changes),
-                *(f"The comment goes: {comment}" for comment in comments if comment.encode() not in new.data),
-            ]
-            text = "This text is replaced by one made from the links. The file is not changed before you save."
-            propose = partial(self.console.attempt, self._propose)
-            self.console.confirm("Propose again", propose, text="\n".join((text, *changes)))
-
-        self.console.attempt(ask)
+        state, old = self.state, self.conf.document
+        new = parse(conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts))
+        comments = [redact(line) for each in old.lines if (line := old.line_text(each.number).strip())[:1] == "#"]
+        changes = [
+            *(change.sentence for change in diff_documents(old, new, release=self.conf.release).changes),
+            *(f"The comment goes: {comment}" for comment in comments if comment.encode() not in new.data),
+        ]
+        text = "This text is replaced by one made from the links. The file is not changed before you save."
+        self.console.confirm("Propose again", self._propose, text="\n".join((text, *changes)))
 
     def _propose(self) -> None:
         self.conf.load(self.workflow.edit.propose_conf(anew=True))

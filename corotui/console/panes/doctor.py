@@ -73,17 +73,10 @@ class DoctorPane(StepPane):
             render_logs(logged, (cause and cause.node) or "", context) if logged else [],
         )
 
-    def _fixable_cause(self, state: WorkflowState) -> Finding | None:
-        """Returns the cause under the cursor if there are commands for it."""
-        finding = find_selected(state.doctor or (), self.selected)
-        return finding if finding and any(remedy.is_automatic for remedy in finding.remedies) else None
-
     def enter_key(self) -> KeyBinding:
-        finding = self._fixable_cause(self.state)
-        reason = self.console.refusal(changes=finding is not None)
-        if finding is None:
-            return KeyBinding("enter", "examine again", self._examine, disabled_reason=reason)
-        return KeyBinding("enter", _FIX, partial(self.fix, finding), disabled_reason=reason)
+        fix, again, _ = self.key_bindings(self.state)
+        finding = find_selected(self.state.doctor or (), self.selected)
+        return replace(fix if finding and finding.chosen_remedies else again, key="enter")
 
     async def run_fix(self, finding: Finding) -> bool:
         self._gone = None
@@ -101,7 +94,7 @@ class DoctorPane(StepPane):
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
             KeyBinding("r", "examine again", self._examine, disabled_reason=reason),
-            KeyBinding("escape", "to the ring", self.console.screen.close_doctor),
+            KeyBinding("escape", "to the ring", partial(self.console.screen.show_doctor, False)),
         )
 
     def _examine(self) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
@@ -10,14 +10,14 @@ from corotui.cluster.events import Connection
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_list
 from corotui.console.dialogs import NodeForm
-from corotui.console.keys import KeyBinding
+from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import system_summary
 from corotui.console.render.layout import GLYPHS, WIDE, Cell, RenderContext, Row, StyledLine, item, mark
 from corotui.errors import UsageError
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
 
-_CONNECTIONS: Mapping[Connection, tuple[str, str]] = {
+_CONNECTIONS = {
     Connection.CONNECTING: ("busy", "connecting"),
     Connection.CONNECTED: ("up", "connected"),
     Connection.FAILED: ("failed", "not reached"),
@@ -39,22 +39,24 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
         rows += context.text(text, style="needs")
     is_wide = context.width >= WIDE
     heads = ["name", "ssh goes to", "connection", "checked", *(("system", "kernel", "addresses") if is_wide else ())]
-    lines: list[tuple[Sequence[Cell], object]] = []
+    lines = []
     for node, status in zip(nodes, state.nodes, strict=True):
         cells: list[Cell] = [node.name, ssh_target(node), render_connection(status), render_age(status, context)]
         if is_wide and (facts := status.facts):
             addresses = " ".join(str(address.ip) for _, address in facts.routable_addresses())
             cells += [system_summary(facts), facts.os.kernel, addresses]
-        lines.append(([*cells, *[""] * (len(heads) - len(cells))], node.name))
+        lines.append([*cells, *[""] * (len(heads) - len(cells))])
     head, *table = context.table(heads, lines, right_aligned=[3])
     rows.append(head)
     for row, status in zip(table, state.nodes, strict=True):
         below: list[Row] = []
         if status.error and status.connection.is_down:
-            below += context.text(*filter(None, (status.error, status.next_step)), first="    ")
+            below += context.text(status.error, first="    ")
+            if status.failure and status.failure.next_step:
+                below += context.text(status.failure.next_step, first="    ")
         if status.facts is not None and not is_wide:
             below += context.note(system_summary(status.facts), first="    ")
-        rows += item(row.about, [row], below)
+        rows += item(status.name, [row], below)
     return rows
 
 
@@ -91,38 +93,24 @@ class NodesPane(StepPane):
 
     def key_bindings(self, state: WorkflowState) -> tuple[KeyBinding, ...]:
         reason = self.console.refusal()
-        no_node = "" if state.cluster.nodes else "There is no node yet."
-        node = self._selected_node()
+        node = next((node for node in state.cluster.nodes if node.name == self.selected), None)
+        no_node = "" if node else "Move the cursor to a node first." if state.nodes else "There is no node yet."
         not_listed = "" if node and _is_listed(state, node) else "corosync.conf does not name this node."
+
+        def key(name: str, label: str, act: Callable[[Node], object], text: str, why: str = "") -> KeyBinding:
+            return KeyBinding(name, label, partial(act, node) if node else do_nothing, text, reason or no_node or why)
+
+        remove = "remove the selected node: from the ring, too, if it is in one; shows the plan first"
+        dead = "remove the selected node although it is dead for ever and cannot be asked; shows the plan first"
+        without = "go on without the selected node, which is down; again: take all nodes in"
         return (
             KeyBinding("a", "add node", self._add_node, disabled_reason=reason),
-            self.discover_key(no_node),
-            KeyBinding("e", "change", self._change_node, "change how ssh reaches the selected node", reason or no_node),
-            KeyBinding(
-                "x",
-                "remove",
-                self._remove_node,
-                "remove the selected node: from the ring, too, if it is in one; shows the plan first",
-                reason or no_node,
-            ),
-            KeyBinding(
-                "X",
-                "remove dead",
-                self._remove_dead,
-                "remove the selected node although it is dead for ever and cannot be asked; shows the plan first",
-                reason or no_node or not_listed,
-            ),
-            KeyBinding(
-                "w",
-                "take all in" if state.without else "without",
-                self._toggle_without,
-                "go on without the selected node, which is down; again: take all nodes in",
-                reason or no_node,
-            ),
+            self.discover_key("" if state.nodes else no_node),
+            key("e", "change", self._change_node, "change how ssh reaches the selected node"),
+            key("x", "remove", self._remove_node, remove),
+            key("X", "remove dead", partial(self._propose_removal, dead=True), dead, not_listed),
+            key("w", "take all in" if state.without else "without", self._toggle_without, without),
         )
-
-    def _selected_node(self) -> Node | None:
-        return next((node for node in self.state.cluster.nodes if node.name == self.selected), None)
 
     def _add_node(self) -> None:
         nodes = self.state.cluster.nodes
@@ -144,9 +132,8 @@ class NodesPane(StepPane):
         if self.state.member_edit is not None:
             self.console.go_to_step(Step.ROLLOUT)
 
-    def _change_node(self) -> None:
-        if node := self._selected_node():
-            self.console.app.open_dialog(NodeForm(partial(self._save_changed, node), changed=node))
+    def _change_node(self, node: Node) -> None:
+        self.console.app.open_dialog(NodeForm(partial(self._save_changed, node), changed=node))
 
     def _save_changed(self, old: Node, new: Node) -> None:
         workflow = self.workflow
@@ -159,36 +146,31 @@ class NodesPane(StepPane):
             workflow.members.propose_rename(old.name, new.name)
             self.console.go_to_step(Step.ROLLOUT)
 
-    def _remove_node(self) -> None:
-        node, edit = self._selected_node(), self.workflow.edit
-        if node is None:
-            return
+    def _remove_node(self, node: Node) -> None:
         if _is_listed(self.state, node):
             self._propose_removal(node)
             return
-        text = f"{node.name} is removed from cluster.toml. Nothing changes on the node itself."
-        remove, add = partial(edit.remove_node, node.name), partial(edit.add_node, node)
-        save = partial(self.change, remove, add, f"{node.name} was removed")
-        self.console.confirm(f"Remove {node.name}", save, text=text)
 
-    def _remove_dead(self) -> None:
-        if node := self._selected_node():
-            self._propose_removal(node, dead=True)
+        def remove() -> None:
+            self.workflow.edit.remove_node(node.name)
+            self.console.push_undo(f"{node.name} was removed", partial(self.workflow.edit.add_node, node))
+
+        text = f"{node.name} is removed from cluster.toml. Nothing changes on the node itself."
+        self.console.confirm(f"Remove {node.name}", remove, text=text)
 
     def _propose_removal(self, node: Node, *, dead: bool = False) -> None:
         """Shows what the rollout would do. Nothing is written before the operator agrees there."""
-        if self.console.attempt(partial(self.workflow.members.propose_removal, node.name, dead=dead)):
-            self.console.go_to_step(Step.ROLLOUT)
+        self.workflow.members.propose_removal(node.name, dead=dead)
+        self.console.go_to_step(Step.ROLLOUT)
 
-    def _toggle_without(self) -> None:
-        node = self._selected_node()
-        names = () if self.state.without or node is None else (node.name,)
-        self.console.attempt(partial(self.workflow.members.go_without, names))
+    def _toggle_without(self, node: Node) -> None:
+        self.workflow.members.go_without(() if self.state.without else (node.name,))
 
 
 def _is_listed(state: WorkflowState, node: Node) -> bool:
     if state.conf is None:
         return False
-    from corotui.workflow.members import is_listed  # only now: the first screen of a new cluster reads no file
+    from corotui.conf.document import parse  # only now: the first screen of a new cluster reads no file
+    from corotui.workflow.members import listed_node
 
-    return is_listed(state.conf, node)
+    return listed_node(parse(state.conf), node) is not None

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from pathlib import Path
+from math import inf
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
@@ -18,16 +18,16 @@ from corotui.cluster.phrasing import format_age, format_clock, format_count, for
 from corotui.console.activity_log import render_meaning
 from corotui.console.dialogs import NodeForm, Sheet
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.panes.base import StepPane, can_move
+from corotui.console.panes.base import StepPane, allowed_by_yes, can_move
 from corotui.console.render.layout import (
     GLYPHS,
     SPARKS,
-    Cell,
     LazyRow,
     Piece,
     RenderContext,
     Row,
     StyledLine,
+    Value,
     mark,
     sections,
 )
@@ -43,7 +43,6 @@ from corotui.console.render.ring import (
 )
 from corotui.console.session import Session
 from corotui.directory import Directory
-from corotui.errors import UsageError
 from corotui.messages import explain_line
 from corotui.ring.history.store import CELLS, FIGURES, LinkFigures, Moment, TimeLine, link_figures, look_back
 from corotui.ring.log import MergedLog
@@ -52,7 +51,7 @@ from corotui.ring.pacemaker import Pacemaker, Standing
 from corotui.ring.ready import Need
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import KeyRotationRequest, ServiceRequest, UpgradeRequest
-from corotui.rollout.qdevice.plan import QdevicePlan
+from corotui.workflow.qdevice import describe_device, require_outside
 from corotui.workflow.rollout import LifecycleRequest
 from corotui.workflow.state import Step, WorkflowState
 
@@ -72,7 +71,9 @@ _NEAR = 15.0
 """Seconds before and after an event in which the lines of the log may explain it."""
 _MAX_RUNS, _RUNS_SINCE = 50, 12 * 3600.0
 """The history shows so many runs of corotui, and none that is older than so many seconds."""
-_GRAVITY: Sequence[Severity | None] = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
+_AFTERMATH = 5.0
+"""Seconds after the end of a run in which its changes are still noticed."""
+_GRAVITY = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
 
 
 # What stands above a ring of the past
@@ -159,7 +160,7 @@ def render_node(node: NodeView, figures: LinkFigures, span: str, context: Render
     for link in links:
         over_time = figures.get((link.link, link.peer), ())[FIGURES // steps - 1 :: FIGURES // steps]
         cells = _link_cells(link, over_time)
-        lines.append(([cell for number, cell in enumerate(cells) if number != 6 or context.width >= _WIDE], None))
+        lines.append(cells if context.width >= _WIDE else cells[:6] + cells[7:])
     over = f"{span:<{steps}}"
     over_again = [over] if context.width >= _WIDE else []  # for the loss
     heads = ["link", "to", "state", "latency", over, " loss", *over_again, "mtu", "downs"]
@@ -168,7 +169,7 @@ def render_node(node: NodeView, figures: LinkFigures, span: str, context: Render
     return [*context.text("   ".join(filter(None, facts))), *table, *context.note(", ".join(_counters(node)))]
 
 
-def _link_cells(link: LinkView, over_time: Sequence[LinkView | None]) -> list[Cell | float | None]:
+def _link_cells(link: LinkView, over_time: Sequence[LinkView | None]) -> list[Value]:
     latencies = [each.latency if each else None for each in over_time]
     drawn = iter(render_sparkline([value for value in latencies if value is not None], len(latencies)))
     losses = [None if each is None else 100 if not each.connected else each.loss or 0 for each in over_time]
@@ -217,7 +218,6 @@ class RingPane(StepPane):
         self._moment: Moment | None = None
         """The past moment that is shown, None for the present."""
         self._looking = asyncio.Lock()
-        self._log = MergedLog()
         self._log_of: str | None = None
         """The node whose log is shown; "" for the log of all nodes, None if the ring is shown."""
         self._figures: LinkFigures = {}
@@ -231,10 +231,6 @@ class RingPane(StepPane):
         self._journal_of: object = None
         """The state for which the journal was read."""
 
-    @property
-    def _directory(self) -> Directory:
-        return Directory(Path(self.state.directory))
-
     def activate(self) -> None:
         self.console.watch_ring()
 
@@ -247,9 +243,7 @@ class RingPane(StepPane):
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         moment, node, ring = self._moment, self._log_of, state.ring
         if node is not None:
-            views = [view for view in ring.nodes if view.name == node] if ring else []
-            about = [row for view in views for row in render_node(view, self._figures, self._spans[0], context)]
-            return sections(about, render_logs(self._log.lines, node, context))
+            return sections(self._render_node(node, context), render_logs(self.console.logged, node, context))
         if moment is not None:
             then = replace(context, now=moment.past.seen_at)
             ring_then = render_ring(moment.past.ring, render_events(moment.past.events, then), {}, then)
@@ -267,42 +261,42 @@ class RingPane(StepPane):
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """A node with its links and log, an event with what was logged around it, a run with its changes; resources."""
-        selected, node, ring, lines = self.selected, self._selected_node(), state.ring, self._log.lines
+        selected, node, ring, lines = self.selected, self._selected_node(), state.ring, self.console.logged
         above = ring.pacemaker if ring else None
         pacemaker = render_pacemaker(above, context) if above and above.standing is Standing.KNOWN else []
         if isinstance(selected, Run):
-            until = selected.ended or context.now
-            own = [event for event in state.ring_events if selected.began <= event.at <= until + 5]
+            own = [event for event in state.ring_events if selected.began <= event.at <= selected.until]
             return context.text(selected.title, style="strong") + render_events(own, context)
         if isinstance(selected, RingEvent):
             near = [line for line in lines if abs(line.at - selected.at) < _NEAR]
             told = context.text(selected.text, style="strong") + context.text(selected.detail)
             return sections(told, render_logs(near, "", context) if near else [])
-        if not node or ring is None:
+        if not node:
             return pacemaker
-        view = next(each for each in ring.nodes if each.name == node)
-        about = render_node(view, self._figures, self._spans[0], context)
-        return sections(context.text(node, style="strong") + about, pacemaker, render_logs(lines, node, context))
+        about = context.text(node, style="strong") + self._render_node(node, context)
+        return sections(about, pacemaker, render_logs(lines, node, context))
+
+    def _render_node(self, name: str, context: RenderContext) -> list[Row]:
+        view = next((view for view in self.state.ring.nodes if view.name == name), None) if self.state.ring else None
+        return render_node(view, self._figures, self._spans[0], context) if view else []
 
     def update_content(self) -> None:
         """Renders the pane, and follows logs and figures of the node that it shows."""
         node = self._log_of or (self._selected_node() if self.is_split else "")
-        if self.is_split or node:
+        if self.is_split or self._log_of is not None:
             self.console.background.start_watch("logs", self._follow_logs)
         if node != self._followed:
             self._followed = node
             self._show_figures(node)
         known = (self.state.busy, self.state.ring_events)
         if known != self._journal_of:
-            self._journal_of, self._runs = known, _runs(self._directory, self.style_context.now())
+            self._journal_of, self._runs = known, _runs(self.workflow.directory, self.style_context.now())
         super().update_content()
 
     def summary(self, state: WorkflowState) -> str:
         if self._log_of is not None:
             return f"{self._log_of or 'all nodes'}, newest first, times of this machine"
-        if self._moment is not None:
-            return "as it was"
-        return "" if state.ring else super().summary(state)  # the first line of the screen has it
+        return "as it was" if self._moment else ""  # the first line of the screen has the present
 
     def _selected_node(self) -> str:
         """Returns the name of the node whose log Enter shows; "" for none."""
@@ -362,14 +356,13 @@ class RingPane(StepPane):
         back, on = partial(self.start, self._look, None, -1), partial(self.start, self._look, None, 1)
         earlier = KeyBinding("less_than_sign", "earlier", back, "the ring as it was after the change before")
         later = KeyBinding("greater_than_sign", "later", on, "the ring as it was after the next change")
-        open_doctor = self.console.screen.open_doctor
-        doctor = KeyBinding("d", "doctor", open_doctor, "ask the doctor what is wrong, and why")
+        doctor = KeyBinding("d", "doctor", self.console.screen.show_doctor, "ask the doctor what is wrong, and why")
         if self._log_of is not None:
-            leave = KeyBinding("escape", "the ring", partial(self._show_log, None), "show the ring again")
+            leave = KeyBinding("escape", "the ring", self._show_log, "show the ring again")
             span = KeyBinding("c", "span", self._next_span, "latency and loss over another time")
             return (leave, doctor, span) if self._log_of else (leave, doctor)
         if self._moment is not None:
-            now = KeyBinding("escape", "now", self._to_present, "show the present again")
+            now = KeyBinding("escape", "now", self._show_log, "show the present again")
             return (now, earlier, later, doctor)
         busy = self.console.refusal()
         node = self._selected_node()
@@ -377,25 +370,23 @@ class RingPane(StepPane):
         no_ring = busy or ("" if state.ring is not None else "Wait until the ring is known.")
         device = "remove qdevice" if _has_device(state) else "add qdevice"
         about_device = "add a quorum device, or take it out; shows first what happens to the quorum"
+
+        def service(key: str, label: str, request: LifecycleRequest, text: str, reason: str = busy) -> KeyBinding:
+            ask = partial(self.start, self._ask_to_change, request)
+            return KeyBinding(key, label, ask, f"{text}; says before what quorum is left, and asks", reason)
+
         return (
             doctor,
             KeyBinding("o", "logs", partial(self._show_log, ""), "what corosync logs on all nodes; / searches"),
-            self._service_key("R", "restart", ServiceRequest("restart"), busy, "restart all nodes, one after another"),
-            self._service_key(
-                "s", "stop", ServiceRequest("stop", (node,)), no_node, "stop corosync on the selected node"
-            ),
-            self._service_key("t", "start", ServiceRequest("start"), busy, "start corosync where it does not run"),
+            service("R", "restart", ServiceRequest("restart"), "restart all nodes, one after another"),
+            service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
+            service("t", "start", ServiceRequest("start"), "start corosync where it does not run"),
             KeyBinding("v", device, self._change_device, about_device, no_ring),
-            self._service_key("U", "upgrade", UpgradeRequest(), busy, "upgrade corosync, one node after another"),
-            self._service_key("A", "new key", KeyRotationRequest(), busy, "give all nodes a new authkey"),
+            service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node after another"),
+            service("A", "new key", KeyRotationRequest(), "give all nodes a new authkey"),
             earlier,
             self.discover_key(),
         )
-
-    def _service_key(self, key: str, label: str, request: LifecycleRequest, reason: str, text: str) -> KeyBinding:
-        """A key that asks the nodes what the request would do, shows that with its price, and asks."""
-        ask = partial(self.start, self._ask_to_change, request)
-        return KeyBinding(key, label, ask, f"{text}; says before what quorum is left, and asks", reason)
 
     # The past
 
@@ -405,29 +396,25 @@ class RingPane(StepPane):
             now = self.style_context.now()
             if at is None:
                 at = self._moment.past.at if self._moment else now
-            moment = await asyncio.to_thread(look_back, self._directory, at, now, changes=changes)
+            moment = await asyncio.to_thread(look_back, self.workflow.directory, at, now, changes=changes)
         if moment is None:
             self.console.say("The history knows of no other change there." if changes else "Nobody had looked yet.")
         else:
             self._moment, self._log_of = moment, None
             self.console.request_frame()
 
-    def _to_present(self) -> None:
-        self._moment = None
-
     # Logs
 
-    def _show_log(self, node: str | None) -> None:
-        """Shows the log of a node, "" of all nodes, None: the ring again. It is followed from the first time on."""
-        self._log_of = node
-        if node is not None:
-            self.console.background.start_watch("logs", self._follow_logs)
+    def _show_log(self, node: str | None = None) -> None:
+        """Shows the log of a node, "" of all nodes, None: the ring as it is now."""
+        self._moment, self._log_of = None, node
 
     async def _follow_logs(self) -> None:
+        log = MergedLog()
         async with aclosing(self.workflow.ring.logged_lines()) as lines:
             async for line in lines:
-                self._log.add(line)
-                self.console.logged = self._log.lines
+                log.add(line)
+                self.console.logged = log.lines
                 self.console.request_frame()
 
     def _next_span(self) -> None:
@@ -445,7 +432,7 @@ class RingPane(StepPane):
         while self._followed == node:
             now = self.style_context.now()
             began = now - _SPANS[self._spans[0]]
-            self._figures = await asyncio.to_thread(link_figures, self._directory, node, began, now)
+            self._figures = await asyncio.to_thread(link_figures, self.workflow.directory, node, began, now)
             self.console.request_frame()
             await asyncio.sleep(_FIGURES_EVERY)
 
@@ -453,56 +440,46 @@ class RingPane(StepPane):
 
     async def _ask_to_change(self, request: LifecycleRequest, moves_resources: bool = False) -> None:
         workflow = self.workflow
-        workflow.rollout.move_resources(moves_resources)
-        plan = await workflow.rollout.plan_service_change(request)
-        workflow.rollout.move_resources(False)
-        if plan is None:
-            return
-        forbidden = [refusal for refusal in plan.refusals if refusal.consent is None]
-        if forbidden:
-            self.console.say(f"{forbidden[0].sentence} {forbidden[0].next_step}")
-        elif not plan.summary:
-            self.console.say("Nothing to do.")
-        else:
-            consents = frozenset(refusal.consent for refusal in plan.refusals if refusal.consent is not None)
+        workflow.update(moves_resources=moves_resources)
+        try:
+            plan = await workflow.rollout.plan_service_change(request)
+        finally:
+            workflow.update(moves_resources=False)
+        change = partial(self.start, workflow.rollout.change_services, plan, allowed_by_yes(plan))
+        if plan.summary:
             text = "\n".join((*plan.summary, *(refusal.sentence for refusal in plan.refusals), *plan.warnings))
-            change = partial(self.start, workflow.rollout.change_services, plan, consents)
             move = partial(self.start, self._ask_to_change, request, True) if can_move(plan) else None
             self.console.confirm(plan.title, change, text=text, on_move=move)
+        else:
+            self.console.say("Nothing to do.")
 
     def _change_device(self) -> None:
         """Asks for the qnetd host, or plans at once that the device goes; both end in a question."""
         if _has_device(self.state):
-            self.start(self._ask_to_remove)
+            self.start(self._confirm_device, None)
             return
         nodes = self.state.cluster.nodes
 
         def accept(host: Node) -> None:
-            if any(host.host in (node.host, node.name) or host.name == node.name for node in nodes):
-                raise UsageError(f"{host.host} is a node of this cluster; qnetd must be outside of it.", changed="")
-            self.start(self._ask_to_add, host)
+            require_outside(host, self.state.cluster)
+            self.start(self._confirm_device, host)
 
         title, like = "Add a quorum device: its qnetd host", nodes[-1] if nodes else None
         self.console.app.open_dialog(NodeForm(accept, like=like, title=title))
 
-    async def _ask_to_add(self, host: Node) -> None:
-        workflow = self.workflow
-        plan = await workflow.qdevice.plan_adding(host)
-        if plan is not None and plan.is_done:
+    async def _confirm_device(self, host: Node | None) -> None:
+        """Asks whether the device of this qnetd host is to be added; for None, whether the device is to be removed."""
+        qdevice = self.workflow.qdevice
+        plan = await qdevice.plan(host)
+        if host and plan.is_done:
             self.console.say(f"The quorum device on {plan.host} is there and votes.")
-        elif plan is not None:
-            self._confirm_device(plan, partial(self.start, workflow.qdevice.add, host))
-
-    async def _ask_to_remove(self) -> None:
-        plan = await self.workflow.qdevice.plan_removing()
-        if plan is not None:
-            self._confirm_device(plan, partial(self.start, self.workflow.qdevice.remove))
-
-    def _confirm_device(self, plan: QdevicePlan, run: Callable[[], object]) -> None:
-        algorithm = (f"Algorithm {plan.algorithm}: {plan.reason}.",) if plan.reason else ()
-        commands = [(step.where, step.command) for step in plan.steps]
-        title = f"{plan.action.capitalize()} the quorum device on {plan.host}"
-        self.console.confirm(title, run, text="\n".join((*algorithm, *plan.quorum, *plan.notes)), commands=commands)
+            return
+        self.console.confirm(
+            f"{plan.action.capitalize()} the quorum device on {plan.host}",
+            partial(self.start, partial(qdevice.add, host) if host else qdevice.remove),
+            text="\n".join((*describe_device(plan), *plan.notes)),
+            commands=[(step.where, step.command) for step in plan.steps],
+        )
 
 
 def _runs(directory: Directory, now: float) -> Sequence[Run]:
@@ -512,7 +489,7 @@ def _runs(directory: Directory, now: float) -> Sequence[Run]:
     with Journal(directory) as journal:
         records = journal.runs(_MAX_RUNS)
     return [
-        Run(record.title, record.operator, record.began, record.ended)
+        Run(record.title, record.operator, record.began, record.ended + _AFTERMATH if record.ended else inf)
         for record in records
         if now - record.began < _RUNS_SINCE
     ]

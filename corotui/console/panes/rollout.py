@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.text import lines_of
-from corotui.console.activity_log import LogEntry, render_log_entry
-from corotui.console.dialogs import ask_whose_conf
+from corotui.console.activity_log import LogEntry, render_log
+from corotui.console.dialogs import Sheet
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane, why_not_interrupted
+from corotui.console.panes.base import StepPane, allowed_by_yes, why_not_interrupted
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO
-from corotui.rollout.model import ABSENT, Consent, KeyAction, KeyChoice, NodePlan, Plan
+from corotui.rollout.model import ABSENT, Consent, KeyAction, NodePlan, Plan
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.workflow.next_action import Action, ActionKind
 from corotui.workflow.state import Progress, Step, WorkflowState
@@ -99,15 +100,12 @@ def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row
     heads = ("node", "corosync", "authkey", "conf", "service", "at boot")
     lines = [
         (
-            (
-                node.name,
-                StyledLine(("install", "accent") if node.needs_install else (node.version, "context")),
-                cell(node.key_action, "not needed"),
-                cell(node.conf_action),
-                cell(node.service_action, "runs"),
-                StyledLine(("enable", "accent") if node.enable else ("as is", "context")),
-            ),
-            None,
+            node.name,
+            StyledLine(("install", "accent") if node.needs_install else (node.version, "context")),
+            cell(node.key_action, "not needed"),
+            cell(node.conf_action),
+            cell(node.service_action, "runs"),
+            StyledLine(("enable", "accent") if node.enable else ("as is", "context")),
         )
         for node in nodes
     ]
@@ -120,11 +118,11 @@ def render_diffs(plan: Plan, context: RenderContext) -> list[Row]:
     for diff, names in diffs_by_content(plan).items():
         where = f"all {len(names)} nodes" if len(names) == len(plan.nodes) > 1 else ", ".join(names)
         heading = StyledLine(("corosync.conf", "strong"), f" on {where}")
-        parts.append([Row(heading), *render_diff(lines_of(diff), context)])
+        parts.append([Row(heading), *render_diff(lines_of(diff))])
     return sections(*parts)
 
 
-def render_diff(lines: Sequence[str], context: RenderContext) -> list[Row]:
+def render_diff(lines: Sequence[str]) -> list[Row]:
     """Returns the lines of a unified diff, what is new in another colour."""
     return [Row(StyledLine((line.expandtabs(4), "accent" if line[:1] == "+" else "context"))) for line in lines]
 
@@ -147,8 +145,7 @@ def _render_live_log(progress: Progress, log: Sequence[LogEntry], context: Rende
     node = next((node for state in _AT_WORK for cell, node in cells if cell.state is state), "")
     began = min((cell.since for cell, _ in cells if cell.since is not None), default=context.now)
     own = [entry for entry in log if entry.timestamp >= began and (not node or node in entry.nodes)]
-    count, name_width = len(progress.nodes), min(16, max([4, *map(len, progress.nodes)]))
-    rows = [render_log_entry(entry, context, node_count=count, name_width=name_width) for entry in own[-_LIVE_LINES:]]
+    rows = render_log(own[-_LIVE_LINES:], context, len(progress.nodes))
     return [*context.note(f"log of {node or 'all nodes'}"), *(rows or context.note("Nothing yet."))]
 
 
@@ -170,22 +167,22 @@ def describe_changes(progress: Progress) -> str:
     return f"The new file is on all {len(nodes)} nodes."
 
 
-def nodes_by_conf(state: WorkflowState) -> dict[str, tuple[str, ...]]:
+def nodes_by_conf(state: WorkflowState) -> dict[str, list[str]]:
     """Returns each different corosync.conf that nodes have, one character a byte, with the names of these nodes."""
-    names: dict[str, tuple[str, ...]] = {}
+    names: dict[str, list[str]] = {}
     for name, facts in state.facts.items():
         if facts.corosync.conf is not None:
-            names[facts.corosync.conf] = (*names.get(facts.corosync.conf, ()), name)
+            names.setdefault(facts.corosync.conf, []).append(name)
     return names
 
 
-def _key_sources(plan: Plan | None) -> tuple[str, ...]:
-    """The first node of each different key that the nodes have, where the plan needs a key."""
+def _key_holders(plan: Plan | None) -> dict[str, str]:
+    """Digest of each different key that the nodes have -> the first node with it, where the plan needs a key."""
     holders: dict[str, str] = {}
     for node in plan.nodes if plan is not None else ():
         if node.key_action is not KeyAction.NONE and node.key_sha256_before != ABSENT:
             holders.setdefault(node.key_sha256_before, node.name)
-    return tuple(holders.values())
+    return holders
 
 
 class RolloutPane(StepPane):
@@ -223,7 +220,7 @@ class RolloutPane(StepPane):
         reason = self.console.refusal()
         no_conf = "" if state.conf is not None else "There is no corosync.conf yet."
         no_file = "" if nodes_by_conf(state) else "No node has a corosync.conf."
-        same_key = "" if len(_key_sources(state.plan)) > 1 else "The nodes do not have different keys."
+        same_key = "" if len(_key_holders(state.plan)) > 1 else "The nodes do not have different keys."
         busy, not_interrupted = self.console.refusal(changes=False), reason or why_not_interrupted(state)
         about_restore = "roll the previous configuration out again"
         about_undo = "undo an interrupted rollout on all nodes"
@@ -235,10 +232,12 @@ class RolloutPane(StepPane):
         about_key = "where keys differ: take another node's"
         keep = "undo a failed change" if self.keeps_failed else "keep a failed change"
         plan = KeyBinding("r", "plan again", self._plan, "compare the nodes again", busy or no_conf)
-        restore = KeyBinding("b", "roll back", self._ask_to_restore, about_restore, reason or state.no_earlier_conf)
+        go_back = partial(self.start, self._confirm_restore)
+        restore = KeyBinding("b", "roll back", go_back, about_restore, reason or state.no_earlier_conf)
         undo = KeyBinding("x", "undo rollout", self._ask_to_undo, about_undo, not_interrupted)
         if state.interrupted:
-            return (undo, KeyBinding("F", "forget", self._ask_to_forget, about_forget, reason), restore, plan)
+            forget = KeyBinding("F", "forget", partial(self.start, self._confirm_forget), about_forget, reason)
+            return (undo, forget, restore, plan)
         if state.member_edit is not None:
             undo = KeyBinding("x", "forget it", self._drop_proposal, "forget the proposed change of the members")
         return (
@@ -256,20 +255,16 @@ class RolloutPane(StepPane):
         self.start(self.workflow.rollout.plan)
 
     def _drop_proposal(self) -> None:
-        if self.console.attempt(self.workflow.members.drop_proposal):
-            self.console.say("The proposed change is forgotten; nothing was written.")
-            self._plan()
+        self.workflow.members.drop_proposal()
+        self.console.say("The proposed change is forgotten; nothing was written.")
+        self._plan()
 
     def _choose_next_key(self) -> None:
-        plan, workflow = self.state.plan, self.workflow
-        if plan is None:
-            return
-        sources = _key_sources(plan)
-        digests = [plan.node(name).key_sha256_before for name in sources]
-        following = (digests.index(plan.node(plan.key_source).key_sha256_before) + 1) % len(sources)
-        choice = KeyChoice(sources[following], self.state.key_choice.accepted_path)
-        if self.console.attempt(lambda: workflow.edit.choose_key(choice)):
-            self._plan()
+        plan, holders = self.state.plan, _key_holders(self.state.plan)
+        assert plan is not None
+        following = dict(pairwise([*holders, *holders]))[plan.node(plan.key_source).key_sha256_before]
+        self.workflow.edit.choose_key(replace(self.state.key_choice, source=holders[following]))
+        self._plan()
 
     def _toggle_keep(self) -> None:
         self.keeps_failed = not self.keeps_failed
@@ -278,24 +273,29 @@ class RolloutPane(StepPane):
 
     def _pull(self) -> None:
         """Asks whose file it shall be where they differ."""
-        files = nodes_by_conf(self.state)
-        if len(files) == 1:
+        groups = {str(number): names for number, names in enumerate(nodes_by_conf(self.state).values(), 1)}
+        if len(groups) == 1:
             self.start(self._pull_from, "")
-        else:
-            ask = ask_whose_conf(files.values())
-            self.console.app.open_dialog(ask, lambda source: self.start(self._pull_from, source) if source else None)
+            return
+        text = (
+            "The nodes have different files. `D` in the step Configuration shows how each differs from the directory's."
+        )
+        lines = [f"{key}  {format_list(names)}" for key, names in groups.items()]
+        buttons = {"n": "no one's"} | {key: names[0] for key, names in groups.items()}
+        ask = Sheet("Whose corosync.conf?", lambda context: context.text(text) + context.note(*lines), **buttons)
+        self.console.app.open_dialog(ask, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
 
     async def _pull_from(self, source: str) -> None:
         console, before = self.console, self.state.conf
-        await console.workflow.edit.pull(source)
-        if console.workflow.failures:
+        await self.workflow.edit.pull(source)
+        if self.workflow.failures:
             return
         if self.state.conf == before:
             console.say("The cluster directory has this corosync.conf already.")
         else:
             self.push_conf_undo("the nodes' corosync.conf was taken over")
             console.say("The cluster directory has the nodes' corosync.conf now. u brings the one before back.")
-        await console.workflow.rollout.plan()
+        await self.workflow.rollout.plan()
 
     # An interrupted rollout
 
@@ -303,9 +303,6 @@ class RolloutPane(StepPane):
         text = f"{self.state.interrupted} was interrupted. All nodes get back what they had before it."
         recover = partial(self.workflow.rollout.recover, undo=True)
         self.console.confirm("Undo the interrupted rollout", partial(self.start, recover), text=text)
-
-    def _ask_to_forget(self) -> None:
-        self.start(self._confirm_forget)
 
     async def _confirm_forget(self) -> None:
         workflow = self.workflow
@@ -318,25 +315,17 @@ class RolloutPane(StepPane):
 
     # An earlier configuration
 
-    def _ask_to_restore(self) -> None:
-        """Plans the restore in the background, and shows what it would change before it asks."""
-        self.console.attempt(lambda: self.start(self._confirm_restore, self.workflow.rollout.find_generation(None)))
-
-    async def _confirm_restore(self, number: int) -> None:
-        from corotui.rollout.execute.transaction import raise_if_refused  # the console opens sooner without it
-
-        workflow = self.workflow
-        plan = await workflow.rollout.plan_restore(number)
-        if plan is None:
-            return
-        consents = frozenset(refusal.consent for refusal in plan.refusals if refusal.consent is not None)
-        if not self.console.attempt(partial(raise_if_refused, plan, consents)):
-            return
+    async def _confirm_restore(self) -> None:
+        """Plans the restore, and shows what it would change before it asks."""
+        rollout = self.workflow.rollout
+        number, conf = rollout.generation(None)
+        plan = await rollout.plan_conf(conf)
+        consents = allowed_by_yes(plan)
         nodes = format_count(len(plan.nodes), "node")
         lines = [f"The corosync.conf that is {number} in `corotui restore --list` goes to {nodes}: to all or to none."]
         lines += [refusal.sentence for refusal in plan.refusals]
         lines += (*plan.summary, *plan.report.conclusion) if not plan.is_empty else ("The nodes have it already.",)
         for diff, names in diffs_by_content(plan).items():
             lines += [f"corosync.conf on {', '.join(names)}:", *lines_of(diff)]
-        restore = partial(self.start, workflow.rollout.restore, number, consents)
+        restore = partial(self.start, rollout.restore, number, consents)
         self.console.confirm("Roll back", restore, text="\n".join(lines))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.model import Install, InstallMethod
@@ -17,7 +18,7 @@ from corotui.console.render.progress import render_progress
 from corotui.errors import RefusedError, UsageError
 from corotui.source.releases import known_vulnerabilities, releases_to_build, selectable_versions
 from corotui.workflow.next_action import fixable_errors
-from corotui.workflow.state import NodeStatus, Step, WorkflowState
+from corotui.workflow.state import NodeStatus, ProgressKind, Step, WorkflowState
 
 _METHODS = {
     InstallMethod.PACKAGE: "the distribution's own package",
@@ -31,8 +32,8 @@ def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bo
     The methods of installing corosync come first where Enter installs it."""
     if not state.nodes:
         return context.note("There is no node yet. Add one in the step Nodes.")
-    progress = state.other_progress
-    is_told = progress is not None and (progress.running or progress.error)
+    progress = state.progress
+    is_own = progress is not None and progress.kind in (ProgressKind.FIX, ProgressKind.INSTALL)
     common = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node is None]
     nodes = _render_findings(common, context, show_ok=show_ok)
     for status in state.nodes:
@@ -40,7 +41,7 @@ def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bo
     methods = [row for method in _METHODS for row in _render_method(method, state, context)]
     is_install_next = state.awaited and not fixable_errors(state)
     return sections(
-        render_progress(progress, context) if progress is not None and is_told else [],
+        render_progress(progress, context) if progress and is_own and (progress.running or progress.error) else [],
         *((methods, nodes) if is_install_next else (nodes, methods)),
     )
 
@@ -115,37 +116,29 @@ class SoftwarePane(StepPane):
         label = "hide what is fine" if self._show_ok else "show what is fine"
         nothing_hidden = "" if any_ok else "Everything that was found is shown already."
         build_here = "build from source on the selected node"
+        choose = partial(self._set_install, method=self.selected)
+        toggle_pacemaker = partial(self._set_install, pacemaker=not state.cluster.install.pacemaker)
+        build_there = partial(self._set_install, build_node=self.selected)
         return (
             self.fix_key(findings),
-            KeyBinding("space", "choose method", self._choose_method, "use the selected method", reason or no_method),
+            KeyBinding("space", "choose method", choose, "use the selected method", reason or no_method),
             self.discover_key(),
             KeyBinding("o", label, self._toggle_ok, disabled_reason=nothing_hidden),
             KeyBinding("c", "other release", self._next_release, "build the next known release", not_built),
-            KeyBinding("P", "Pacemaker", self._toggle_pacemaker, disabled_reason=reason),
-            KeyBinding("B", "build here", self._choose_build_node, build_here, not_built or no_node),
+            KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason),
+            KeyBinding("B", "build here", build_there, build_here, not_built or no_node),
         )
 
     def _toggle_ok(self) -> None:
         self._show_ok = not self._show_ok
 
-    def _choose_method(self) -> None:
-        if isinstance(self.selected, InstallMethod):
-            self._set_install(replace(self.state.cluster.install, method=self.selected))
-
     def _next_release(self) -> None:
         install = self.state.cluster.install
         versions = selectable_versions(install)
         current = versions.index(install.version) if install.version in versions else 0
-        self._set_install(replace(install, version=versions[(current + 1) % len(versions)]))
+        self._set_install(version=versions[(current + 1) % len(versions)])
 
-    def _toggle_pacemaker(self) -> None:
-        install = self.state.cluster.install
-        self._set_install(replace(install, pacemaker=not install.pacemaker))
-
-    def _choose_build_node(self) -> None:
-        self._set_install(replace(self.state.cluster.install, build_node=str(self.selected)))
-
-    def _set_install(self, install: Install) -> None:
-        workflow, before = self.workflow, self.state.cluster.install
-        make, revert = partial(workflow.edit.set_install, install), partial(workflow.edit.set_install, before)
-        self.change(make, revert, "the way to install was changed")
+    def _set_install(self, **changes: Any) -> None:  # Any: the type of each field
+        save, before = self.workflow.edit.set_install, self.state.cluster.install
+        save(replace(before, **changes))
+        self.console.push_undo("the way to install was changed", partial(save, before))

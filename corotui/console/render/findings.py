@@ -23,12 +23,12 @@ def find_selected(findings: Sequence[Finding], selected: object) -> Finding | No
     return next((finding for finding in findings if identity(finding) == selected), None)
 
 
-def render_finding(finding: Finding, context: RenderContext, *, show_commands: bool = True) -> list[Row]:
+def render_finding(finding: Finding, context: RenderContext) -> list[Row]:
     """Returns what was found, why it matters, and the first way to fix it."""
     rows = context.text(finding.what, first=StyledLine(" ", mark(finding.severity)))
     if finding.why and finding.severity in (Severity.ERROR, Severity.WARNING):
         rows += context.note(finding.why, first="   ")
-    if show_commands and finding.remedies:
+    if finding.remedies:
         rows += _render_remedy(finding.remedies[0], context)
     return item(identity(finding), rows)
 

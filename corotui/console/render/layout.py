@@ -9,7 +9,7 @@ import textwrap
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
-from itertools import zip_longest
+from itertools import starmap, zip_longest
 from typing import Literal
 
 from corotui.cluster.phrasing import format_age
@@ -127,6 +127,8 @@ def faint(text: str) -> StyledLine:
 EMPTY_LINE = StyledLine()
 BLANK: Piece = (" ", "")
 Cell = StyledLine | str
+Value = Cell | float | None
+"""What a table can show; None is an empty cell."""
 
 
 @dataclass(slots=True)
@@ -230,7 +232,7 @@ def mark(state: str) -> StyledLine:
     return StyledLine(GLYPHS[state], " ")
 
 
-def _to_line(cell: Cell | float | None) -> StyledLine:
+def _to_line(cell: Value) -> StyledLine:
     return cell if isinstance(cell, StyledLine) else StyledLine("" if cell is None else str(cell))
 
 
@@ -268,17 +270,17 @@ class RenderContext:
     def table(
         self,
         heads: Sequence[str],
-        lines: Iterable[tuple[Sequence[Cell | float | None], object]],
+        lines: Iterable[Sequence[Value]],
+        about: Iterable[object] = (),
         *,
         right_aligned: Container[int] = (),
     ) -> list[Row]:
         """Returns a heading, and a row for each line of cells. Columns are as wide as what they hold, and shrink where
-        that is too much for the page."""
-        table = [([_to_line(cell) for cell in cells], about) for cells, about in [(heads, None), *lines]]
-        preferred = [max(cell.width for cell in column) for column in zip(*(cells for cells, _ in table), strict=True)]
-        widths = fit_widths(preferred, self.width)
-        shown = [table_row(cells, widths, right_aligned=right_aligned).truncate(self.width) for cells, _ in table]
-        return [Row(shown[0].styled("context")), *map(Row, shown[1:], [about for _, about in table[1:]])]
+        that is too much for the page. `about`: what each line tells of."""
+        table = [[_to_line(cell) for cell in cells] for cells in (heads, *lines)]
+        widths = fit_widths([max(cell.width for cell in column) for column in zip(*table, strict=True)], self.width)
+        head, *shown = (table_row(cells, widths, right_aligned=right_aligned).truncate(self.width) for cells in table)
+        return [Row(head.styled("context")), *starmap(Row, zip_longest(shown, about))]
 
     def side_by_side(
         self, left: Callable[[RenderContext], Sequence[Row]], right: Callable[[RenderContext], Sequence[Row]]

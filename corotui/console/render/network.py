@@ -10,7 +10,6 @@ from corotui.console.render.findings import render_finding
 from corotui.console.render.layout import (
     GLYPHS,
     WIDE,
-    Cell,
     RenderContext,
     Row,
     StyledLine,
@@ -67,8 +66,11 @@ def _render_link(link: LinkProposal, number: int | None, state: WorkflowState, c
     left = StyledLine((f"{head}{link.network}", "strong" if is_used else ""), (f"  {has}", "context"))
     status = faint("usable" if link.usable else "not usable")
     if is_used and link.usable:
-        origin = state.link_origin(link)
-        status = StyledLine(mark("running" if origin == "recommended" else "done"), origin)
+        status = StyledLine(mark("running"), "recommended")
+        if any(link.network == written.network for written in state.conf_links.values()):
+            status = StyledLine(mark("done"), "in corosync.conf")
+        elif link.network in state.chosen_links:
+            status = StyledLine(mark("done"), "chosen")
     rows = [Row(spread(left, status, context.measure))]
     if not is_used and link.shown_ends:
         rows += context.note(_interfaces(link.shown_ends), first="  ")
@@ -93,7 +95,7 @@ def _render_ends(links: Mapping[int, LinkProposal], context: RenderContext) -> l
     nodes = dict.fromkeys(node for column in columns for node in column)
     heads = ["node", *(f"link {number}{_common(link)}" for number, link in links.items())]
     none = StyledLine(GLYPHS["none"])
-    return context.table(heads, [([node, *(each.get(node, none) for each in columns)], node) for node in nodes])
+    return context.table(heads, [(node, *(each.get(node, none) for each in columns)) for node in nodes], nodes)
 
 
 def _common(link: LinkProposal) -> str:
@@ -138,11 +140,12 @@ def render_probe(observations: Observations, context: RenderContext) -> list[Row
     rows = sorted(names, key=lambda name: -senders[name])[:_MAX_ROWS]
     columns = sorted(names, key=lambda name: -receivers[name])[: max(1, room // (width + 2))]
     heads = ["from ↓ to", *(f"{name[-width:]:<{width}}" for name in columns)]
-    lines: list[tuple[list[Cell], object]] = [
-        ([row, *(_render_pairs(seen.get((row, column), ()), wide=width > 3) for column in columns)], ("from", row))
+    lines = [
+        [StyledLine(row), *(_render_pairs(seen.get((row, column), ()), wide=width > 3) for column in columns)]
         for row in rows
     ]
-    table, hidden = context.table(heads, lines), len(names) - min(len(rows), len(columns))
+    table = context.table(heads, lines, [("from", row) for row in rows])
+    hidden = len(names) - min(len(rows), len(columns))
     if hidden:
         table += context.note(f"{format_count(hidden, 'more node')} not shown; nothing there is worse.")
     return table

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Container, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Sequence
+from dataclasses import dataclass, replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import joined
@@ -14,7 +14,6 @@ from corotui.console.render.layout import (
     GLYPHS,
     SPARKS,
     STALE_AFTER,
-    Cell,
     Piece,
     RenderContext,
     Row,
@@ -36,20 +35,12 @@ _MAX_COLUMNS = 12
 """Nodes of the largest ring in which each node has a column."""
 _MAX_ROWS = 32
 """Nodes with a row of their own. Few rings have more than 32."""
-_MORE_COLUMNS: tuple[tuple[str, Callable[[NodeView], str | int | None]], ...] = (
-    ("members", lambda node: len(node.members)),
-    ("     ring", lambda node: node.ring_id),
-    ("sent again", lambda node: node.retransmits),
-    ("lost tokens", lambda node: node.token_losses),
-    ("corosync", lambda node: node.corosync_version),
-)
-"""Further columns of a wide screen: heading -> value of a node."""
+_MORE_COLUMNS = ("members", "     ring", "sent again", "lost tokens", "corosync")
+"""Further columns of a wide screen."""
 _MAX_EVENTS = 100
 """Events that are shown, the newest."""
 
 
-_AFTERMATH = 5.0
-"""Seconds after the end of a run in which its changes are still noticed."""
 _MAX_SAMPLES = 120
 """Latencies kept of each link."""
 
@@ -72,11 +63,11 @@ def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, contex
             [
                 *render_matrix(ring, context),
                 *_render_links(ring, latencies, context),
-                *_render_device(ring, context),
+                *_render_device(ring),
                 *_render_above(ring, context),
                 *_render_need(ring),
             ],
-            [row for finding in findings for row in render_finding(finding, context, show_commands=False)],
+            [row for finding in findings for row in render_finding(replace(finding, remedies=()), context)],
             [Row(context.rule())],
         ),
         *history,
@@ -105,20 +96,21 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
     heads = ["its links"] if is_folded else [name[-cell:].ljust(cell * is_wide) for name in names]
     nodes = sorted(ring.nodes, key=lambda node: _health(node, ring))[:_MAX_ROWS] if is_folded else ring.nodes
     used = 50 if is_folded else len(names) * (cell + 2)
-    more = _MORE_COLUMNS if room >= used + sum(len(head) + 2 for head, _ in _MORE_COLUMNS) else ()
-    lines: list[tuple[Sequence[Cell | float | None], object]] = []
+    more = _MORE_COLUMNS if room >= used + sum(len(head) + 2 for head in _MORE_COLUMNS) else ()
+    lines = []
     for node in nodes:
         peers = (
             [_render_folded(node, ring)] if is_folded else [_render_peer(node, peer, wide=is_wide) for peer in names]
         )
-        figures = [value(node) if node.reachable and node.running else None for _, value in more]
+        counted = (len(node.members), node.ring_id, node.retransmits, node.token_losses, node.corosync_version)
+        figures = [each if node.reachable and node.running else None for each in counted[: len(more)]]
         name = StyledLine((node.name, "strong" if node.name in ring.members else ""))
-        lines.append(((name, *peers, _render_age(node, context), node.votes, *figures), node.name))
-    heads = ["to →", *heads, "   age", "votes", *(head for head, _ in more)]
+        lines.append((name, *peers, _render_age(node, context), node.votes, *figures))
+    heads = ["to →", *heads, "   age", "votes", *more]
     head, *rows = context.table(heads, lines, right_aligned=range(len(heads) - len(more) - 2, len(heads)))
     shown = [head]
     for row, node in zip(rows, nodes, strict=True):
-        shown += [row, *_render_problem(node, ring, context)]
+        shown += item(node.name, [row], _render_problem(node, ring, context))
     if len(nodes) < len(names):
         rest = format_count(len(names) - len(nodes), "more node")
         shown += context.note(f"{rest} reported, and not shown here. `corotui status --json` lists all.")
@@ -198,7 +190,7 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
         state, text = "needs", f"its members are {joined(node.members)}"
     else:
         return []
-    return item(node.name, context.text(text, first=StyledLine("  ", mark(state))))
+    return context.text(text, first=StyledLine("  ", mark(state)))
 
 
 # Links
@@ -240,7 +232,7 @@ def render_sparkline(values: Sequence[int], width: int) -> str:
     return "".join(SPARKS[(value - lowest) * (len(SPARKS) - 1) // span] for value in last)
 
 
-def _render_device(ring: Ring, context: RenderContext) -> list[Row]:
+def _render_device(ring: Ring) -> list[Row]:
     """Returns a line for the quorum device: whose it is, and which nodes count its vote."""
     devices = [node.device for node in ring.nodes if node.reachable and node.device is not None]
     if not devices:
@@ -267,19 +259,13 @@ def _render_need(ring: Ring) -> list[Row]:
     need = ring_need(ring)
     if need is None:
         return []
-    return [
-        Row(StyledLine((f"It {need.words}", "needs")), need)
-        if need
-        else Row(StyledLine((f"It is {need.words}", "context")))
-    ]
+    return [Row(StyledLine((f"It {need.words}", "needs")), need) if need else Row(faint(f"It is {need.words}"))]
 
 
 def render_pacemaker(state: Pacemaker, context: RenderContext) -> list[Row]:
     """Returns the resources with where they run, and the nodes."""
-    resources = [
-        ((each.name, _state_of(each), joined(each.nodes) or "nowhere", each.agent), None) for each in state.resources
-    ]
-    nodes = [((node.name, node.state, "remote" if node.is_remote else ""), None) for node in state.nodes]
+    resources = [(each.name, _state_of(each), joined(each.nodes) or "nowhere", each.agent) for each in state.resources]
+    nodes = [(node.name, node.state, "remote" if node.is_remote else "") for node in state.nodes]
     asked = f"{state.asked} said so {context.ago(state.taken_at)}."
     return sections(
         context.table(["resource", "state", "on", "agent"], resources) if resources else [],
@@ -306,8 +292,8 @@ class Run:
     """Who did it, as user@host; "" where nobody knows."""
     began: float
     """Unix seconds."""
-    ended: float | None
-    """Unix seconds, None while it is in progress."""
+    until: float
+    """Unix seconds up to which changes of the ring are its own; infinite while it is in progress."""
 
 
 def render_history(
@@ -320,9 +306,8 @@ def render_history(
     """
     rows: list[Row] = []
     for run in runs:
-        until = context.now if run.ended is None else run.ended + _AFTERMATH
-        after = [event for event in events if event.at > until]
-        own = [event for event in events if run.began <= event.at <= until]
+        after = [event for event in events if event.at > run.until]
+        own = [event for event in events if run.began <= event.at <= run.until]
         events = [event for event in events if event.at < run.began]
         rows += render_events(after, context) if after else []
         told = (f"by {run.operator}" if run.operator else "", format_count(len(own), "change") if own else "")

@@ -31,7 +31,7 @@ from textual.widget import Widget
 
 from corotui.cluster.text import outgoing_line
 from corotui.console.style import PALETTES, StyleContext
-from corotui.console.terminal.driver import ConsoleDriver
+from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
 from corotui.console.terminal.frame_diff import FrameDiff, erases_in_colour
 
 if TYPE_CHECKING:
@@ -134,7 +134,7 @@ class ConsoleApp(DefectBarrier, App[int]):
     def get_default_screen(self) -> Screen[Any]:  # Any: as in Textual
         return self.shown.screen
 
-    def open_dialog(self, dialog: Screen[Any], answered: Callable[[Any], None] | None = None) -> None:
+    def open_dialog(self, dialog: Screen[Any], answered: Callable[[Any], object] | None = None) -> None:
         """Opens a dialog; `answered` gets its result. Also for a task that Textual knows nothing of, and for another
         dialog, which closes."""
         self.call_later(self.push_screen, dialog, answered)
@@ -144,7 +144,8 @@ class ConsoleApp(DefectBarrier, App[int]):
     async def run_in_terminal(self, *, mouse: bool) -> int:
         """Shows the app until it ends. Returns the exit code."""
         self.driver_class = ConsoleDriver
-        await self.run_async(mouse=mouse)
+        # GNU screen holds Esc back until another key comes while the mouse is asked for (4.9.0), also inside tmux.
+        await self.run_async(mouse=mouse and "STY" not in os.environ and not is_gnu_screen(os.environ))
         self.detach()
         if self.defect:
             print_line(self.defect)

@@ -11,9 +11,8 @@ import sys
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any
+from queue import SimpleQueue
 
-from textual.app import App
 from textual.drivers.linux_driver import LinuxDriver
 
 _POINTER_SHAPE = "\x1b]22;"
@@ -33,62 +32,39 @@ class Writer(threading.Thread):
     def __init__(self, descriptor: int) -> None:
         super().__init__(name="terminal-output", daemon=True)
         self._descriptor = descriptor
-        self._pending = b""
-        self._wake = threading.Condition()
-        self._stop_requested = False
-        self.backlog = 0
-        """Bytes that the terminal has not taken yet."""
+        self._pending: SimpleQueue[bytes | None] = SimpleQueue()
+        self.given = self.taken = 0
+        """Bytes that were handed to the thread, and those that the terminal has taken. One thread writes each."""
 
     def write(self, text: str) -> None:
         """Hands text to the thread."""
         data = text.encode("utf-8", "replace")
-        with self._wake:
-            self._pending += data
-            self.backlog += len(data)
-            self._wake.notify()
+        self.given += len(data)
+        self._pending.put(data)
 
     def run(self) -> None:
         with suppress(OSError):  # the terminal is gone
-            while True:
-                with self._wake:
-                    self._wake.wait_for(lambda: self._pending or self._stop_requested)
-                    data, self._pending = self._pending, b""
-                if not data:
-                    return
+            for data in iter(self._pending.get, None):
                 while data:
                     written = os.write(self._descriptor, data)
                     data = data[written:]
-                    with self._wake:
-                        self.backlog -= written
+                    self.taken += written
 
     def stop(self) -> None:
         """Ends the thread once everything is written, at the latest after a second."""
-        with self._wake:
-            self._stop_requested = True
-            self._wake.notify()
+        self._pending.put(None)
         self.join(_JOIN_TIMEOUT)
 
 
 class ConsoleDriver(LinuxDriver):
     """Textual's driver for Linux with its own writer. Textual still starts its own; nothing is handed to that."""
 
-    def __init__(
-        self,
-        app: App[Any],  # Any: as in Textual's signature; the driver does not care what the app returns
-        *,
-        debug: bool = False,
-        mouse: bool = True,
-        size: tuple[int, int] | None = None,
-    ) -> None:
-        # GNU screen holds Esc back until another key comes while the mouse is asked for (4.9.0), also inside tmux.
-        mouse = mouse and "STY" not in os.environ and not is_gnu_screen(os.environ)
-        super().__init__(app, debug=debug, mouse=mouse, size=size)
-        self._writer: Writer | None = None
+    _writer: Writer | None = None
 
     @property
     def backlog(self) -> int:
         """Bytes that the terminal has not taken yet."""
-        return self._writer.backlog if self._writer is not None else 0
+        return self._writer.given - self._writer.taken if self._writer is not None else 0
 
     def start_application_mode(self) -> None:
         if self._writer is None and sys.__stderr__ is not None:  # the stream that Textual's driver writes to, too
