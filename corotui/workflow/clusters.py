@@ -13,7 +13,7 @@ from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node, name_fault
 from corotui.conf.constants import CONF_PATH
-from corotui.conf.document import ConfNode, cluster_name, conf_nodes, parse
+from corotui.conf.document import cluster_name, conf_nodes, parse
 from corotui.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.directory.known_clusters import remember_cluster
@@ -213,20 +213,17 @@ def _adopted(asked: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str,
         )
     own = {str(address.ip) for _, address in facts.addresses()} | {facts.hostname, facts.fqdn}
     own.discard("")  # an asked node without a full name is not each entry of the nodelist without a name
+    # sshd may listen in one network only: that of the address by which the operator has come.
+    link = next((link for node in listed for link, address in node.addresses.items() if address == asked.host), 0)
     nodes = []
     for node in listed:
-        name = _node_name(node)
+        first = next(iter(node.addresses.values()), "")
+        name = _usable_name(node.name or first, f"node{node.nodeid or node.position + 1}")
         # The operator may reach the asked node by another address than that of the ring, such as a public name.
         is_asked = bool(own & {node.name, *node.addresses.values()})
-        host = asked.host if is_asked else next(iter(node.addresses.values()), name)
+        host = asked.host if is_asked else node.addresses.get(link, first or name)
         nodes.append(replace(asked, name=name, host=host))
     return _usable_name(cluster_name(document) or "", fallback_name), nodes, conf
-
-
-def _node_name(node: ConfNode) -> str:
-    """The name of a node in the new cluster.toml: its name or address in the nodelist, if cluster.toml allows that."""
-    name = node.name or next(iter(node.addresses.values()), "")
-    return _usable_name(name, f"node{node.nodeid or node.position + 1}")
 
 
 def _usable_name(*names: str) -> str:

@@ -41,6 +41,12 @@ def test_a_ring_of_the_largest_size_is_adopted() -> None:
     assert (name, len(nodes), nodes[0].host, conf) == ("db", MAX_NODES, "db.example", text.encode())
 
 
+def test_the_others_are_reached_on_the_link_by_which_the_first_one_was() -> None:
+    text = conf_of(2).replace("nodeid: 1", "ring1_addr: 10.78.0.1").replace("nodeid: 2", "ring1_addr: 10.78.0.2")
+    _, nodes, _ = _adopted(Node("asked", "10.78.0.1"), facts("node1", conf=text), fallback_name="x")
+    assert [node.host for node in nodes] == ["10.78.0.1", "10.78.0.2"]
+
+
 def test_the_node_that_was_asked_is_known_by_a_ring_address_on_lo() -> None:
     told = replace(
         facts("node1", conf=conf_of(3)), hostname="web", fqdn="web", interfaces=(interface("lo", "10.77.0.2/32"),)
