@@ -17,7 +17,7 @@ import shutil
 import sys
 import termios
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from typing import TextIO
 
 from corotui.cluster import events
@@ -122,20 +122,20 @@ class Output:
 
     async def ask(self, question: str) -> str | None:
         """Asks on the terminal. Returns the line that is typed, None where the input has ended."""
-        answer = await self._ask(question, nullcontext(False))
+        answer = await self._ask(question, is_hidden=False)
         return None if answer is None else answer.text()
 
     async def ask_secret(self, prompt: str) -> Secret | None:
         """Asks on the terminal without showing what is typed."""
-        return await self._ask(prompt, hidden_typing())
+        return await self._ask(prompt, is_hidden=True)
 
-    async def _ask(self, question: str, typing: AbstractContextManager[bool]) -> Secret | None:
+    async def _ask(self, question: str, *, is_hidden: bool) -> Secret | None:
         """Asks without blocking the event loop. Messages that come before the answer are written above the question."""
         if self.is_declining:
             return None
         self.show_status("")
         self._question, answer = outgoing_line(question), None
-        with typing as is_hidden:
+        with hidden_typing() if is_hidden else nullcontext():
             try:
                 sys.stderr.write(self._question)
                 sys.stderr.flush()
@@ -276,8 +276,8 @@ async def read_line(is_declined: Callable[[], bool]) -> Secret | None:
 
 
 @contextmanager
-def hidden_typing() -> Iterator[bool]:
-    """While this is open, the terminal does not show what is typed. Yields True.
+def hidden_typing() -> Iterator[None]:
+    """While this is open, the terminal does not show what is typed.
 
     getpass would leave copies in the buffers of its streams, in a string and in its encoded form.
     """
@@ -286,7 +286,7 @@ def hidden_typing() -> Iterator[bool]:
     silent[3] &= ~termios.ECHO
     try:
         termios.tcsetattr(_TERMINAL, termios.TCSAFLUSH, silent)
-        yield True
+        yield
     finally:
         with suppress(termios.error):  # of a terminal that is lost
             termios.tcsetattr(_TERMINAL, termios.TCSAFLUSH, before)

@@ -53,10 +53,11 @@ class WatchedRing(Operations):
         """
         expected = self.expected_ring
         changes = watch_ring(await self.shells.connections(), expected, interval=interval, changes=tracker)
+        nothing = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.workflow.report)
-        filling = self._filling(expected) if record else nullcontext(_forget)
+        filling = self._filling(expected) if record else nothing
         heard_at, late_until, is_first = time.time(), 0.0, True
-        async with recorder if record else nullcontext(_forget) as keep, filling as fill_gap_since, aclosing(changes):
+        async with recorder if record else nothing as keep, filling as fill_gap_since, aclosing(changes):
             async for seen in changes:
                 change = unseen(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
                 keep(change)
@@ -199,7 +200,3 @@ def votes_words(ring: Ring) -> list[str]:
 def _files(state: WorkflowState) -> object:
     """The fields of the state that say which ring is expected."""
     return state.cluster.nodes, state.conf, state.without
-
-
-def _forget(change: object) -> None:
-    """Does nothing, in place of the function that writes the history."""

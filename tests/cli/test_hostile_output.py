@@ -72,7 +72,7 @@ async def test_logs_questions_and_what_goes_on(
         return None
 
     monkeypatch.setattr("corotui.cli.output.read_line", end_input)
-    monkeypatch.setattr("corotui.cli.output.hidden_typing", lambda: nullcontext(True))
+    monkeypatch.setattr("corotui.cli.output.hidden_typing", nullcontext)
     assert await out.ask(f"{HOSTILE}? ") is None
     assert await out.ask_secret(HOSTILE) is None
     monkeypatch.setattr("sys.stderr.isatty", lambda: True, raising=False)

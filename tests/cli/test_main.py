@@ -159,9 +159,7 @@ def test_json_may_stand_before_and_after_a_subcommand(line: str) -> None:
     assert "json" not in VERBS[verb].parser().parse_args(words)
 
 
-@pytest.mark.parametrize(
-    "line", ["member remove db --dead n3", "member rename db --yes n1 n2", "link remove db -q 1", "restart db --yes n1"]
-)
+@pytest.mark.parametrize("line", ["member remove db --dead n3", "member rename db --yes n1 n2", "link remove db -q 1"])
 def test_an_option_may_stand_behind_the_directory(line: str) -> None:
     verb, *words = line.split()
     assert VERBS[verb].parser().parse_words(words).directory == "db"

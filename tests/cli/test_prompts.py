@@ -21,7 +21,7 @@ from tests.support.terminal import terminal
 def prompter(monkeypatch: pytest.MonkeyPatch) -> TerminalPrompter:
     """A prompter on a terminal."""
     monkeypatch.setattr(prompts, "has_terminal", lambda: True)
-    monkeypatch.setattr("corotui.cli.output.hidden_typing", lambda: nullcontext(True))
+    monkeypatch.setattr("corotui.cli.output.hidden_typing", nullcontext)
     return TerminalPrompter(Output(json=False))
 
 

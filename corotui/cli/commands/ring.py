@@ -169,7 +169,11 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
                 logs = beside.create_task(_print_logs(workflow, out)) if args.logs else None
                 async for change in changes:
                     if isinstance(change, Ring):
-                        _print_ring(workflow.state.cluster.name, last, change, out)
+                        if last is None or _gist(last) != _gist(change):
+                            out.document({"event": "ring", **change.to_json()})
+                        if last is None:
+                            print_ring(out, workflow.state.cluster.name, change, now=time.time())
+                            out.data()
                         last = change
                         continue
                     out.document({"event": "change", **change.to_json()})
@@ -192,15 +196,6 @@ async def _print_logs(workflow: Workflow, out: Output) -> None:
             out.flush()
 
 
-def _print_ring(cluster: str, last: Ring | None, ring: Ring, out: Output) -> None:
-    """Prints the first ring as text; with --json each ring that differs in more than its times."""
-    if last is None or _gist(last) != _gist(ring):
-        out.document({"event": "ring", **ring.to_json()})
-    if last is None:
-        print_ring(out, cluster, ring, now=time.time())
-        out.data()
-
-
 def _gist(ring: Ring) -> object:
     """The part of a ring whose change is worth a new document."""
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
@@ -214,7 +209,6 @@ async def watched_ring(
 
     If the history or a hook fails, that is said, and the watch goes on.
     """
-
     hooks = read_hooks(args.hooks) if args.hooks else ()
     async with (
         hooked(hooks, workflow.state.cluster.name, partial(say_note, out)) as call_hooks,

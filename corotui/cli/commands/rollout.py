@@ -63,7 +63,7 @@ def choose_key(args: argparse.Namespace, workflow: Workflow) -> None:
     workflow.edit.choose_key(KeyChoice(args.key_from, args.accept_key_file))
 
 
-def consents(args: argparse.Namespace, plan: Plan | None = None) -> frozenset[Consent]:
+def consents(args: argparse.Namespace, plan: Plan) -> frozenset[Consent]:
     """Returns what the command line allows of that which a plan refuses. --yes allows nothing of it.
 
     Findings are allowed only if --allow-finding names the code of each one.
@@ -72,9 +72,9 @@ def consents(args: argparse.Namespace, plan: Plan | None = None) -> frozenset[Co
     if vars(args).get("move_resources"):
         given |= {Consent.PACEMAKER}
     allowed_codes = set(vars(args).get("allow_finding", ()))
-    found_codes = {refusal.code for refusal in plan.refusals if refusal.consent is Consent.FINDING} if plan else set()
+    found_codes = {refusal.code for refusal in plan.refusals if refusal.consent is Consent.FINDING}
     if found_codes and found_codes <= allowed_codes:
-        return given | {Consent.FINDING}
+        given |= {Consent.FINDING}
     return given
 
 
@@ -247,7 +247,6 @@ async def key(args: argparse.Namespace, out: Output) -> int:
 
 async def run_request(args: argparse.Namespace, out: Output, request: LifecycleRequest) -> int:
     """Shows what the request does and what it costs, asks, and does it. Returns the exit code."""
-
     args.directory = vars(args).get("place") or args.directory
 
     async def prepare(workflow: Workflow) -> Work:
@@ -256,7 +255,7 @@ async def run_request(args: argparse.Namespace, out: Output, request: LifecycleR
         plan = await workflow.rollout.plan_service_change(request)
         out.document({"event": "plan", **plan.to_json()})
         # Refusals without consent show up later: with their question, or as the error that ends the verb.
-        allowed = consents(args)
+        allowed = consents(args, plan)
         warnings = [refusal.sentence for refusal in plan.refusals if refusal.consent in allowed]
         sentences = [f"{out.mark('warning')} {warning}" for warning in (*warnings, *plan.warnings)]
         out.lines([*(plan.summary or ("Nothing to do.",)), *sentences])

@@ -11,10 +11,7 @@ from corotui.cluster.finding import Finding
 from corotui.console.dialogs import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
-from corotui.console.render.layout import (
-    RenderContext,
-    Row,
-)
+from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import render_network
 from corotui.console.widgets import FormFields
 from corotui.errors import UsageError

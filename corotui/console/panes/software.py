@@ -56,9 +56,7 @@ def _render_node(status: NodeStatus, state: WorkflowState, context: RenderContex
         error = context.text(status.error or "It has not answered.", first=" ") if is_down else []
         return item(about, [Row(spread(name, right, context.measure))], error)
     findings = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node == status.name]
-    told = [
-        finding for finding in findings if finding not in state.packages_missing
-    ]  # planned work, which the title says
+    told = [finding for finding in findings if finding not in state.packages_missing]  # the title says those
     counts = faint(f"{summarize_findings(told)}  ")
     left = StyledLine(name, (f"  {system_summary(status.facts)}", "context"))
     heading = spread(left, StyledLine(counts, render_age(status, context)), context.measure)
