@@ -22,8 +22,8 @@ from corotui.cluster.text import outgoing_text
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 VENV = CHECKOUT / ".venv"
-SMALL_LIBRARY = "tomlkit"
-"""One of corotui's own: whether pip gets it soon shows whether a registry can be reached."""
+SMALL_LIBRARY = "asyncssh"
+"""One that corotui needs and few folders of wheels have: whether pip gets it soon shows if a registry is in reach."""
 _PIP = ("-m", "pip", "--disable-pip-version-check")
 
 
@@ -85,7 +85,8 @@ def _require_registry(python: Path) -> None:
     # RES_OPTIONS: a name server that does not answer is waited for 10 s otherwise, whatever pip is told.
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, wheels)), "RES_OPTIONS": "timeout:2 attempts:1"}
     with tempfile.TemporaryDirectory() as target:
-        words = [str(python), *_PIP, "download", "--retries=0", "--timeout=3", "--dest", target, SMALL_LIBRARY]
+        options = ("--no-deps", "--retries=0", "--timeout=3", "--dest", target)
+        words = [str(python), *_PIP, "download", *options, SMALL_LIBRARY]
         done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
     if "No matching distribution" in done.stderr:
         _stop(1, "pip reaches no package registry: run .ci/package where it does, and bring dist/corotui.pyz here.")
