@@ -1,6 +1,7 @@
 """What the rules of nftables and iptables do with a packet.
 
-A condition that is not understood may or may not hold: None stands for that.
+A condition that is not understood may or may not hold: None stands for that. nft's rules are read as text, not as JSON:
+findings quote them, and the facts and reports that people have stored hold them so.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from ipaddress import ip_network
 from typing import NamedTuple
@@ -55,7 +56,7 @@ class Condition(NamedTuple):
 
     def holds(self, packet: Packet) -> bool | None:
         """Whether the packet meets it; None if that is not known, or depends on the peer."""
-        with suppress(ValueError):  # a name in place of a number, or a set
+        with suppress(ValueError):  # a name in place of a number, or a range of addresses
             holds = self._has_value(packet)
             return holds if holds is None else holds is not self.is_inverted
         return None
@@ -233,17 +234,26 @@ def read_rules(tool: str, line: str) -> tuple[FilterRule, ...]:
     return tuple(_nft_rules(line) if tool == "nftables" else _iptables_rules(line))
 
 
+_WRAPPED = re.compile(r",\n\s*")
+_BESIDE_ELEMENTS = re.compile(r'^elements = | (?:timeout|expires|counter packets|bytes) \w+| comment "[^"]*"')
+
+
 def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
     table: tuple[str, ...] = ()
     chains: dict[str, Chain] = {}
     chain: Chain | None = None
-    for line in map(str.strip, text.split("\n")):
+    sets: dict[str, str] = {}  # nft lists them before the chains of their table
+    for line in map(str.strip, _WRAPPED.sub(", ", text).split("\n")):
         match line.split():
             case ["table", family, name, "{", *_]:
-                table, chains, chain = (family, name), {}, None
+                table, chains, chain, sets = (family, name), {}, None, {}
                 yield family, chains
             case ["chain", name, "{"]:
                 chain = chains[name] = Chain((*table, name))
+            case ["set" | "map", name, "{"]:
+                sets[last_set := f"@{name}"] = "{ }"
+            case ["elements", "=", *_] if sets:
+                sets[last_set] = _BESIDE_ELEMENTS.sub("", line)
             case ["type", "filter", "hook", hook, *rest] if chain:
                 chain.hook, chain.policy = hook, "drop" if "drop;" in rest else "accept"
                 # `device "eth0"` or `devices = { eth0, eth1 }` stands before the priority.
@@ -252,7 +262,8 @@ def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
             case ["}"]:
                 chain = None
             case [first, *_] if chain and first not in ("type", "comment", "#"):
-                chain.rules += read_rules("nftables", line)
+                written_out = " ".join(sets.get(word, word) for word in line.split())
+                chain.rules += (replace(rule, text=line) for rule in read_rules("nftables", written_out))
 
 
 _TOKEN = re.compile(r'"[^"]*"|\{|\}|,|!=|<=|>=|==|<|>|[^\s{},"]+')
@@ -310,6 +321,9 @@ def _nft_conditions(tokens: list[str]) -> Iterator[Condition]:
             case _:
                 yield Condition("")
                 return
+        if "." in rest[:1] or "".join(rest[:2]).removeprefix("!=").startswith("@"):  # several keys, or an unknown set
+            yield Condition("")
+            return
         is_inverted = rest[:1] == ["!="]
         rest = rest[is_inverted:]
         # A set is in braces; nft writes `ct state a,b` without.

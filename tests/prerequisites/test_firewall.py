@@ -107,6 +107,28 @@ def test_rules_that_may_stop_it(rules: tuple[str, ...]) -> None:
     assert not found.certain
 
 
+@pytest.mark.parametrize(
+    ("elements", "rule", "certain"),
+    [
+        ("", "ip saddr @s drop", []),
+        ("192.0.2.1", "ip saddr @s drop", []),
+        (
+            "10.77.0.2 timeout 1h expires 59m1s,\n\t\t\t     10.77.0.3 counter packets 1 bytes 9",
+            "ip saddr @s drop",
+            [True],
+        ),
+        ('"eth0"', "iifname @s drop", [True]),
+        ("5405 : drop", "udp dport vmap @s", [True]),
+        ("udp . 5405", "meta l4proto . th dport @s drop", [False]),
+    ],
+)
+def test_a_named_set_is_looked_into(elements, rule, certain):
+    named = f"\tset s {{\n\t\ttype ipv4_addr\n{elements and f'elements = {{ {elements} }}'}\n\t}}\n\tchain"
+    wall = nft(rule)
+    found = judged(replace(wall, rules=wall.rules.replace("\tchain", named)))
+    assert [(block.certain, block.rule) for block in found] == [(each, rule) for each in certain]
+
+
 def test_a_front_end_that_closes_both_versions_of_ip_is_one_place() -> None:
     made = cluster(*kept_by("ufw", "ufw-0.36.2.txt"))
     for number, node in enumerate(made, 1):
