@@ -153,6 +153,11 @@ def remove_table(name: str) -> str:
     return f"nft delete table inet practice_{name} 2>/dev/null || true\n"
 
 
+ADD_CONDITION = """\
+mkdir -p /run/systemd/system/corosync.service.d
+printf '[Unit]\\nConditionPathExists=/srv/ready\\n' >/run/systemd/system/corosync.service.d/wait.conf
+systemctl daemon-reload
+"""
 DROP_AT_INGRESS = """\
 devices=$(cd /sys/class/net && echo eth* | tr ' ' ,)
 nft -f - <<-END
@@ -523,7 +528,14 @@ FIREWALL_FAULTS = (
     Fault(
         "firewall-peer",
         "the node's firewall drops what comes from the node after it, on link 0",
-        inject_steps=on_node(add_table("peer", "", "input priority 0", "ip saddr $PEER counter drop")),
+        inject_steps=on_node(
+            add_table(
+                "peer",
+                "set banned { type ipv4_addr; elements = { $PEER }; }",
+                "input priority 0",
+                "ip saddr @banned counter drop",
+            )
+        ),
         heal_steps=on_node(remove_table("peer")),
         needs_corosync=False,
         needs_nodes=2,
@@ -772,6 +784,13 @@ DAEMON_FAULTS = (
         "the service corosync is masked on the node",
         inject_steps=on_node(STOP + "systemctl -q mask corosync\n"),
         heal_steps=on_node("systemctl -q unmask corosync"),
+        restarted_nodes=NodeScope.NODE,
+    ),
+    Fault(
+        "unit-condition",
+        "a drop-in lets the service corosync start only where a file exists",
+        inject_steps=on_node(ADD_CONDITION + RESTART),
+        heal_steps=on_node("rm -rf /run/systemd/system/corosync.service.d; systemctl daemon-reload"),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(

@@ -406,7 +406,9 @@ def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) 
     if run(["chroot", str(root), *words], check=False).returncode != 0:
         raise UsageError(f"{shape.user!r} is a user or group of the system itself; take another --user.", changed="")
     rule = "ALL" if shape.password_sudo else "NOPASSWD:ALL"
-    place_file(root, "/etc/sudoers.d/practice", f"{shape.user} ALL=(ALL:ALL) {rule}\n".encode(), 0o440)
+    # PAM's check of the account is a process for each command, and sshd has made that check.
+    rules = f"Defaults !pam_acct_mgmt\n{shape.user} ALL=(ALL:ALL) {rule}\n"
+    place_file(root, "/etc/sudoers.d/practice", rules.encode(), 0o440)
     if shape.password_sudo:
         run(["chroot", str(root), "/usr/sbin/chpasswd"], stdin=f"{shape.user}:{cluster.password}\n")
 

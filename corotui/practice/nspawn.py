@@ -158,6 +158,7 @@ def _arguments(cluster: InstanceRecord, resources: NodeResources) -> list[str]:
         f"--machine={resources.machine}",
         f"--hostname={resources.node}",
         "--capability=all",
+        "--drop-capability=CAP_SYS_TIME",  # its clock is this machine's
         "--console=pipe",
         "--resolv-conf=off",
         "--link-journal=no",

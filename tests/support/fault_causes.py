@@ -70,6 +70,7 @@ CAUSES = {
     "already-running": "already-running node3",
     "port-held": "port-in-use node3",
     "unit-masked": "corosync-masked node3",
+    "unit-condition": "daemon-stopped node3",
     "unit-missing": "corosync-service-missing node3",
     "not-enabled": "not-enabled node3",
     "majority-lost": "daemon-stopped -",
