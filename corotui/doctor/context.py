@@ -21,7 +21,7 @@ from corotui.conf.host import parse_address
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
 from corotui.conf.summary import ConfSummary, summarise
 from corotui.conf.version import Version, version_or_none
-from corotui.doctor.evidence import NodeEvidence
+from corotui.doctor.evidence import NodeEvidence, resolved
 from corotui.facts.model import File, Interface, IpAddress
 from corotui.ring.expected import expected_ring
 from corotui.ring.membership import merge_views
@@ -159,14 +159,9 @@ class DiagnosisContext:
         return node.facts.corosync.authkey if self.reads_authkey(node.name) else None
 
     def resolve(self, address: str, node_name: str) -> tuple[IpAddress, ...]:
-        """The IP addresses that a written address means on a node: itself, or what the node's resolver returned."""
-        if (literal := parse_address(address)) is not None:
-            return (literal,)
+        """The IP addresses that a written address means on the node of that name."""
         node = self.node(node_name)
-        if node is None or not address:
-            return ()
-        own = node.facts.own_name if address in (node.facts.hostname, node.facts.fqdn) else ()
-        return node.facts.resolves.get(address, own)
+        return resolved(node.facts, address) if node else ()
 
     def expected_address(self, name: str, link: int = 0) -> IpAddress | None:
         """The IP address that a node should have on a link; None if it cannot be told.
@@ -183,8 +178,11 @@ def build_context(cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes |
     """Compares the evidence of all nodes, once for all causes. `conf` is the cluster directory's corosync.conf."""
     files = {node.name: node.conf for node in nodes if node.conf is not None}
     release = release_for({node.name: node.facts for node in nodes if node.facts.taken_at}, cluster.install)
-    ring = merge_views([node.view for node in nodes], expected_ring(cluster.nodes, conf, release))
+    views = [node.view for node in nodes]
+    ring = merge_views(views, expected_ring(cluster.nodes, conf, release))
     reference, reference_nodes = choose_reference(conf or None, files, ring.members, release)
+    if conf and reference and reference != conf:  # no daemon has the directory's votes and links
+        ring = merge_views(views, expected_ring(cluster.nodes, reference, release))
     changes = {data: differences(data, reference, release) for data in set(files.values())} if reference else {}
     reference_summary = summarise(reference, release) if reference is not None else ConfSummary()
     own = ((node, find_own_node_id(node, reference_summary)) for node in nodes)

@@ -80,9 +80,11 @@ _CAUSES: tuple[KnownCause, ...] = (
         explains=(LINK_DOWN, "daemon-stopped", "restarts"),
         explains_everywhere=(LINK_MISSING,),
     ),
+    KnownCause(general_checks.disk_full, explains=(start_reasons.STATE,)),
+    KnownCause(general_checks.hangs_by_mtu, explains=("daemon-hung",)),
     KnownCause(partial(general_checks.beside_links, severity=Severity.ERROR)),
     KnownCause(
-        network.answered_by_another, explains=(LINK_DOWN, "silent-drop", PACKET_LOSS), explains_everywhere=(SETTLING,)
+        network.answered_by_another, explains=(LINK_DOWN, "silent-drop"), explains_everywhere=(SETTLING, PACKET_LOSS)
     ),
     # The daemon of a node.
     KnownCause(daemon.unreachable, "error"),
@@ -102,7 +104,8 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(_refuses(*daemon.CONF_REASONS), "reachable", explains=("conf-differs",)),
     KnownCause(_refuses(start_reasons.LIBRARY), "reachable", explains=("corosync-broken",)),
     KnownCause(_refuses(start_reasons.STATE), "reachable", explains=("disk-read-only",)),
-    KnownCause(_refuses(start_reasons.AUTHKEY, start_reasons.LOG), "reachable"),
+    KnownCause(_refuses(start_reasons.AUTHKEY), "reachable", explains=("authkey-differs",)),
+    KnownCause(_refuses(start_reasons.LOG), "reachable"),
     # The network of a node.
     KnownCause(network.silent_ring, explains_everywhere=("daemon-hung",)),
     KnownCause(network.address_gone, "facts.interfaces", explains=(LINK_DOWN,), explains_everywhere=("name-wrong",)),
@@ -110,7 +113,11 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(network.route_missing, "reachable", explains=(LINK_DOWN,)),
     KnownCause(network.way_wrong, "ways", explains=(LINK_DOWN,)),
     KnownCause(network.translated, "facts.firewalls", explains=(LINK_DOWN,)),
-    KnownCause(network.queue_drops, "queues", explains=(LINK_DOWN, PACKET_LOSS, "silent-drop", SETTLING, "link-flaps")),
+    KnownCause(
+        network.queue_drops,
+        "queues",
+        explains=(LINK_DOWN, PACKET_LOSS, "silent-drop", SETTLING, "link-flaps", "daemon-hung"),
+    ),
     KnownCause(network.firewall_closed, explains=(LINK_DOWN,)),
     KnownCause(network.firewall_rules, explains=(LINK_DOWN,)),
     # The files of a node, and what may only follow from them.
@@ -124,6 +131,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(daemon.directory_unusable, "facts.root", explains=("disk-read-only",)),
     KnownCause(daemon.stopped, "is_down"),
     # What gets lost between the nodes, and the ring as a whole.
+    KnownCause(quorum.paused_meanwhile, "runs", explains=(PACKET_LOSS, LINK_DOWN), explains_everywhere=(SETTLING,)),
     KnownCause(packets.link_missing),
     KnownCause(
         packets.packets_lost, explains=(LINK_DOWN, SETTLING, "retransmits"), explains_everywhere=(ANSWER_UNUSABLE,)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from corotui.conf.host import parse_address
 from corotui.facts.daemons import DaemonProcess, Service
-from corotui.facts.model import NodeFacts
+from corotui.facts.model import IpAddress, NodeFacts
 from corotui.ring.model import NodeView
 from corotui.ring.node_report import KnetCounters, NodeReport
 from corotui.ring.pacemaker import Pacemaker
@@ -44,13 +45,13 @@ class NodeEvidence:
     processes: tuple[DaemonProcess, ...] = ()
     """Corosync's processes that are daemons of this node."""
     journal: tuple[str, ...] = ()
-    """Lines of the last 30 minutes without control characters, oldest first."""
+    """The last lines without control characters, oldest first; of 30 minutes where corosync runs."""
     log: tuple[str, ...] = ()
     """The last lines of corosync's own log file, without control characters, oldest first."""
     refused_logs: tuple[str, ...] = ()
     """Log files that were not read, as "PATH: why"."""
     drop_ins: tuple[str, ...] = ()
-    """Files of the operator that change corosync's unit; empty where corosync runs."""
+    """Files of the operator that change corosync's unit, as "PATH: SETTINGS"."""
     conf_test: ConfTest | None = None
     """None where `corosync -t` did not run."""
     directories: Mapping[str, str] = field(default_factory=dict)
@@ -76,6 +77,10 @@ class NodeEvidence:
     """Address in its corosync.conf -> the hardware address that answers for it."""
     queues: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     """Interface -> how many packets its queue has sent, and how many it has dropped."""
+    filtered: tuple[str, ...] = ()
+    """Interfaces with a place for filters of tc, which may drop any packet."""
+    has_ipsec: bool = False
+    """Whether IPsec has a say in what the node sends."""
     scheduling_policy: int | None = None
     """How the kernel schedules the daemon, as in sched(7): 0 as any program, 2 realtime; None where unknown."""
     qdevice: QdeviceReport | None = None
@@ -160,3 +165,11 @@ class NodeEvidence:
         """The node's corosync.conf, byte for byte; None where there is none."""
         text = self.facts.corosync.conf
         return None if text is None else text.encode("latin-1")
+
+
+def resolved(facts: NodeFacts, address: str) -> tuple[IpAddress, ...]:
+    """The IP addresses that a written address means on a node: itself, or what the node's resolver returned."""
+    if (literal := parse_address(address)) is not None:
+        return (literal,)
+    own = facts.own_name if address and address in (facts.hostname, facts.fqdn) else ()
+    return facts.resolves.get(address, own)

@@ -16,10 +16,10 @@ from corotui.cluster.model import Cluster
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.document import conf_nodes
 from corotui.conf.document import parse as parse_conf
-from corotui.doctor.evidence import ConfTest, NodeEvidence
+from corotui.doctor.evidence import ConfTest, NodeEvidence, resolved
 from corotui.errors import CorotuiError, NodeUnreachableError
 from corotui.facts.gather import gather_facts
-from corotui.facts.model import NodeFacts
+from corotui.facts.model import IpAddress, NodeFacts
 from corotui.messages import says
 from corotui.messages.start_reasons import causal_lines
 from corotui.network.probing.observe import SizeTrial, try_full_size
@@ -41,6 +41,7 @@ NOT_YET = "It has not answered yet."
 """The error of a node that has not answered while all others have."""
 INTERVAL = 4.0
 """Seconds between the first two looks. knet sends a ping on each link about once a second."""
+_MAX_WAYS = 64  # nodes to which the way is asked
 _PATIENCE = 6.0
 """Seconds that a node has to answer at a further look. The query of a corosync that hangs takes 5."""
 
@@ -165,9 +166,11 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
     """The evidence of one node. In its view members have the names that it knows itself."""
     async with all_or_first_error() as group:
         asked = group.create_task(fetch_report(shell))
-        gathered = group.create_task(_facts(shell, names))
         answered = group.create_task(SCRIPT.run(shell))
-    report, facts, sections = asked.result(), gathered.result(), answered.result()
+        facts = await _facts(shell, names)
+        ways = _ways_to_ask(facts)
+        routes = await _routes(shell, ways.values())
+    report, sections = asked.result(), answered.result()
 
     def section(name: str) -> OutputSection:
         return sections.get(name, MISSING_SECTION)
@@ -184,14 +187,16 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         journal=daemon_log(section("journal")),
         log=daemon_log(section("log")),
         refused_logs=log_lines(section("log-refused")),
-        drop_ins=tuple(path for path in section("drop-ins").text.split() if path.startswith("/etc/")),
+        drop_ins=log_lines(section("drop-ins")),
         conf_test=conf_test(section("test")),
         directories=directories(section("directories")),
         counters=knet_counters(report.stats),
-        routes=refused_routes(section("routes")),
-        ways=match_lines(_WAY, section("routes")),
-        neighbours=neighbours(section("routes")),
+        routes=refused_routes(routes, [*ways]),
+        ways=match_lines(_WAY, routes),
+        neighbours={ip: mac for ip, mac in match_lines(_NEIGHBOUR, routes).items() if ip in ways},
         queues=queues(section("queues")),
+        filtered=tuple(_FILTERED.findall(section("queues").text)),
+        has_ipsec="\tdir out " in section("ipsec").text,
         scheduling_policy=next((process.scheduling_policy for process in processes), None),
         qdevice=parse_qdevice(shell.node, sections),
         hung=tuple(dict.fromkeys((*facts.hung, *hung))),
@@ -205,6 +210,32 @@ async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
         return await gather_facts(shell, names=names)
     except CorotuiError:
         return NodeFacts("", 0.0)
+
+
+def _ways_to_ask(facts: NodeFacts) -> dict[str, str]:
+    """Each address in a node's corosync.conf -> what `ip route get` is asked for it.
+
+    corosync sends from the node's own address on the link, and `ip rule` may choose another table for that source.
+    """
+    links: dict[int, list[IpAddress]] = {}
+    for node in conf_nodes(parse_conf((facts.corosync.conf or "").encode("latin-1")))[:_MAX_WAYS]:
+        for link, text in node.addresses.items():
+            links.setdefault(link, []).extend(resolved(facts, text))
+    own = {address.ip for _, address in facts.addresses()}
+    return {
+        str(ip): f"{ip}{next((f' from {each}' for each in ips if each in own and each.version == ip.version), '')}"
+        for ips in links.values()
+        for ip in ips
+    }
+
+
+async def _routes(shell: Shell, questions: Iterable[str]) -> str:
+    """The neighbours, then the answer to each question. An answer names its address, a refusal its line's number."""
+    lines = "".join(["neigh\n", *(f"route get {question}\n" for question in questions)])
+    try:
+        return (await shell.run("ip -force -batch - 2>&1", stdin=lines.encode(), timeout=5.0)).text
+    except CorotuiError:
+        return ""
 
 
 def _names_to_resolve(cluster: Cluster, conf: bytes | None) -> tuple[str, ...]:
@@ -247,7 +278,12 @@ logs() { log_of "$logfile" /var/log/corosync/corosync.log /var/log/cluster/coros
 SCRIPT = FramedScript(
     LOG_FUNCTIONS
     + r"""
-journal() { most_lines=150 && recent_log 1800000 short-iso | tail -n 150; }
+# Half an hour of a daemon that runs. Why one does not run stands at its last start, which may be a month ago.
+journal() {
+    most_lines=150 age=2592000000
+    [ -z "$corosync_pids" ] || age=1800000
+    recent_log $age short-iso | tail -n 150
+}
 directories() {
     # corosync opens the file whatever to_logfile says.
     log_directory= written=
@@ -272,21 +308,20 @@ test_conf() {
     *) return 125 ;;
     esac
 }
-# One process answers for all. An answer names its address, a refusal the number of the line that asked.
-routes() {
-    [ -n "$addresses" ] || return
-    echo "neighbours" $addresses
-    { echo neigh && printf 'route get %s\n' $addresses; } | ip -force -batch - 2>&1
+# What an operator has added to the unit. Only limits and conditions keep their values: others may hold a secret.
+drop_ins() {
+    limits='Assert|Binds|Capab|Cond|Inacc|IPAddr|Limit|Memory|Network|Private|Protect|ReadO|Requi|Restrict|Tasks|User'
+    own='corosync.service.d/*.conf'
+    for file in /etc/systemd/system/service.d/*.conf /etc/systemd/system*/$own /run/systemd/system*/$own; do
+        [ -f "$file" ] || continue
+        echo "$file: $(sed -En "/^[A-Z][A-Za-z]*=/{ /^($limits)/!s/=.*//; p; }" "$file" | paste -sd ' ')"
+    done
 }
-queues() { limit 3 tc -s qdisc; }
-addresses=$(beginning /etc/corosync/corosync.conf |
-    sed -n 's/^[[:space:]]*ring[0-7]_addr[[:space:]]*:[[:space:]]*\([0-9a-fA-F:.]\{1,\}\)[[:space:]]*$/\1/p' |
-    head -n 16)
 section test test_conf
 section directories directories
-[ -n "$corosync_pids" ] || section drop-ins limit 3 systemctl show corosync --value -p DropInPaths
-section routes routes
-section queues queues
+section drop-ins drop_ins
+section queues limit 3 tc -s qdisc
+section ipsec ip xfrm policy
 # After the test: what it finds may go to the journal only.
 section journal journal
 section log logs
@@ -306,6 +341,7 @@ _NEIGHBOUR = re.compile(r"([0-9A-Fa-f:.]{2,45}) .*\blladdr ([0-9a-f:]{17}).*")
 _QUEUE = re.compile(
     r"^qdisc \S+ \S+ dev (\S{1,15}) root .*\n Sent \d+ bytes (\d{1,19}) pkt \(dropped (\d{1,19}),", re.MULTILINE
 )
+_FILTERED = re.compile(r"^qdisc (?:ingress|clsact) \S+ dev (\S{1,15})", re.MULTILINE)
 _WAY = re.compile(r"(?:local )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
 
 
@@ -351,17 +387,10 @@ def directories(section: OutputSection) -> dict[str, str]:
     return {pair[1]: pair[0] for pair in pairs if len(pair) == 2 and pair[0] in ("ok", "missing", "read-only", "full")}
 
 
-def refused_routes(section: OutputSection) -> dict[str, str]:
-    """Address -> why the kernel sends nothing there."""
-    asked = section.text.partition("\n")[0].split()
-    refused = ((int(match[2]) - 1, match[1]) for match in _NO_ROUTE.finditer(section.text))
-    return {asked[number]: why for number, why in refused if 0 < number < len(asked)}
-
-
-def neighbours(section: OutputSection) -> dict[str, str]:
-    """Address of the ring -> the hardware address that answers for it."""
-    asked = section.text.partition("\n")[0].split()
-    return {address: mac for address, mac in match_lines(_NEIGHBOUR, section).items() if address in asked}
+def refused_routes(text: str, asked: Sequence[str]) -> dict[str, str]:
+    """Address -> why the kernel sends nothing there. The questions begin in the second line."""
+    refused = {int(match[2]): match[1] for match in _NO_ROUTE.finditer(text)}
+    return {address: refused[line] for line, address in enumerate(asked, 2) if line in refused}
 
 
 def queues(section: OutputSection) -> dict[str, tuple[int, int]]:
@@ -369,6 +398,6 @@ def queues(section: OutputSection) -> dict[str, tuple[int, int]]:
     return {match[1]: (int(match[2]), int(match[3])) for match in _QUEUE.finditer(section.text)}
 
 
-def match_lines(pattern: re.Pattern[str], section: OutputSection) -> dict[str, str]:
+def match_lines(pattern: re.Pattern[str], text: str) -> dict[str, str]:
     """First group -> second group, of each line that a pattern matches whole."""
-    return {match[1]: match[2].strip() for line in lines_of(section.text) if (match := pattern.fullmatch(line))}
+    return {match[1]: match[2].strip() for line in lines_of(text) if (match := pattern.fullmatch(line))}

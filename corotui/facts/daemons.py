@@ -36,7 +36,7 @@ class Service:
     exit_status: int | None = None
     """Exit code of its last run (exec/util.h), or the number of the signal that ended it; None with SysV."""
     result: str = ""
-    """How it ended last: success, exit-code, signal, timeout, core-dump; "" with SysV."""
+    """How it ended last: success, exit-code, signal, timeout, core-dump, oom-kill; "" with SysV."""
     main_pid: int = 0
     """0 where no process runs."""
     is_queued: bool = False
@@ -57,7 +57,7 @@ class Service:
     @property
     def exit_code(self) -> int | None:
         """Exit code of its last run, None where a signal ended it."""
-        return None if self.result in ("signal", "core-dump") else self.exit_status
+        return None if self.result in ("signal", "core-dump", "oom-kill") else self.exit_status
 
     @property
     def is_changing(self) -> bool:

@@ -52,10 +52,18 @@ def test_the_directory_of_the_log_file_is_looked_at_whatever_to_logfile_says(tmp
     assert gather.directories(_asked(tmp_path, conf)["directories"])[f"{tmp_path}/gone"] == "missing"
 
 
+def test_of_a_drop_in_only_limits_keep_their_values(tmp_path):
+    file = tmp_path / "system" / "corosync.service.d" / "own.conf"
+    file.parent.mkdir(parents=True)
+    file.write_text("[Service]\nEnvironment=A=5ecret \\\n5ecret\nLimitNOFILE=12\n# ProtectHome=yes\n")
+    assert gather.log_lines(_asked(tmp_path, "")["drop-ins"]) == (f"{file}: Environment LimitNOFILE=12",)
+
+
 def _asked(tmp_path: Path, conf: str) -> Mapping[str, OutputSection]:
     """What the script prints on this machine with that corosync.conf, and the programs in `tmp_path`."""
     (tmp_path / "corosync.conf").write_text(conf)
     script = SCRIPT.script.text.replace("/etc/corosync/corosync.conf", str(tmp_path / "corosync.conf"))
+    script = script.replace("/etc/systemd", str(tmp_path)).replace("/run/systemd/system*", "/none")
     mark = new_sentinel()
     done = subprocess.run(
         ["sh", "-s"],

@@ -511,14 +511,36 @@ async def test_a_refused_line_of_another_file_is_corrected_there(nodes: Nodes) -
     assert "uidgid.d/x on node3" in (await only_error(nodes)).remedies[0].title
 
 
-async def test_a_unit_that_somebody_hardened_is_not_simply_started_again(nodes: Nodes) -> None:
+FAILED = "Failed to start corosync.service - Corosync Cluster Engine."
+
+
+@pytest.mark.parametrize(
+    ("status", "logged", "setting", "why"),
+    [
+        (17, (), "ProtectSystem=strict", "could not write its lock file"),
+        (15, ("knet_handle_new failed: Too many open files (24)", FAILED), "LimitNOFILE=12", "its transport"),
+        (217, ("Failed at step USER spawning /usr/sbin/corosync: No such process", FAILED), "User=x", "a user"),
+        (0, ("Control process exited, code=exited, status=1/FAILURE", FAILED), "ExecStartPre", ""),
+        (0, ("Corosync skipped, unmet condition check ConditionKernelCommandLine=!nocluster",), "", "A condition"),
+        (0, ("Dependency failed for corosync.service - Corosync Cluster Engine.",), "", "this unit needs"),
+    ],
+)
+async def test_a_unit_that_cannot_start_is_not_simply_started_again(nodes, status, logged, setting, why):
+    remove_from_ring(nodes)
+    node = nodes["node3"]
+    node.stopped(active="failed", result="exit-code", status=status)
+    node.doctor["journal"] = (0, "\n".join(map(JOURNAL.format, logged)))
+    node.doctor["drop-ins"] = (0, setting and f"/etc/systemd/system/corosync.service.d/own.conf: {setting}")
+    finding = await only_error(nodes)
+    assert (finding.code, finding.chosen_remedies, why in finding.why) == ("daemon-stopped", (), True)
+    assert all(text in str(finding.evidence) for text in (*logged[:1], setting))
+
+
+async def test_a_drop_in_that_restricts_nothing_is_not_blamed(nodes):
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="exit-code", status=17)
-    nodes["node3"].doctor["drop-ins"] = (0, "/etc/systemd/system/corosync.service.d/hardening.conf\n")
-    finding = await only_error(nodes)
-    assert (finding.code, finding.why) == ("daemon-stopped", "corosync could not write its lock file.")
-    assert not finding.chosen_remedies
-    assert "hardening.conf" in finding.remedies[0].manual
+    nodes["node3"].doctor["drop-ins"] = (0, "/etc/systemd/system/corosync.service.d/own.conf: Restart RestartSec")
+    assert (await only_error(nodes)).chosen_remedies
 
 
 async def test_an_older_configuration(nodes: Nodes) -> None:
@@ -619,7 +641,9 @@ async def test_a_pause_is_as_old_as_the_clock_of_its_node_says(nodes: Nodes, ago
     text += f"\nstats.schedmiss.0.delay (flt) = 16351.885742\nstats.schedmiss.0.timestamp (u64) = {at}"
     node.ring["stats"] = (code, text)
     node.doctor["journal"] = (0, "")
-    assert [found.code for found in await findings(nodes)] == codes
+    found = await findings(nodes)
+    assert [finding.code for finding in found] == codes
+    assert not found[-1].chosen_remedies, "no clock is made to jump below a running ring"
 
 
 async def test_an_unknown_cause_shows_the_log(nodes: Nodes) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import product
 
 import pytest
 
@@ -89,6 +90,34 @@ async def test_a_rule_at_any_hook_on_the_way_is_the_host_s_own(nodes: Nodes, hoo
     nodes["node3"].hears(node1=False, node2=False)
     found = await findings(nodes)
     assert [(finding.code, finding.node) for finding in found] == [(code, "node3")]
+
+
+@pytest.mark.parametrize("doubt", ["", "meta mark", "IPsec", "filters of tc", "IPAddressDeny"])
+async def test_the_network_is_blamed_for_certain_only_where_both_ends_are_innocent(nodes, doubt):
+    for name, peer in (("node2", "node3"), ("node3", "node2")):
+        nodes[name].disconnect(peer[-1])
+        nodes[name].hears(node1=True, **{peer: False})
+    node = nodes["node3"]
+    match doubt:
+        case "meta mark":
+            node.facts["nftables"] = drop("input priority filter", "meta mark 0x00000007")
+        case "IPsec":
+            node.doctor["ipsec"] = (0, "src 0.0.0.0/0 dst 10.77.3.2/32 \n\tdir out action block priority 0 \n")
+        case "filters of tc":
+            node.doctor["queues"] = (0, "qdisc clsact ffff: dev eth0 parent ffff:fff1 \n")
+        case "IPAddressDeny":
+            node.doctor["drop-ins"] = (0, "/etc/systemd/system/service.d/all.conf: IPAddressDeny=any")
+    first = (await findings(nodes))[0]
+    assert (first.code, first.certain, doubt in first.what) == ("silent-drop", not doubt, True)
+
+
+async def test_the_way_to_a_name_is_asked_from_the_address_that_corosync_sends_from(nodes):
+    cut_off(nodes)
+    for node, number in product(nodes.values(), "13"):
+        node.conf(f"ring0_addr: 10.77.3.{number}", f"ring0_addr: node{number}")
+    nodes["node3"].routes = "10.77.3.1 from 10.77.3.3 dev tun0 uid 0 "
+    assert (await findings(nodes, conf=conf_of(nodes["node1"])))[0].code == "route-wrong"
+    assert any(b"route get 10.77.3.1 from 10.77.3.3\n" in request.stdin for request in nodes["node3"].requests)
 
 
 async def test_a_queue_that_drops_is_the_host_s_own(nodes: Nodes) -> None:

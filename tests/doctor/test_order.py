@@ -141,14 +141,15 @@ async def test_a_program_on_the_port_of_the_second_link_is_named(nodes: Nodes) -
     assert "link-down" not in [finding.code for finding in others]
 
 
-async def test_an_mtu_that_differs_comes_before_the_daemon_that_hangs_by_it(nodes: Nodes) -> None:
+async def test_a_daemon_that_hangs_by_an_mtu_is_not_restarted(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[name] = (124 if name == "cmap" else 125, "")
     node.change("facts", "addresses", "mtu 1500", "mtu 9000")
-    found = await findings(nodes)
-    assert [finding.code for finding in found][:2] == ["mtu-differs", "daemon-hung"]
+    first, *others = await findings(nodes)
+    assert (first.code, "node3 hangs" in first.why) == ("mtu-differs", True)
+    assert not any(finding.chosen_remedies for finding in (first, *others))
 
 
 @pytest.mark.parametrize(
@@ -235,12 +236,9 @@ async def test_a_daemon_without_realtime_priority(nodes: Nodes) -> None:
 @pytest.mark.parametrize("answer", ["Network is unreachable", "Invalid argument"])
 async def test_a_node_without_a_route_to_the_others(nodes: Nodes, answer: str) -> None:
     cut_off(nodes)
-    nodes["node3"].doctor["routes"] = (
-        0,
-        (
-            f"neighbours 10.77.3.1 10.77.3.2 10.77.3.3\nRTNETLINK answers: {answer}\nCommand failed -:2\n"
-            f"RTNETLINK answers: {answer}\nCommand failed -:3\nlocal 10.77.3.3 dev lo src 10.77.3.3 uid 0"
-        ),
+    nodes["node3"].routes = (
+        f"RTNETLINK answers: {answer}\nCommand failed -:2\n"
+        f"RTNETLINK answers: {answer}\nCommand failed -:3\nlocal 10.77.3.3 dev lo src 10.77.3.3 uid 0"
     )
     [found] = await findings(nodes)
     assert (found.code, found.node, found.certain) == ("route-missing", "node3", True)
@@ -251,12 +249,9 @@ async def test_packets_that_a_node_sends_elsewhere_are_its_own_fault(nodes: Node
     cut_off(nodes)
     for node in nodes.values():
         node.hears(node1=False, node2=False, node3=False)
-    nodes["node3"].doctor["routes"] = (
-        0,
-        (
-            "10.77.3.1 dev tun0 src 10.8.0.6 uid 0 \n    cache \n10.77.3.2 dev tun0 src 10.8.0.6 uid 0 \n"
-            "local 10.77.3.3 dev lo src 10.77.3.3 uid 0 "
-        ),
+    nodes["node3"].routes = (
+        "10.77.3.1 dev tun0 src 10.8.0.6 uid 0 \n    cache \n10.77.3.2 dev tun0 src 10.8.0.6 uid 0 \n"
+        "local 10.77.3.3 dev lo src 10.77.3.3 uid 0 "
     )
     [found] = await findings(nodes)
     assert (found.code, found.node, found.certain) == ("route-wrong", "node3", True)
@@ -269,14 +264,14 @@ async def test_a_container_network_with_the_address_of_another_node(nodes: Nodes
         "7: docker0: <BROADCAST,UP,LOWER_UP> mtu 9 state UP \\    link/ether 02:42:00:00:00:01 brd ff:ff:ff:ff:ff:ff\n"
         "7: docker0    inet 10.77.3.1/24 scope global docker0\n"
     )
-    nodes["node3"].doctor["routes"] = (0, "local 10.77.3.1 dev lo src 10.77.3.1 uid 0 ")
+    nodes["node3"].routes = "local 10.77.3.1 dev lo src 10.77.3.1 uid 0 "
     [found] = await findings(nodes)
     assert (found.code, found.node) == ("address-twice", "node3")
     assert "docker0" in found.what
 
 
 async def test_a_link_that_works_says_nothing_of_routes(nodes: Nodes) -> None:
-    nodes["node3"].doctor["routes"] = (0, "10.77.3.1 dev tun0 src 10.8.0.6 uid 0 ")
+    nodes["node3"].routes = "10.77.3.1 dev tun0 src 10.8.0.6 uid 0 "
     assert not await findings(nodes)
 
 
@@ -297,12 +292,10 @@ async def test_a_port_that_a_container_publishes(nodes: Nodes) -> None:
 async def test_a_machine_that_took_the_address_of_a_node(nodes: Nodes) -> None:
     cut_off(nodes)
     for name in ("node1", "node2"):
-        nodes[name].doctor["routes"] = (
-            0,
-            (
-                "neighbours 10.77.3.1 10.77.3.2 10.77.3.3\n10.77.3.3 dev eth0 lladdr 52:54:00:aa:bb:cc REACHABLE\n"
-                "10.77.3.1 dev eth0 lladdr 02:c0:00:03:00:01 STALE"
-            ),
+        nodes[
+            name
+        ].routes = (
+            "10.77.3.3 dev eth0 lladdr 52:54:00:aa:bb:cc REACHABLE\n10.77.3.1 dev eth0 lladdr 02:c0:00:03:00:01 STALE"
         )
     [found] = await findings(nodes)
     assert (found.code, found.node) == ("address-twice", "node3")
@@ -312,12 +305,17 @@ async def test_a_machine_that_took_the_address_of_a_node(nodes: Nodes) -> None:
 async def test_a_clone_with_the_network_card_of_another_node(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node2"].change("facts", "addresses", "02:c0:00:03:00:02", "02:c0:00:03:00:03")
-    said = "neighbours 10.77.3.2 10.77.3.3\n10.77.3.3 dev eth0 lladdr 02:c0:00:03:00:03 REACHABLE"
-    nodes["node1"].doctor["routes"] = (0, said)
+    said = "10.77.3.3 dev eth0 lladdr 02:c0:00:03:00:03 REACHABLE"
+    nodes["node1"].routes = said
     nodes["node3"].error = NodeUnreachableError("no answer", node="node3", stage="connect")
     first, second = await findings(nodes)
     assert (first.code, second.code) == ("mac-twice", "node-unreachable")
     assert "node3 and node2" in first.what
+
+
+async def test_a_clone_is_named_while_its_links_are_up(nodes):
+    nodes["node2"].change("facts", "addresses", "02:c0:00:03:00:02", "02:c0:00:03:00:03")
+    assert codes(await findings(nodes)) == [("mac-twice", "node3")]
 
 
 @pytest.mark.parametrize(("pings", "seen"), [(40, []), (4000, ["path-mtu-small"])])
@@ -465,6 +463,32 @@ async def test_a_membership_that_changes_because_packets_get_lost(nodes: Nodes) 
     assert (found.code, found.node, found.severity) == ("packet-loss", "node3", Severity.ERROR)
 
 
+async def test_a_node_that_loses_some_packets_of_one_peer_and_all_of_another_has_one_fault(nodes):
+    cut_off(nodes)
+    nodes["node1"].answered(node2=4, node3=0)
+    nodes["node2"].answered(node1=4, node3=2)
+    nodes["node3"].answered(node1=0, node2=2)
+    assert codes(await findings(nodes)) == [("packet-loss", "node3")]
+
+
+async def test_pings_that_a_paused_daemon_misses_are_no_loss_on_the_way(nodes):
+    cut_off(nodes)
+    for node in nodes.values():
+        node.answered(**{peer: 2 if "node3" in (node.node, peer) else 4 for peer in nodes})
+    at = int(time.time() + 3600) * 1000  # the looks take no time here
+    nodes["node3"].later += f"\nstats.schedmiss.0.delay (flt) = 5565.7\nstats.schedmiss.0.timestamp (u64) = {at}"
+    [found] = await findings(nodes)
+    assert (found.code, found.node, found.severity) == ("scheduling-pause", "node3", Severity.ERROR)
+
+
+@pytest.mark.parametrize(("age", "seen"), [(5, []), (25, [("path-mtu-small", "node3")])])
+async def test_a_daemon_that_finds_the_size_of_no_link(nodes, age, seen):
+    nodes["node3"].facts["processes"] = f"corosync 38796 S 1 since={time.time() - age:.0f} policy=2 in= corosync"
+    nodes["node3"].change("ring", "stats", "mtu (u32) = 1397", "mtu (u32) = 469")
+    nodes["node3"].ring["stats"] = (0, re.sub(r"(tx_ping_packets .* =) \d+", r"\1 20", nodes["node3"].ring["stats"][1]))
+    assert codes(await findings(nodes)) == seen
+
+
 @pytest.mark.parametrize(("seconds", "is_recent"), [(5, True), (600, False)])
 async def test_a_late_token_is_worth_a_second_look(nodes: Nodes, seconds: int, *, is_recent: bool) -> None:
     code, text = nodes["node1"].doctor["journal"]
@@ -528,6 +552,11 @@ async def test_votes_that_no_file_gives_are_the_cause(nodes: Nodes) -> None:
     assert "The ring has no quorum: 2 of 3 nodes, 3 votes needed" in first.why
     assert first.remedies[0].commands == ("corosync-cfgtool -R",)
     assert "daemon-stopped" in [finding.code for finding in others]
+
+
+async def test_votes_that_only_the_directory_s_file_has_are_not_missing_in_the_ring(nodes):
+    conf = conf_of(nodes["node1"]).replace(b"nodeid: 1", b"nodeid: 1\n quorum_votes: 3")
+    assert codes(await findings(nodes, conf=conf)) == [("conf-not-applied", None)]
 
 
 async def test_a_node_that_waits_for_another_says_for_whom(nodes: Nodes) -> None:

@@ -49,6 +49,8 @@ class RecordedNode(FakeShell):
         """Of its clock."""
         self.full_size = ""
         """What it says of packets of full size that it was told to send."""
+        self.routes = ""
+        """What `ip` says of its neighbours, and of the way to each address of the ring."""
         self.scripts: list[str] = []
 
     def _answer(self, request: Request) -> Reply:
@@ -57,6 +59,8 @@ class RecordedNode(FakeShell):
         assert request.stdin is not None
         if "full-size" in request.command:
             return Reply(self.full_size.encode())
+        if "ip -force" in request.command:
+            return Reply(self.routes.encode())
         which, mark = self._which(request.command, request.stdin.decode())
         self.scripts.append(which)
         if which == "facts":

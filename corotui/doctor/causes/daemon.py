@@ -28,8 +28,8 @@ from corotui.doctor.context import DiagnosisContext, logged_at, summarise_conf_o
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import STATS, ended_just_now
 from corotui.errors import AFTER_SILENCE
-from corotui.messages import find_message, last_line, says, start_reasons
-from corotui.messages.start_reasons import Reason, match_reason
+from corotui.messages import explain_line, find_message, last_line, says, start_reasons
+from corotui.messages.start_reasons import Reason, causal_lines, match_reason
 from corotui.network.names import correct_names_remedy
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.prerequisites.packages import bring_library, reinstall_corosync
@@ -46,8 +46,19 @@ _STATES = {
 }
 _UNUSABLE = frozenset({"masked", "not-found", "bad-setting", "error"})
 """States of a unit that systemd cannot start (LoadState, systemctl(1))."""
-_ENDS = ("process-killed", "process-dumped", "shut-down-by-sysadmin", "exiting-normally")
+_NOT_TRIED = ("condition-unmet", "dependency-failed")
+_OF_SYSTEMD = (*_NOT_TRIED, "step-failed", "start-timeout", "oom-killed")
+_ENDS = (
+    *_OF_SYSTEMD,
+    "process-killed",
+    "process-dumped",
+    "process-exited",
+    "shut-down-by-sysadmin",
+    "exiting-normally",
+)
 """Keys of the messages that say how a daemon ended, the most telling first."""
+_RESTRICTS = re.compile(r"=|Exec|^\S+[^:]$")
+"""Matches a drop-in with a limit, a condition or a command, or of which a report has the name alone."""
 _PLACE = re.compile(r"(corosync\.conf:\d+)")
 _FILE = re.compile(r"/etc/corosync/[^\s:]+")
 CONF_REASONS = (start_reasons.CONF, start_reasons.NODELIST, start_reasons.VERSION)
@@ -95,7 +106,7 @@ def not_installed(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
     evidence = [Evidence("no program named corosync", node.name, "command -v corosync")]
     if node.unit.load == "not-found":
         evidence.append(Evidence("no corosync.service", node.name, "systemctl show corosync"))
-    manual = "Run `corotui apply`, or use the step Install of the console."
+    manual = "Run `corotui apply`, or use the step Software of the console."
     yield Finding(
         Severity.ERROR,
         "not-installed",
@@ -268,7 +279,10 @@ def service_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
 
 
 def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`daemon-stopped`: corosync is installed and does not run, though its files would let it start."""
+    """`daemon-stopped`: corosync is installed and does not run, though its files would let it start.
+
+    No start is offered where the last one failed at the unit: by a condition, another unit, or the operator's settings.
+    """
     if not node.view.corosync_version or node.unit.load in _UNUSABLE or find_start_failure(node) is not None:
         return
     evidence = [Evidence("no corosync of root runs", node.name, "/proc")]
@@ -276,20 +290,27 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
         evidence.append(Evidence(_describe_unit(node), node.name, "systemctl show corosync"))
     if node.conf_test is not None and node.conf_test.code == 0:
         evidence.append(Evidence("its configuration is accepted", node.name, "corosync -t"))
-    if ended := _exit_line(node, context.node_ids.get(node.name)):
-        evidence.append(Evidence(ended, node.name, "journal"))
-    reason = find_message(f"exit {node.unit.exit_code}") if node.unit.has_failed else None
-    if reason is not None and reason.findings:
-        reason = None  # its own finding would say so, if that were still true
+    lines = _since_start(node, context.node_ids.get(node.name))
+    ended = next((line for key in _ENDS if (line := last_line(lines, key))), "")
+    # A reason that corosync logged is over: else its own finding would stand here.
+    never_ran = bool(last_line(lines, "failed-to-start", *_NOT_TRIED)) and not _last_reason(node.journal)
+    reason = find_message(f"exit {node.unit.exit_code}") if node.unit.has_failed and node.unit.exit_code else None
+    if said := explain_line(ended, lambda message: message.key in _OF_SYSTEMD):
+        reason = said.message
+    elif reason and reason.findings and not never_ran:
+        reason = None
+    logged = (*(causal_lines(lines)[:2] if never_ran else ()), ended)
+    evidence += [Evidence(line, node.name, "journal") for line in dict.fromkeys(logged) if line]
     remedy = remedies.start(context, node)
-    if reason and node.drop_ins:
-        listed = format_list(node.drop_ins)
-        evidence.append(Evidence(f"its unit is changed by {listed}", node.name, "systemctl cat corosync"))
-        manual = f"See whether settings of {listed} keep it from its files, such as ProtectSystem. Correct them, then "
+    is_held = says(ended, *_NOT_TRIED) and CONF_PATH not in ended  # Debian 12 starts no corosync without that file
+    if is_held or ((never_ran or reason) and any(map(_RESTRICTS.search, node.drop_ins))):
+        evidence += unit_changes(node)
+        files = format_list([line.partition(": ")[0] for line in node.drop_ins]) or "what it names"
+        manual = f"`systemctl status corosync` there tells of the last start. Correct {files}, then "
         manual += "`systemctl daemon-reload` and `corotui start`."
         remedy = Remedy(f"correct the service of corosync on {node.name}", node.name, manual=manual)
-    how = "is stopped"
-    if node.unit.result in ("signal", "core-dump"):
+    how = "did not start" if never_ran else "is stopped"
+    if not never_ran and node.unit.result in ("signal", "core-dump", "oom-kill"):
         how = "was killed" if node.unit.exit_status in (9, 15) else "crashed"  # signal(7)
     yield Finding(
         Severity.ERROR,
@@ -312,14 +333,19 @@ def _describe_unit(node: NodeEvidence) -> str:
     return f"{text}, last exit code {unit.exit_code}" if unit.exit_code else text
 
 
-def _exit_line(node: NodeEvidence, node_id: int | None) -> str:
-    """The log line that says how the daemon ended, "" for none. All nodes log that one was shut down, by its id."""
+def unit_changes(node: NodeEvidence) -> list[Evidence]:
+    """What the operator's own files change in corosync's unit."""
+    return [Evidence(f"its unit is changed by {line}", node.name, "systemctl cat corosync") for line in node.drop_ins]
+
+
+def _since_start(node: NodeEvidence, node_id: int | None) -> list[str]:
+    """The lines of the journal since the last start. All nodes log that one was shut down: only its own line stays."""
     own = f"Node {node_id} was"
     lines = [
         line for line in node.journal[-40:] if node_id is None or own in line or not says(line, "shut-down-by-sysadmin")
     ]
-    last_start = max((place for place, line in enumerate(lines) if says(line, "ready")), default=-1)
-    return next((line for key in _ENDS if (line := last_line(lines[last_start + 1 :], key)) is not None), "")
+    began = max((place for place, line in enumerate(lines) if says(line, "ready", "unit-starting")), default=-1)
+    return lines[began + 1 :]
 
 
 @dataclass(frozen=True, slots=True)

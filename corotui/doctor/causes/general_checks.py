@@ -8,6 +8,7 @@ from dataclasses import replace
 from corotui import prerequisites
 from corotui.cluster.finding import BEYOND_LIMITS, NAMES_ALIKE, TOOL_HUNG, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
+from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
 from corotui.conf.document import parse, ring_addresses
 from corotui.conf.effects import effective_ip_version
@@ -50,6 +51,12 @@ _CORRECT = Remedy(
     "correct corosync.conf",
     manual="Take the line out of corosync.conf in the cluster directory, then run `corotui apply`.",
 )
+_SET_CLOCK = Remedy(
+    "set the clock",
+    manual="See why nothing keeps it right: `timedatectl`, `chronyc sources`. Give the node a source of time. "
+    "`chronyc makestep` lets the clock jump, which a database may mind.",
+)
+"""No command: a new chrony mends nothing unless it reaches a source of time, and it replaces what keeps the time."""
 _LATER = "It harms nothing now; it may at the next start, or when something else fails."
 
 
@@ -87,6 +94,8 @@ def _check(context: DiagnosisContext) -> Iterator[Finding]:
             if node is None or finding.place not in {name for name, _ in interfaces_of_links(context, node).values()}:
                 continue
             finding = replace(finding, severity=Severity.ERROR)
+        if finding.code == "clock-offset":
+            finding = replace(finding, remedies=(_SET_CLOCK,))
         if finding.code == _LOOPBACK and finding.severity is not Severity.ERROR:
             continue  # corosync.conf has no such name
         is_apart = node is not None and any(has_lost(node, peer) for peer in other_nodes(context, node.name))
@@ -122,9 +131,27 @@ def port_held(context: DiagnosisContext) -> Iterator[Finding]:
     return (finding for finding in _check(context) if finding.code == _PORT)
 
 
+def disk_full(context: DiagnosisContext) -> Iterator[Finding]:
+    """`disk-room` where a node suffers from it."""
+    return (finding for finding in beside_links(context, Severity.ERROR) if finding.code == "disk-room")
+
+
+def hangs_by_mtu(context: DiagnosisContext) -> Iterator[Finding]:
+    """`mtu-differs` where a daemon hangs by it. A restart alone would end in the same way."""
+    for finding in filter(_hangs, _check(context)):
+        names = format_list([node.name for node in context.nodes if node.view.hung])
+        why = f"Large packets get lost one way, and corosync on {names} hangs. Restart it once the MTU is the same."
+        yield replace(finding, why=why)
+
+
+def _hangs(finding: Finding) -> bool:
+    return finding.code == _HANGS_BY and finding.severity is Severity.ERROR
+
+
 def beside_links(context: DiagnosisContext, severity: Severity) -> Iterator[Finding]:
     """Other findings of `corotui check` with this severity."""
-    return (each for each in _check(context) if each.code not in _ON_LINKS and each.severity is severity)
+    others = (each for each in _check(context) if each.code not in _ON_LINKS and not _hangs(each))
+    return (each for each in others if each.severity is severity)
 
 
 def unread(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:

@@ -30,8 +30,8 @@ from corotui.ring.model import LinkEnds
 
 _PACKETS = re.compile(r"\bcounter packets (\d{1,19})\b")
 _MAX_NODES = 16  # nodes of which every pair is checked; the others are left out
-Chain = tuple[str, str, int, bool]
-"""A node, the location of rules in its firewall, the UDP port that they drop, and whether for incoming packets."""
+Chain = tuple[str, str, bool]
+"""A node, the location of rules in its firewall, and whether they drop incoming packets."""
 
 
 def _gravity(context: DiagnosisContext, node: NodeEvidence) -> Severity:
@@ -155,8 +155,8 @@ def address_misplaced(context: DiagnosisContext, node: NodeEvidence) -> Iterator
 def interfaces_of_links(context: DiagnosisContext, node: NodeEvidence) -> dict[int, tuple[str, IpAddress]]:
     """Link -> the interface that has the node's address on it, and the address."""
     holders = addresses_of(node)
-    found = {link: parse_address(text) for link, text in context.own_addresses(node.name).items()}
-    return {link: (holders[ip].name, ip) for link, ip in found.items() if ip is not None and ip in holders}
+    own = context.own_ips(node.name)
+    return {link: (holders[ip].name, ip) for link, ips in own.items() for ip in ips if ip in holders}
 
 
 def _bound_addresses(node: NodeEvidence) -> set[IpAddress]:
@@ -169,7 +169,9 @@ def _bound_addresses(node: NodeEvidence) -> set[IpAddress]:
 def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`route-missing`: the node's kernel sends nothing to an address of another node."""
     own = {ip for ips in context.own_ips(node.name).values() for ip in ips}
-    refused = {text: why for text, why in node.routes.items() if parse_address(text) not in own}
+    ends = product(other_nodes(context, node.name), link_numbers(context))
+    peers = {str(context.expected_address(name, link)) for name, link in ends}
+    refused = {text: why for text, why in node.routes.items() if text in peers}
     if not refused or not own <= addresses_of(node).keys():
         return  # without its own address a node has no route either
     yield Finding(
@@ -248,6 +250,9 @@ def answered_by_another(context: DiagnosisContext) -> Iterator[Finding]:
             has_it = holder is not None and ip in addresses_of(holder)
             if mac and owner != name and has_it is not bool(owner) and (owner or _answers_once(node, mac)):
                 found.setdefault((name, owner), []).append(Evidence(f"{mac} answers for {ip}", node.name, "ip neigh"))
+    for first, second in combinations(nodes.values(), 2):
+        if (first.name, second.name) not in found and (twins := [*_twins(context, first, second)]):
+            found[second.name, first.name] = twins
     for (name, owner), evidence in found.items():
         manual = "Give one of them another one, where the machine is defined."
         if not owner:
@@ -265,6 +270,15 @@ def answered_by_another(context: DiagnosisContext) -> Iterator[Finding]:
         )
 
 
+def _twins(context: DiagnosisContext, first: NodeEvidence, second: NodeEvidence) -> Iterator[Evidence]:
+    """The interfaces of the ring in one network that have one hardware address. Those of ipvlan share their host's."""
+    own = {ip for node in (first, second) for _, ip in interfaces_of_links(context, node).values()}
+    for (one, address), (other, peer) in product(first.facts.routable_addresses(), second.facts.routable_addresses()):
+        is_pair = {address.ip, peer.ip} <= own and address.network == peer.network
+        if is_pair and one.mac and one.mac == other.mac and one.kind != "ipvlan":
+            yield Evidence(f"{one.name} has {one.mac}, as {other.name} of {second.name} has", first.name, "ip link")
+
+
 def _answers_once(node: NodeEvidence, mac: str) -> bool:
     """Whether a hardware address answers for one address only, and is no router that answers for all."""
     return [*node.neighbours.values()].count(mac) == 1
@@ -275,10 +289,13 @@ _DROPS = 0.05
 
 
 def queue_drops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`queue-drops`: the node's own queue drops what it has to send, as a limit of its rate does."""
+    """`queue-drops`: the node's own queue drops what it has to send, as a limit of its rate does.
+
+    The daemon may hang in its sends then. A frozen one sends nothing, and has a cause of its own.
+    """
     for link, (interface, _) in interfaces_of_links(context, node).items():
         sent, dropped = node.queues.get(interface, (0, 0))
-        if dropped > _DROPS * (sent + dropped):
+        if dropped > _DROPS * (sent + dropped) and not node.is_frozen:
             manual = f"`tc qdisc show dev {interface}` on {node.name} shows the limit. Raise it, or except UDP "
             manual += f"{link_port(context, link)} from it, where it is configured."
             yield Finding(
@@ -391,7 +408,7 @@ def _blocks(context: DiagnosisContext, links: Iterable[LinkEnds]) -> dict[Chain,
             for block in find_blocks(name, pair, (port,)):
                 # knet sends from the port that it listens on, so each packet answers those of the other end.
                 if block.certain and not (block.replies_pass and context.effects.transport == "knet"):
-                    found.setdefault((name, block.location, port, block.incoming), {})[ends] = block.rule
+                    found.setdefault((name, block.location, block.incoming), {})[ends] = block.rule
     return found
 
 
@@ -404,7 +421,8 @@ def _with_one_link(context: DiagnosisContext, node: NodeEvidence, link: int) -> 
 
 def _rules(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iterator[Finding]:
     """`host-firewall` or `host-firewall-out`, once for the rules of a chain, with the peers that they keep away."""
-    for (node, place, port, incoming), rules in _blocks(context, links).items():
+    for (node, place, incoming), rules in _blocks(context, links).items():
+        port = format_list(sorted({str(link_port(context, ends[0])) for ends in rules}))
         peers = sorted({name for ends in rules for name in ends[1:]} - {node})
         apart = any(are_apart(context, first, second) for _, first, second in rules)
         manual = f"Take the rule out on {node}, or accept UDP {port} of the other nodes before it."

@@ -41,6 +41,8 @@ _HEADERS = 26  # bytes that knet adds to each packet (1.25)
 _BLOCK = _SALT = 16  # bytes that AES encrypts at once, and bytes of the salt in each encrypted packet
 _HASHES = {"md5": 16, "sha1": 20, "sha256": 32, "sha384": 48, "sha512": 64}  # bytes of the hash in each packet
 _SETTLED = 240  # pings on a link, one to four a second, after which its MTU is found
+_FIRST = 576  # bytes of the packets that knet begins with, headers included
+_SEARCH = 20.0  # seconds
 _SMALL = 0.6  # of the interface's MTU; headers and encryption take about 100 bytes
 _SMALLER = "Something between the nodes drops larger packets: a tunnel, a switch with a smaller MTU, a filter."
 _CUT = f"The ring cuts its messages to that size and works, but slower. {_SMALLER}"
@@ -123,27 +125,42 @@ def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell
     """The finding for a fault that lets no packet through. `cells`: the (sender, receiver) pairs that show it."""
     pairs = sorted({(min(cell), max(cell)) for cell in cells})
     nodes = sorted({name for pair in pairs for name in pair})
-    unread = [node.name for node in context.nodes if node.reachable and (not node.facts.taken_at or node.facts.hung)]
-    rules = "no firewall rule that corotui understands drops the packets"
-    if unread:
-        rules = f"tools on {format_list(unread, most=4)} did not end in time, so that their firewalls are not known"
+    ends = [node for node in context.nodes if node.name in nodes]
+    doubts = [Evidence(text, node.name, source) for node in ends for text, source in _doubts(context, node)]
     port = link_port(context, 0)
     evidence = describe_traffic(context, pairs) or [Evidence("links to others are down", name, STATS) for name in nodes]
-    if not unread:
-        evidence += [_innocence(context, node) for node in context.nodes if node.name in nodes][:4]
+    rules, who = "the nodes themselves do not drop the packets", "Something"
+    if doubts:
+        rules, who = f"{doubts[0].node} itself may drop the packets: {doubts[0].text}", "If it does not, something"
     return Finding(
         Severity.ERROR,
         "silent-drop",
         f"{describe(region)[0]}; {rules}.",
         node=region.node,
         place="-".join(pairs[0]) if len(pairs) == 1 else f"UDP {port}",
-        why=("A firewall of theirs does it, or something" if unread else "Something")
-        + " between the nodes drops them: a security group or network ACL of the cloud, a switch, a router. Totem has "
-        "no routing: while one pair is apart, the ring cannot contain both.",
-        evidence=tuple(evidence),
+        why=f"{who} between the nodes drops them: a security group or network ACL of the cloud, a switch, a router. "
+        "Totem has no routing: while one pair is apart, the ring cannot contain both.",
+        evidence=(*doubts[:3], *evidence, *(_innocence(context, node) for node in ends[:4] if not doubts)),
         remedies=(allow_udp(context, port),),
-        certain=not unread and any(receives_from(context, cell[1], cell[0]) is False for cell in cells),
+        certain=not doubts and any(receives_from(context, cell[1], cell[0]) is False for cell in cells),
     )
+
+
+def _doubts(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[str, str]]:
+    """What on a node may drop the ring's packets and was not judged, each with the command that shows it."""
+    facts = node.facts
+    lacks_nft = "iptables" in facts.commands and "nft" not in facts.commands and not facts.firewalls
+    if not facts.root or facts.hung or lacks_nft or not all(each.is_whole for each in facts.firewalls):
+        yield "not all of its firewall was read", "nft list ruleset"
+    for finding in context.found:
+        if finding.node == node.name and finding.code.startswith("host-firewall") and not finding.certain:
+            yield f"its firewall has `{finding.evidence[0].text}`", finding.place
+    used = [interface for interface, _ in interfaces_of_links(context, node).values()]
+    yield from ((f"it has filters of tc on {each}", "tc filter") for each in node.filtered if each in used)
+    if node.has_ipsec:
+        yield "it has policies of IPsec", "ip xfrm policy"
+    if any("IPAddressDeny" in line for line in node.drop_ins):
+        yield "its unit has IPAddressDeny", "systemctl cat corosync"
 
 
 def _innocence(context: DiagnosisContext, node: NodeEvidence) -> Evidence:
@@ -156,18 +173,23 @@ def _innocence(context: DiagnosisContext, node: NodeEvidence) -> Evidence:
 def _find_losses(context: DiagnosisContext, names: Sequence[str]) -> dict[LinkEnds, PingCount]:
     """Links on which nodes answer only some pings.
 
-    Links that are up count only if all links that lose packets have a node in common: then it is no chance.
+    Where all links that lose packets have a node in common, it is no chance. Only then links count that are up, and
+    those on which that node gets no answer at all: a limit of the rate may leave one link nothing.
     """
     down = links_down(context)
     broken: dict[LinkEnds, PingCount] = {}
     losing: dict[LinkEnds, PingCount] = {}
+    dead: dict[LinkEnds, PingCount] = {}
     for pair, number in product(combinations(names, 2), link_numbers(context)):
         count = count_pings(context, [pair], link=number)
         if (number, *pair) in down and count.answered and count.is_lossy and not _unheard(context, pair):
             broken[number, *pair] = count
         elif count.is_certain and count.answered < count.sent * (1 - _LOSSY) and answers(context, *pair, number):
             losing[number, *pair] = count
-    return broken | losing if len(_common_nodes(ends[1:] for ends in (*broken, *losing))) == 1 else broken
+        elif count.is_certain and are_apart(context, *pair):
+            dead[number, *pair] = count
+    candidates = (broken | losing | dead, broken | losing) if broken or losing else ()
+    return next((each for each in candidates if len(_common_nodes(ends[1:] for ends in each)) == 1), broken)
 
 
 def _common_nodes(pairs: Iterable[Pair]) -> set[str]:
@@ -368,7 +390,7 @@ def path_mtu_small(context: DiagnosisContext) -> Iterator[Finding]:
                 pings = _counters(context, node.name, link.peer, link.link).get("tx_ping_packets", 0)
                 answers = node.large_packets or {}
                 # knet begins with small packets and may take a minute to find the size.
-                if 0 < (link.mtu or 0) < size * _SMALL and pings > _SETTLED:
+                if 0 < (link.mtu or 0) < size * _SMALL and (pings > _SETTLED or _finds_no_size(node)):
                     text = f"{link.mtu} bytes to {link.peer}, the interface sends {size}"
                     found.setdefault(ends, []).append(Evidence(text, node.name, STATS))
                 elif answers.get(str(context.expected_address(link.peer, link.link))) is False:
@@ -377,6 +399,15 @@ def path_mtu_small(context: DiagnosisContext) -> Iterator[Finding]:
                     tried.setdefault(ends, []).append(Evidence(text, node.name, port))
     yield from _findings("Only small packets arrive", _CUT, found, links)
     yield from _findings("Large packets get lost", _LOST, tried, links)
+
+
+def _finds_no_size(node: NodeEvidence) -> bool:
+    """Whether knet is still at its first size on all links of a node, which are up.
+
+    knet searches link by link, and is done with the first one in seconds where no large packet is lost.
+    """
+    started = next((process.started for process in node.processes), None) or node.now
+    return node.now - started > _SEARCH and all(link.connected and (link.mtu or 0) < _FIRST for link in node.view.links)
 
 
 def _size_of_interface(context: DiagnosisContext, node: NodeEvidence, link: LinkView) -> int | None:

@@ -22,6 +22,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_clock, format_count
+from corotui.doctor.causes.daemon import unit_changes
 from corotui.doctor.context import DiagnosisContext, logged_at
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, reload_remedy
@@ -114,13 +115,13 @@ def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
     if not context.is_outside_ring(node.name) or is_accounted_for(context, node.name):
         return
     if context.ring.quorate or not node.view.members:
-        lines = (node.journal or node.log)[-8:] or ("it logged nothing",)
+        lines = (node.journal or node.log)[-6:] or ("it logged nothing",)
         yield Finding(
             Severity.ERROR,
             UNEXPLAINED,
             f"{node.name} is not in the ring, and no known cause explains why.",
             why="The last lines of its log may say more.",
-            evidence=tuple(Evidence(line, node.name, "journal") for line in lines),
+            evidence=(*unit_changes(node), *(Evidence(line, node.name, "journal") for line in lines)),
             certain=False,
         )
 
@@ -130,6 +131,8 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
     members, view = {*context.ring.members}, node.view
     if node.name not in members - context.explained or (view.running and view.quorate and {*view.members} == members):
         return
+    if view.members and context.has_error:
+        return  # its tools work, and the membership changes by that error
     yield Finding(
         Severity.ERROR,
         ANSWER_UNUSABLE,
@@ -210,15 +213,23 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         return
     manual = "Raise totem.token in corosync.conf above the longest pause, or avoid the pauses: snapshots, "
     manual += "migration, overcommitted hosts."
+    logged = [logged_at(line) - node.clock_offset for line in node.journal if says(line, "not-scheduled")]
+    often = f", the last of {len(logged)} pauses since {format_clock(logged[0])}" if logged[1:] else ""
     yield Finding(
         Severity.WARNING,
         "scheduling-pause",
-        f"corosync on {node.name} did not run for {seconds:.1f} s.",
+        f"corosync on {node.name} did not run for {seconds:.1f} s{often}.",
         why="The machine was paused or overloaded; the other nodes take such a node for dead.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("raise the token timeout", manual=manual),),
         certain=seconds > 1,
     )
+
+
+def paused_meanwhile(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`scheduling-pause` between two looks: the pings that got no answer meanwhile say nothing of the network."""
+    if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
+        yield from scheduling_pause(context, node)
 
 
 def _is_of_start(lines: tuple[str, ...], mark: str) -> bool:
