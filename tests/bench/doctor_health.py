@@ -150,7 +150,7 @@ def main() -> None:
         shape, transport = SHAPES[name]
         practice = practice_clusters.up(f"bench{os.getpid()}", shape)
         try:
-            form_ring(practice, transport)
+            form_ring(practice, conf_text(practice, transport))
             doctor = Doctor(practice, conf_text(practice, transport), args.record)
             asyncio.run(judge(name, practice, doctor, args.looks, rows))
         finally:

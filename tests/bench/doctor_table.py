@@ -1,13 +1,14 @@
 """What the doctor says of every fault that practice can inject, and whether what it offers mends it.
 
-python -m tests.bench.doctor_table [--only FAULT…] [--fix] [--record FOLDER] [--name NAME]
+python -m tests.bench.doctor_table [--only FAULT…] [--fix] [--record FOLDER] [--cases FOLDER] [--jobs N]
                                   [--nodes N] [--links L] [--transport udpu] [--release RELEASE] [--pacemaker]
 
-Needs root, as practice does. Uses a practice cluster of three nodes and two links with knet, or another one. Prints
-one JSON document: for each fault what the doctor says first, after how many seconds, whether it is certain and the
-truth, and what heal left of the fault. With --fix the verb runs what the first finding offers, and the ring is looked
-at afterwards. All of it takes an hour. --record keeps each row, and the evidence of each look as a report for `corotui
-doctor --from`; a later run with the same folder goes on where this one ended. Healthy rings: tests.bench.doctor_health.
+Needs root, as practice does. Each fault gets a practice cluster of three nodes and two links with knet, or another one.
+Prints one JSON document: for each fault what the doctor says first, after how many seconds, whether it is certain and
+the truth, and what heal left of the fault. With --fix the verb runs what the first finding offers, and the ring is
+looked at afterwards. A fault takes half a minute. --record keeps each row, and the evidence of each look as a report
+for `corotui doctor --from`; a later run with the same folder goes on where this one ended. --cases takes faults that
+are shell commands from a folder; doctor_cases.toml has their causes. Healthy rings: tests.bench.doctor_health.
 """
 
 from __future__ import annotations
@@ -16,10 +17,13 @@ import argparse
 import asyncio
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
 import time
+import tomllib
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -32,18 +36,18 @@ from corotui.doctor.report import Bundle, write_document
 from corotui.errors import CorotuiError
 from corotui.practice import PracticeCluster, Shape, instances
 from corotui.practice.faults import FAULTS
-from corotui.practice.injection import ring_restored, ring_views
 from corotui.ssh.connections import Connections, OpeningShell
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive
 from tests.support.fault_causes import CAUSES
 from tests.support.nodes.pacemaker import running_resources
-from tests.support.nodes.ring_setup import conf_text, form_ring, inside, picture
+from tests.support.nodes.ring_setup import conf_text, form_ring, inside, members, picture
 
 VICTIM = "node3"
 _SETTLES = {"packet-size": 35.0}  # knet sends a packet of full size every half minute
 """Seconds until the ring shows a fault, where 8 are not enough for a token of 1 s."""
 _LOOKS = 3
+_CAUSES_OF_CASES = Path(__file__).with_name("doctor_cases.toml")
 
 
 @dataclass(frozen=True)
@@ -103,15 +107,11 @@ def _described(look: Look) -> dict[str, object]:
 
 
 def _is_right(findings: tuple[Finding, ...], expected: str) -> bool:
-    """Whether the first finding is the cause, and no other error accuses somebody else."""
-    codes, node = expected.split()
+    """Whether the first finding is the cause, and no other error accuses somebody else. "": nothing is wrong."""
+    codes, _, node = expected.partition(" ")
     known = codes.split(",")
-    return (
-        bool(findings)
-        and findings[0].code in known
-        and node in ("*", findings[0].node or "-")
-        and all(each.code in known or each.severity is not Severity.ERROR for each in findings)
-    )
+    is_first = bool(findings) and findings[0].code in known and node in ("*", findings[0].node or "-")
+    return (is_first or not expected) and all(f.code in known or f.severity is not Severity.ERROR for f in findings)
 
 
 def run_fix(practice: PracticeCluster, code: str) -> dict[str, object]:
@@ -121,9 +121,7 @@ def run_fix(practice: PracticeCluster, code: str) -> dict[str, object]:
     done = subprocess.run(verb, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     said = json.loads(done.stdout) if done.stdout.startswith("{") else {}
     left = [f"{each['severity']} {each['code']} {each['node'] or '-'}" for each in said.get("findings", ())]
-    record = instances.load(practice.name)
-    assert record is not None
-    whole = ring_restored(record.before, ring_views(record))
+    whole = all(members(practice, node.name) == len(practice.nodes) for node in practice.nodes)
     row = {"exit": done.returncode, "whole": whole, "left": left, "seconds": round(time.monotonic() - began, 1)}
     mended = "findings" in said and whole and not any(code in line for line in left)
     for node in practice.nodes if mended else ():  # else heal takes back a part of what the fix has written
@@ -131,71 +129,105 @@ def run_fix(practice: PracticeCluster, code: str) -> dict[str, object]:
     return {"code": code, "mended": mended, **row, **({} if mended else {"said": done.stderr[-600:]})}
 
 
-async def judge_fault(
-    name: str, practice: PracticeCluster, doctor: Doctor, transport: str, before: dict[str, str], *, fix: bool
-) -> dict[str, object]:
-    """Injects a fault, asks the doctor, mends it and heals it. Returns the row. `before`: the nodes without a fault."""
-    row: dict[str, object] = {"fault": name}
-    try:
-        await asyncio.to_thread(practice_clusters.inject, name, VICTIM, name=practice.name)
-        await asyncio.sleep(_SETTLES.get(name, 8.0))
-        for looks in range(1, _LOOKS + 1):  # noqa: B007 - used after the loop
-            look = await doctor.look(name)
-            if not look.findings or look.findings[0].code not in TRANSIENT_CODES:
-                break
-        row |= {**_described(look), "looks": looks, "right": _is_right(look.findings, CAUSES[name])}
-        if fix and look.findings and any(remedy.is_automatic for remedy in look.findings[0].remedies):
-            row["fix"] = await asyncio.to_thread(run_fix, practice, look.findings[0].code)
-    except CorotuiError as error:
-        row |= {"failed": str(error), "right": False}
-    began = time.monotonic()
-    try:
-        await asyncio.to_thread(practice_clusters.heal, name=practice.name)
-    except CorotuiError as error:
-        row["not_healed"] = str(error)
-        await asyncio.to_thread(form_ring, practice, transport)
-    row["healed_in"] = round(time.monotonic() - began, 1)
-    after = await asyncio.to_thread(picture, practice)
-    row["left"] = [
-        f"{node}: {line}"
-        for node, text in after.items()
-        for line in {*text.splitlines()} ^ {*before[node].splitlines()}
-    ]
-    if row["left"] and "fix" in row:  # the files of the fix
-        Directory.open(practice.directory).write_conf(conf_text(practice, transport).encode())
-        await asyncio.to_thread(form_ring, practice, transport)
-        before.update(await asyncio.to_thread(picture, practice))
+def judge(name: str, cause: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
+    """Asks the doctor about a fault that is in force, and runs what it offers. Returns the row."""
+    doctor = Doctor(practice, Directory.open(practice.directory).read_conf().decode(), args.record)
+    for looks in range(1, _LOOKS + 1):  # noqa: B007 - used after the loop
+        look = asyncio.run(doctor.look(name))
+        if not look.findings or look.findings[0].code not in TRANSIENT_CODES:
+            break
+    row = {**_described(look), "looks": looks, "right": _is_right(look.findings, cause)}
+    if args.fix and look.findings and any(remedy.is_automatic for remedy in look.findings[0].remedies):
+        row["fix"] = run_fix(practice, look.findings[0].code)
     return row
 
 
-async def measure(practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
-    """A row for each fault; those that an earlier run has kept are not put in again."""
-    conf = conf_text(practice, args.transport)
-    Directory.open(practice.directory).write_conf(conf.encode())
-    doctor = Doctor(practice, conf, args.record)
-    kept = args.record and args.record / "rows.jsonl"
-    rows = {}
-    if kept and kept.exists():
-        rows = {row["fault"]: row for row in map(json.loads, kept.read_text().splitlines())}
-    possible = [
+def judge_fault(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
+    """The row of a fault of practice, with what heal left of it."""
+    before = picture(practice)
+    practice_clusters.inject(name, VICTIM, name=practice.name)
+    time.sleep(_SETTLES.get(name, 8.0))
+    row = judge(name, CAUSES[name], practice, args)
+    practice_clusters.heal(name=practice.name)
+    after = picture(practice)
+    left = [f"{node}: {line}" for node in after for line in {*after[node].split("\n")} ^ {*before[node].split("\n")}]
+    return row | {"left": left}
+
+
+def read_cases(folder: Path) -> dict[str, dict]:
+    """The cases of a folder by name: those in known-faults.json, and scripts that take `inject` and `heal`."""
+    cases = {case["name"]: case for case in json.loads((folder / "known-faults.json").read_text())}
+    for script in sorted(set(folder.glob("*.sh")) - {folder / "lib.sh"}):
+        cases[script.stem] = {"inj": [["host", f"sh {script} inject"]], "undo": [], "wait": 20}
+    return cases
+
+
+def judge_case(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
+    """The row of a case. Its commands are written for a cluster `doc` in slot 1, and are turned to this one."""
+    case, record = read_cases(args.cases)[name], instances.load(practice.name)
+    own = {"10.77.1.": f"10.77.{record.slot}.", "10.78.1.": f"10.78.{record.slot}.", "cptv1n": f"cptv{record.slot}n"}
+    own |= {"corotui-doc-": f"corotui-{practice.name}-", "doc_hand": practice.name, "dochand": practice.name}
+    own |= {"/home/ec2-user/.ssh/authorized_keys": "/etc/ssh/practice_key.pub", "/home/ec2-user/.ssh/": "/root/"}
+    shim = Path(record.tmpfs, "corotui")  # what scripts call as `corotui practice exec --name doc`
+    shim.write_text(f'#!/bin/sh\nshift 4\nexec {sys.executable} -m corotui practice exec --name {practice.name} "$@"\n')
+    shim.chmod(0o755)
+
+    def run(where: str, command: str) -> None:
+        command = re.sub("|".join(map(re.escape, own)), lambda match: own[match[0]], command)
+        if where.startswith("host"):  # what stays in the background ends with the node in whose network it runs
+            line = f"{command} & sleep 5" if where == "hostbg" else command
+            subprocess.run(line, shell=True, env={**os.environ, "COROTUI": str(shim)}, stdout=subprocess.DEVNULL)
+        for node in practice.nodes:
+            if where in ("all", node.name):
+                practice_clusters.execute(practice.name, node.name, ["sh", "-c", command], timeout=180)
+
+    if "/tmp/flood" in str(case):
+        library = next(Path(record.things[0].image).glob("usr/lib/*/libcpg.so.4"))
+        run("host", f"gcc -o {record.things[1].root}/flood {args.cases}/flood.c {library} -Wl,--allow-shlib-undefined")
+        run("node2", "cp /flood /tmp/flood")
+    run("all", "cp -a /etc/corosync /root/good")
+    try:
+        for step in case["inj"]:
+            run(*step)
+        time.sleep(case["wait"])
+        return judge(name, tomllib.loads(_CAUSES_OF_CASES.read_text()).get(name, "? *"), practice, args)
+    finally:
+        for step in case["undo"]:
+            if step[0] == "host":
+                run(*step)
+
+
+def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
+    """The row of a fault. Each gets new nodes: the journal of an earlier fault would be evidence, too."""
+    shape = Shape(nodes=args.nodes, links=args.links, installed=True, release=args.release, pacemaker=args.pacemaker)
+    practice = practice_clusters.up(f"bench{os.getpid()}", shape)
+    try:
+        conf = conf_text(practice, args.transport)
+        if args.cases:  # as `corotui apply` writes it
+            conf = conf.replace("\ttoken: 1000\n", "").replace("to_syslog", "to_logfile: no\n\tto_syslog").expandtabs(4)
+        Directory.open(practice.directory).write_conf(conf.encode())
+        form_ring(practice, conf)
+        if args.pacemaker:
+            running_resources(practice, "node1", {node.name for node in practice.nodes})
+        return {"fault": name, **(judge_case if args.cases else judge_fault)(name, practice, args)}
+    except CorotuiError as error:
+        return {"fault": name, "failed": str(error), "right": False}
+    finally:
+        practice_clusters.down(practice.name)
+
+
+def possible(args: argparse.Namespace) -> list[str]:
+    """Names of the faults that a cluster of this shape can have."""
+    if args.cases:
+        return [*read_cases(args.cases)]
+    return [
         fault.name
         for fault in FAULTS
         if fault.needs_unit in ("", "pacemaker" if args.pacemaker else "")
-        and fault.needs_nodes <= len(practice.nodes)
-        and fault.needs_links <= len(practice.nodes[0].addresses)
+        and fault.needs_nodes <= args.nodes
+        and fault.needs_links <= args.links
         and not (fault.needs_file and args.transport == "udpu")
     ]
-    before = await asyncio.to_thread(picture, practice)
-    for name in args.only or [name for name in possible if name not in rows]:
-        rows[name] = await judge_fault(name, practice, doctor, args.transport, before, fix=args.fix)
-        print(json.dumps(rows[name]), file=sys.stderr, flush=True)
-        if kept:
-            with kept.open("a") as file:
-                print(json.dumps(rows[name]), file=file)
-    fixes = [row["fix"] for row in rows.values() if "fix" in row]
-    mended = sum(fix["mended"] for fix in fixes)
-    right = sum(row["right"] for row in rows.values())
-    return {"right": right, "of": len(rows), "fixes": len(fixes), "mended": mended, "faults": list(rows.values())}
 
 
 def main() -> None:
@@ -207,23 +239,23 @@ def main() -> None:
     parser.add_argument("--links", type=int, default=2, metavar="L")
     parser.add_argument("--transport", choices=("knet", "udpu"), default="knet")
     parser.add_argument("--pacemaker", action="store_true", help="with Pacemaker on the nodes, and its faults")
-    parser.add_argument("--release", default="", help="of Debian; default: that of this machine")
-    parser.add_argument("--name", help="use this practice cluster, which is up and installed, and leave it up")
+    parser.add_argument("--release", default="", help="of Debian; default: today's stable")
+    parser.add_argument("--cases", type=Path, metavar="FOLDER", help="its cases instead of the faults of practice")
+    parser.add_argument("--jobs", type=int, default=1, metavar="N", help="so many faults at once")
     args = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster is taken down
-    if args.record is not None:
-        args.record.mkdir(parents=True, exist_ok=True)
-    status = practice_clusters.status(args.name) if args.name else None
-    shape = Shape(nodes=args.nodes, links=args.links, installed=True, release=args.release, pacemaker=args.pacemaker)
-    practice = status.cluster if status else practice_clusters.up(f"bench{os.getpid()}", shape)
-    try:
-        form_ring(practice, args.transport)
-        if args.pacemaker:
-            running_resources(practice, "node1", {node.name for node in practice.nodes})
-        print(json.dumps(asyncio.run(measure(practice, args)), indent=1, ensure_ascii=False))
-    finally:
-        if status is None:
-            practice_clusters.down(practice.name)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are taken down
+    kept = args.record / "rows.jsonl" if args.record else Path(os.devnull)
+    kept.parent.mkdir(parents=True, exist_ok=True)
+    with kept.open("a+") as file, ProcessPoolExecutor(args.jobs) as pool:
+        rows = {row["fault"]: row for row in map(json.loads, kept.read_text().splitlines())}
+        for row in pool.map(partial(measure, args=args), args.only or [f for f in possible(args) if f not in rows]):
+            rows[row["fault"]] = row
+            for stream in (sys.stderr, file):
+                print(json.dumps(row), file=stream, flush=True)
+    fixes = [row["fix"] for row in rows.values() if "fix" in row]
+    counts = {"right": sum(row["right"] for row in rows.values()), "of": len(rows)}
+    counts |= {"fixes": len(fixes), "mended": sum(fix["mended"] for fix in fixes)}
+    print(json.dumps({**counts, "faults": [*rows.values()]}, indent=1, ensure_ascii=False))
 
 
 if __name__ == "__main__":

@@ -38,17 +38,17 @@ def conf_text(practice: PracticeCluster, transport: str = "knet") -> str:
     return "\n".join(lines) + "\n"
 
 
-def form_ring(practice: PracticeCluster, transport: str = "knet") -> None:
+def form_ring(practice: PracticeCluster, conf: str = "") -> None:
     """Writes configuration and key to all nodes, restarts corosync, waits until each counts all members.
 
-    corosync starts with the nodes from now on.
+    `conf` is `conf_text` unless given. corosync starts with the nodes from now on.
     """
     key = secrets.token_bytes(256)
     write_key = f"umask 277; cat >{AUTHKEY}.new; mv {AUTHKEY}.new {AUTHKEY}"
 
     def prepare(node: str) -> None:
         inside(practice, node, "systemctl stop corosync; rm -f /etc/corosync/*.corotui-*")
-        inside(practice, node, f"cat >{CONF}", stdin=conf_text(practice, transport))
+        inside(practice, node, f"cat >{CONF}", stdin=conf or conf_text(practice))
         inside(practice, node, write_key, stdin=key)
         inside(practice, node, "systemctl reset-failed corosync 2>/dev/null || true")
 
