@@ -30,7 +30,7 @@ PACKAGES = (
     "zsh",
     "fish",
 )
-WORKERS = 4  # at most; each has three nodes and more
+WORKERS = 6  # at most; each has three nodes and more
 CODE_OF_BUILDS = (
     "corotui/source",
     "tests/nodes/test_source*.py",
@@ -51,9 +51,10 @@ def main() -> int:
 
     words = [word for word in arguments if word not in ("--fast", "--builds", "--yes")]
     if not any(word.startswith("-n") for word in words):
-        # Nodes spend most of their time waiting for each other: with a worker more than there are processors, tests on
-        # them took 5 % longer each. Each worker has practice clusters of its own.
-        words += ["-n", str(min((os.cpu_count() or 1) + 1, WORKERS)), "--dist", "loadfile", "--no-loadscope-reorder"]
+        # Nodes spend most of their time waiting for each other: three workers left a third of two processors idle.
+        # Each worker has practice clusters of its own.
+        workers = min((os.cpu_count() or 1) * (1 if fast else 2) + 1, WORKERS)
+        words += ["-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"]
     os.chdir(bootstrap.CHECKOUT)
     if fast:
         words += ["-m", "not nodes and not slow"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import gc
 import os
 import shutil
 import tempfile
@@ -37,11 +38,11 @@ def _real_nodes() -> Iterator[None]:
 LONGEST = (
     "test_source.py",
     "test_source_rpm.py",
+    "test_qdevice.py",
     "test_lifecycle.py",
     "test_rollout.py",
     "test_releases.py",
     "test_members.py",
-    "test_qdevice.py",
     "test_doctor.py",
     "test_console.py",
     "test_undo.py",
@@ -63,3 +64,4 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if not any(item.get_closest_marker(name) for name in ("nodes", "slow", "timeout")):
             item.add_marker(pytest.mark.timeout(FAST_LIMIT))
+    gc.freeze()  # else each collection of garbage walks through all tests, in each forked verb, too
