@@ -50,7 +50,15 @@ class Connection(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandStarted:
+class _Happened:
+    """What all events have."""
+
+    at: float = field(default_factory=time.time)
+    """When it happened, in Unix seconds by this machine's clock."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandStarted(_Happened):
     """A command starts on a node."""
 
     node: str
@@ -65,12 +73,10 @@ class CommandStarted:
     """Why it runs."""
     merge_key: str = ""
     """Equal for the same command on several nodes, though each has a random word of its own; "" where unknown."""
-    at: float = field(default_factory=time.time)
-    """When it started, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandOutput:
+class CommandOutput(_Happened):
     """A line that a streaming command printed, without control characters."""
 
     node: str
@@ -79,12 +85,10 @@ class CommandOutput:
     """Number of the run, as in CommandStarted."""
     text: str
     """The line."""
-    at: float = field(default_factory=time.time)
-    """When it arrived, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandEnded:
+class CommandEnded(_Happened):
     """A command ended on a node, by itself or not."""
 
     node: str
@@ -101,12 +105,10 @@ class CommandEnded:
     """Why it was interrupted, "" where it ended by itself."""
     purpose: Purpose = Purpose.WORK
     """Why it ran."""
-    at: float = field(default_factory=time.time)
-    """When it ended, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StepChanged:
+class StepChanged(_Happened):
     """A step of some work changed its state."""
 
     step: str
@@ -119,12 +121,10 @@ class StepChanged:
     """What is waited for, or what went wrong."""
     limit: float | None = None
     """Seconds that the step may last, None without a limit."""
-    at: float = field(default_factory=time.time)
-    """When it changed, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeState:
+class NodeState(_Happened):
     """The connection to a node changed its state."""
 
     node: str
@@ -133,35 +133,29 @@ class NodeState:
     """The new state of the connection."""
     detail: str = ""
     """The sentence of the error, "" without one."""
-    at: float = field(default_factory=time.time)
-    """When it changed, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FindingRaised:
+class FindingRaised(_Happened):
     """A check has a finding."""
 
     finding: Finding
     """The finding."""
-    at: float = field(default_factory=time.time)
-    """When it was raised, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Note:
+class Note(_Happened):
     """A sentence for the operator."""
 
     text: str
     """The sentence."""
     node: str | None = None
     """Name of the node concerned, None for none in particular."""
-    at: float = field(default_factory=time.time)
-    """When it was said, in Unix seconds."""
 
 
 Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note
 EventSink = Callable[[Event], None]
-"""Takes events as they happen. `at` of each event is Unix seconds by this machine's clock."""
+"""Takes events as they happen."""
 
 
 def ignore_event(event: Event) -> None:

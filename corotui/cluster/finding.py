@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -170,11 +171,11 @@ class Finding:
         return {**encode(self), "remedies": [remedy.to_json() for remedy in self.remedies]}
 
 
-def by_severity(findings: tuple[Finding, ...] | list[Finding]) -> tuple[Finding, ...]:
+def by_severity(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Errors first, then by node, code and place, so that the same findings always come in the same order."""
     return tuple(sorted(findings, key=lambda f: (f.severity.rank, f.node or "", f.code, f.place)))
 
 
-def worst_severity(findings: tuple[Finding, ...] | list[Finding]) -> Severity:
+def worst_severity(findings: Iterable[Finding]) -> Severity:
     """The gravest severity among findings, OK for none."""
     return min((f.severity for f in findings), key=lambda severity: severity.rank, default=Severity.OK)

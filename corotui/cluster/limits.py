@@ -24,15 +24,15 @@ MAX_LISTED: Final = 32
 """Names that one sentence lists, and findings of one kind, before the rest is only counted."""
 
 
-def bounded_lines(text: str, most: int = MAX_LINES, width: int = MAX_LINE) -> list[str]:
-    """Returns the lines of a text: at most `most`, each cut to `width` characters. CRLF ends a line as LF does.
+def bounded_lines(text: str, most: int = MAX_LINES) -> list[str]:
+    """Returns the lines of a text: at most `most`, each cut to MAX_LINE characters. CRLF ends a line as LF does.
 
     It reads no further than it has to: a million lines cost no more than `most`.
     """
     lines = text.split("\n", most)
     if len(lines) > most or not lines[-1]:
         lines.pop()
-    return [line[:width].removesuffix("\r") for line in lines]
+    return [line[:MAX_LINE].removesuffix("\r") for line in lines]
 
 
 def bounded_conf(conf: bytes) -> tuple[bytes, tuple[str, ...]]:
@@ -51,29 +51,16 @@ def joined(names: Sequence[str], separator: str = ", ", most: int = MAX_LISTED) 
 
 def beyond_limits(node: str, sentences: Iterable[str]) -> list[Finding]:
     """Returns the findings for answers that are larger than a real node's can be."""
-    return [
-        Finding(
-            Severity.WARNING,
-            BEYOND_LIMITS,
-            f"{node}: {sentence}.",
-            node=node,
-            why="The rest is not judged. Few nodes say so much: a tool may be broken, or another answers for it.",
-            certain=False,
-        )
-        for sentence in sentences
-    ]
+    why = "The rest is not judged. Few nodes say so much: a tool may be broken, or another answers for it."
+    return _incomplete(BEYOND_LIMITS, node, sentences, why)
 
 
 def hung_tools(node: str, sentences: Iterable[str]) -> list[Finding]:
     """Returns the findings for tools of a node that did not end in time."""
-    return [
-        Finding(
-            Severity.WARNING,
-            TOOL_HUNG,
-            f"{node}: {sentence}.",
-            node=node,
-            why="What it would have said is missing from all that is concluded here.",
-            certain=False,
-        )
-        for sentence in sentences
-    ]
+    return _incomplete(
+        TOOL_HUNG, node, sentences, "What it would have said is missing from all that is concluded here."
+    )
+
+
+def _incomplete(code: str, node: str, sentences: Iterable[str], why: str) -> list[Finding]:
+    return [Finding(Severity.WARNING, code, f"{node}: {each}.", node, why=why, certain=False) for each in sentences]

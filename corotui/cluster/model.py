@@ -97,10 +97,7 @@ class Cluster:
 
     def node(self, name: str) -> Node:
         """Returns the node of that name; raises KeyError if there is none."""
-        for node in self.nodes:
-            if node.name == name:
-                return node
-        raise KeyError(name)
+        return {node.name: node for node in self.nodes}[name]
 
     def with_replaced(self, name: str, *nodes: Node) -> Cluster:
         """Returns the cluster with `nodes`, possibly none, in place of the node `name`. If that was the build node, the
@@ -202,13 +199,12 @@ def version_fault(version: str) -> str:
 
 def sha256_fault(value: str) -> str:
     """Why `value` is not a sha256."""
-    valid = len(value) == 64 and all(ch in "0123456789abcdefABCDEF" for ch in value)
-    return "" if valid else "is not a sha256; write its 64 hexadecimal digits"
+    return "" if re.fullmatch("[0-9a-fA-F]{64}", value) else "is not a sha256; write its 64 hexadecimal digits"
 
 
 def path_fault(path: str) -> str:
     """Why `path` cannot be the path of a file."""
-    return "contains control characters" if any(ord(ch) < 32 or ord(ch) == 127 for ch in path) else ""
+    return "contains control characters" if re.search(r"[\x00-\x1f\x7f]", path) else ""
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:

@@ -37,10 +37,7 @@ def bounded_text(data: bytes | str, *, limit: int = 1 << 20) -> str:
     else:
         text = _UNFIT.sub("\ufffd", data[: limit + 1])
     cut = len(text) > limit
-    if cut:
-        text = text[:limit]
-    if "\r" in text:
-        text = text.replace("\r\n", "\n").replace("\r", "\n")
+    text = text[:limit].replace("\r\n", "\n").replace("\r", "\n")
     return f"{text}\n[cut at {limit} characters]" if cut else text
 
 
@@ -89,9 +86,7 @@ def visible_line(text: str) -> str:
     """Text safe on a terminal, on one line: newlines and tabs become blanks."""
     if text.isascii() and text.isprintable():
         return text
-    if "\n" in text or "\t" in text:
-        text = text.replace("\r\n", " ").replace("\n", " ").replace("\t", " ")
-    return _shown(text, _ASCII_IN_LINE, code_point)
+    return _shown(text.replace("\r\n", " ").replace("\n", " ").replace("\t", " "), _ASCII_IN_LINE, code_point)
 
 
 def visible_json(document: str) -> str:
@@ -137,11 +132,8 @@ def _shown(text: str, plain: bytes, show: Callable[[str], str]) -> str:
 
 
 def _json_escape(character: str) -> str:
-    number = ord(character)
-    if number < 0x10000:
-        return f"\\u{number:04x}"
-    number -= 0x10000  # a pair of surrogates, as JSON writes what lies beyond 16 bits (RFC 8259, 7)
-    return f"\\u{0xD800 + (number >> 10):04x}\\u{0xDC00 + (number & 0x3FF):04x}"
+    """Beyond 16 bits it is a pair of surrogates, as in UTF-16 (RFC 8259, 7)."""
+    return "\\u" + character.encode("utf-16-be", "surrogatepass").hex(" ", 2).replace(" ", "\\u")
 
 
 def outgoing_line(text: str) -> str:

@@ -169,12 +169,21 @@ def older_release(document: Document) -> Version | None:
     None for any other file.
     """
     known = [option for key in document.options_by_key if (option := options.find(key))]
-    if option_value(document, "totem.transport") == "knet" or any(option.since.grammar >= 3 for option in known):
+    if find_line_for_3(document) is not None:
         return None
     if document.sections("nodelist"):
         return Version(2, 4, 6) if any(option.until and option.until.grammar <= 3 for option in known) else None
     has_quorum = option_value(document, "quorum.provider") is not None
     return (Version(2, 4, 6) if has_quorum else Version(1, 4, 10)) if document.sections("totem.interface") else None
+
+
+def find_line_for_3(document: Document) -> ConfLine | None:
+    """The first line that only corosync 3 reads: `transport: knet`, or an option that older releases do not have."""
+    for key, line in document.options_by_key.items():
+        option = options.find(key)
+        if (key == "totem.transport" and line.value == "knet") or (option and option.since.grammar >= 3):
+            return line
+    return None
 
 
 def _for_older(document: Document, older: Version, refused: Diagnostic) -> Diagnostic:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 
 from corotui.conf import options
-from corotui.conf.check import check, refusals
+from corotui.conf.check import check, find_line_for_3, refusals
 from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import BASE_PORT, DEFAULT_RELEASE
 from corotui.conf.diagnostic import Diagnostic
@@ -74,9 +74,6 @@ class ConversionEntry:
     line: int = 0
     """Its line in the old file, 0 for what was added or is refused."""
 
-    def to_json(self) -> dict[str, object]:
-        return asdict(self)
-
 
 @dataclass(slots=True)
 class Conversion:
@@ -100,24 +97,15 @@ class Conversion:
     def to_json(self) -> dict[str, object]:
         return {
             "conf": self.document.data.decode("utf-8", "replace"),
-            "report": [entry.to_json() for entry in self.report],
+            "report": [asdict(entry) for entry in self.report],
         }
 
 
 def find_refusals(document: Document, release: Version | None = None) -> tuple[Diagnostic, ...]:
     """What corosync of that release refuses in a file. Without a release: nothing if an older corosync takes it."""
-    if release is None and _find_line_for_3(document) is None and not refusals(document, _older_release(document)):
+    if release is None and find_line_for_3(document) is None and not refusals(document, _older_release(document)):
         return ()
     return tuple(item for item in check(document, release=release or DEFAULT_RELEASE) if item.stage != "wrong")
-
-
-def _find_line_for_3(document: Document) -> ConfLine | None:
-    """The first line that only corosync 3 reads: `transport: knet`, or an option that older releases do not have."""
-    for key, line in document.options_by_key.items():
-        option = options.find(key)
-        if (key == "totem.transport" and line.value == "knet") or (option and option.since.grammar >= 3):
-            return line
-    return None
 
 
 def _older_release(document: Document) -> Version:
@@ -138,7 +126,7 @@ def convert(
     where only the machine itself knows that name. `nodes`: the nodes of a file that does not list them, such as one for
     multicast. UsageError if they are missing there, or given for a file that lists its nodes.
     """
-    line_for_3 = _find_line_for_3(document)
+    line_for_3 = find_line_for_3(document)
     mended = EditResult(document) if line_for_3 else mend_document(document)
     document = mended.document
     out = Conversion(document)
@@ -146,7 +134,7 @@ def convert(
         out.note("changed", "text", note)
     if nodes and (conf_nodes(document) or any(member_addresses(document))):
         raise edit_error("The file lists its nodes", "Leave those behind the file out.")
-    line_for_3 = line_for_3 or _find_line_for_3(document)
+    line_for_3 = line_for_3 or find_line_for_3(document)
     if line_for_3 is not None:
         out.note("kept", line_for_3, "The file is already for corosync 3.")
     else:

@@ -11,6 +11,7 @@ import quopri
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from os.path import commonprefix
 from typing import NamedTuple
 
@@ -134,15 +135,10 @@ def _with_braces(text: str) -> str:
     return out + "".join(f"{' ' * indent}}}\n" for indent in reversed(open_at[1:]))
 
 
-def _replace(pattern: str, new: str, signs: str = "") -> Callable[[str], str]:
-    """Replaces a pattern everywhere but in comments. `signs`: characters of which each match has one; a text without
-    them is not searched, which is faster."""
-    find, has_sign = re.compile(f"(?m)^[ \t]*#.*|{pattern}"), re.compile(f"[{signs}]" if signs else "").search
-    return lambda text: (
-        find.sub(lambda match: match[0] if match[0].lstrip()[:1] == "#" else match.expand(new), text)
-        if has_sign(text)
-        else text
-    )
+def _replace(pattern: str, new: str) -> Callable[[str], str]:
+    """Replaces a pattern everywhere but in comments."""
+    find = re.compile(f"(?m)^[ \t]*#.*|{pattern}")
+    return partial(find.sub, lambda match: match[0] if match[0].lstrip()[:1] == "#" else match.expand(new))
 
 
 _QUOTE = "(?:[\"'`]|\xe2\x80[\x98-\x9f]|\xc2[\xab\xbb])"  # and the curly ones of a word processor, in UTF-8
@@ -163,9 +159,9 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "shell-line": lambda text: _SHELL.sub("", text),
     "line-marks": _without_line_marks,
     # In UTF-8, or in latin-1. The byte A0 is also the end of letters.
-    "odd-blank": _replace("\xc2\xa0|(?<![\x80-\xff])\xa0|\xe2\x80[\x80-\x8a\xaf]|\xe3\x80\x80", " ", "\xa0\xe2\xe3"),
-    "invisible": _replace("\xe2\x80[\x8b-\x8f]|\xc2\xad|\xef\xbb\xbf", "", "\xe2\xc2\xef"),
-    "quotes": _replace(rf"^([ \t]*(?!exec_)\w+:[ \t]*){_QUOTE}(.*?){_QUOTE}(?=[ \t\r;,]*$)", r"\1\2", "\"'`\xe2\xc2"),
+    "odd-blank": _replace("\xc2\xa0|(?<![\x80-\xff])\xa0|\xe2\x80[\x80-\x8a\xaf]|\xe3\x80\x80", " "),
+    "invisible": _replace("\xe2\x80[\x8b-\x8f]|\xc2\xad|\xef\xbb\xbf", ""),
+    "quotes": _replace(rf"^([ \t]*(?!exec_)\w+:[ \t]*){_QUOTE}(.*?){_QUOTE}(?=[ \t\r;,]*$)", r"\1\2"),
     "semicolons": _replace(r"(?<=[^\s;])[;,](?=[ \t\r]*$)", ""),
     "capitals": lambda text: re.sub(r"(?m)^[ \t]*\w*[A-Z]\w*(?=[ \t]*[:{])", lambda match: match[0].lower(), text),
     "no-braces": _with_braces,
@@ -173,7 +169,7 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "lonely-brace": _replace(r"^([ \t]*[\w.]+)[ \t\r]*\n\s*\{", r"\1 {"),
     "equals-signs": _replace(r"^([ \t]*\w+)[ \t]*=[ \t]*(?=\S)", r"\1: "),
     "one-line": _unfolded,
-    "trailing-comment": _replace(r"^([ \t]*)(\S.*?)[ \t]+((?:#|//).*)$", r"\1\3\n\1\2", "#/"),
+    "trailing-comment": _replace(r"^([ \t]*)(\S.*?)[ \t]+((?:#|//).*)$", r"\1\3\n\1\2"),
 }
 """Code of the diagnostic -> the repair, which returns a text without this damage unchanged. They are tried in this
 order."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from enum import StrEnum
 from typing import Literal
 
@@ -102,10 +102,7 @@ class Diagnostic:
 
     def to_json(self) -> dict[str, object]:
         """All fields; `fix` as an object or null."""
-        out: dict[str, object] = {name: getattr(self, name) for name in self.__slots__}
-        out["severity"] = self.severity.value
-        out["fix"] = self.fix.to_json() if self.fix else None
-        return out
+        return {**asdict(self), "fix": self.fix.to_json() if self.fix else None}
 
 
 @dataclass(frozen=True, slots=True)

@@ -116,9 +116,6 @@ class Document:
     def __hash__(self) -> int:
         return hash(self.data)
 
-    def __repr__(self) -> str:
-        return f"Document({len(self.data)} bytes)"
-
 
 @lru_cache(maxsize=8)  # the nodes of a cluster have the same file: a plan for 16 of them parsed it 87 times, 0.1 s
 def parse(data: bytes) -> Document:
@@ -274,10 +271,5 @@ def config_version(document: Document) -> int | None:
 
 def option_value(document: Document, key: str) -> str | None:
     """The value of an option ("totem.token") of a section that occurs once, None if absent. The last line holds."""
-    line = option_line(document, key)
+    line = document.options_by_key.get(key)
     return None if line is None else to_display(line.value)
-
-
-def option_line(document: Document, key: str) -> ConfLine | None:
-    """The line that sets an option, the last one if several do; None if none does."""
-    return document.options_by_key.get(key)

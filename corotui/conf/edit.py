@@ -21,7 +21,6 @@ from corotui.conf.document import (
     Section,
     conf_nodes,
     config_version,
-    option_line,
     option_value,
     parse,
 )
@@ -37,8 +36,6 @@ class EditResult:
 
     document: Document
     """The new file."""
-    edits: tuple[TextEdit, ...] = ()
-    """The edits that made it, in the order of the file."""
     notes: tuple[str, ...] = ()
     """Sentences on what else was done, or has to be done."""
 
@@ -46,7 +43,7 @@ class EditResult:
 def splice(document: Document, edits: Iterable[TextEdit]) -> EditResult:
     """The document with the edits made; every other byte is as it was."""
     ordered = tuple(sorted(edits, key=lambda edit: (edit.start, edit.end)))
-    return EditResult(parse(Fix("", ordered).apply(document.data)), ordered)
+    return EditResult(parse(Fix("", ordered).apply(document.data)))
 
 
 def edit_error(what: str, next_step: str) -> UsageError:
@@ -122,9 +119,9 @@ def set_option(document: Document, key: str, value: str) -> EditResult:
 
     A missing section is added.
     """
-    line, value = option_line(document, key), _checked(value)
+    line, value = document.options_by_key.get(key), _checked(value)
     path, _, name = key.rpartition(".")
-    sections = document.sections(path) if path else [document.root]
+    sections = document.sections(path)
     if line is not None and line.value:
         edit = line.with_value(value)
     elif line is not None:
@@ -179,7 +176,7 @@ def _new_section(document: Document, path: str, values: Mapping[str, str]) -> Te
 def remove_option(document: Document, key: str) -> EditResult:
     """Removes every line that sets an option ("quorum.two_node"); a file without one stays as it is."""
     path, _, name = key.rpartition(".")
-    sections = document.sections(path) if path else [document.root]
+    sections = document.sections(path)
     return splice(document, [line.without() for section in sections for line in section.options if line.key == name])
 
 
@@ -280,7 +277,7 @@ def remove_listed_node(document: Document, node: ConfNode) -> EditResult:
     sections = document.sections("nodelist.node")
     if len(sections) < 2:
         raise edit_error("The nodelist has no other node", "A cluster keeps at least one node.")
-    return _completed(splice(document, [TextEdit(*section_span(sections[node.position]), "")]), document)
+    return _with_other_nodes(document, [TextEdit(*section_span(sections[node.position]), "")])
 
 
 def add_listed_node(
@@ -311,15 +308,13 @@ def add_listed_node(
         section = document.sections("nodelist.node")[replaced.position]
         edits = [line.with_value(_checked(options[line.key])) for line in section.options if line.key in options]
         new = {key: value for key, value in options.items() if section.option(key) is None}
-        return _completed(
-            splice(document, [*edits, *([_new_options(document, section, new)] if new else ())]), document
-        )
+        return _with_other_nodes(document, [*edits, *([_new_options(document, section, new)] if new else ())])
     last = document.sections("nodelist.node")[-1]
     _, offset = section_span(last)
     indent, unit, end = indent_of(document, last.head), indent_unit(document), line_ending(document)
     text = "".join(format_line(document, indent + unit, key, _checked(value)) for key, value in options.items())
     edit = TextEdit(offset, offset, f"{indent}node {{{end}{text}{indent}}}{end}")
-    return _completed(splice(document, [edit]), document)
+    return _with_other_nodes(document, [edit])
 
 
 def rename_listed_node(document: Document, node: ConfNode, name: str) -> EditResult:
@@ -328,7 +323,7 @@ def rename_listed_node(document: Document, node: ConfNode, name: str) -> EditRes
         raise edit_error(f"The name {name} is in the nodelist already", "Choose another.")
     section = document.sections("nodelist.node")[node.position]
     edits = [line.with_value(_checked(name, "A name")) for line in section.options if line.key == "name"]
-    return _completed(splice(document, edits or [_new_options(document, section, {"name": name})]), document)
+    return _with_other_nodes(document, edits or [_new_options(document, section, {"name": name})])
 
 
 def name_nodes(document: Document, names: Sequence[str]) -> EditResult:
@@ -340,9 +335,9 @@ def name_nodes(document: Document, names: Sequence[str]) -> EditResult:
     )
 
 
-def _completed(result: EditResult, before: Document) -> EditResult:
-    """Adapts two_node, expected_votes and config_version to the nodes that there are now."""
-    document = _with_two_node(result.document)
+def _with_other_nodes(before: Document, edits: Iterable[TextEdit]) -> EditResult:
+    """Makes edits of the nodelist, and adapts two_node, expected_votes and config_version to the nodes then."""
+    document = _with_two_node(splice(before, edits).document)
     written = option_value(document, "quorum.expected_votes") or ""
     votes = [sum(node.votes for node in conf_nodes(each)) for each in (before, document)]
     if written.isdecimal() and len(written) < 10 and int(written) and votes[0] != votes[1]:
@@ -351,7 +346,7 @@ def _completed(result: EditResult, before: Document) -> EditResult:
     version = config_version(document)
     if version is not None:
         document = set_option(document, "totem.config_version", str(version + 1)).document
-    return EditResult(document, result.edits, adapted_to_nodes(before, document))
+    return EditResult(document, adapted_to_nodes(before, document))
 
 
 def adapted_to_nodes(before: Document, after: Document) -> tuple[str, ...]:
@@ -377,7 +372,7 @@ def _with_two_node(document: Document) -> Document:
     """
     if option_value(document, "quorum.provider") != "corosync_votequorum":
         return document
-    nodes, line = conf_nodes(document), option_line(document, "quorum.two_node")
+    nodes, line = conf_nodes(document), document.options_by_key.get("quorum.two_node")
     decided = option_value(document, "quorum.device.model") or option_value(document, "quorum.auto_tie_breaker") == "1"
     if len(nodes) == 2:
         if decided or any(node.votes != 1 for node in nodes) or (line is not None and line.value == "1"):
@@ -396,7 +391,7 @@ def mend_document(document: Document) -> EditResult:
     if cause is None or cause.fix is None or cause.stage == "wrong":
         return EditResult(document)
     mended = parse(cause.fix.apply(document.data))
-    return EditResult(mended, cause.fix.edits, (f"{cause.message} That is mended.",))
+    return EditResult(mended, (f"{cause.message} That is mended.",))
 
 
 # One layout for the whole file.
@@ -429,8 +424,8 @@ def format_document(document: Document) -> EditResult:
     new = parse(to_latin1(text).encode("latin-1"))
     if _meaning(new) != _meaning(document):
         note = "The file was left as it is: formatted, corosync would read it differently."
-        return EditResult(document, mended.edits, (*mended.notes, note))
-    return EditResult(new, (TextEdit(0, len(document.text), text),), mended.notes)
+        return EditResult(document, (*mended.notes, note))
+    return EditResult(new, mended.notes)
 
 
 def _begins_section(document: Document, line: ConfLine, depth: int, previous: str) -> bool:

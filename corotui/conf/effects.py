@@ -6,8 +6,9 @@ All is computed as the daemon does (exec/totemconfig.c, exec/votequorum.c). Time
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Final
 
 from corotui.conf.cmap import Cmap, leading_integer
@@ -23,7 +24,7 @@ CRYPTO_RELOADS_SINCE: Final = Version(3, 1)
 DEFAULT_EXPECTED_VOTES_V1: Final = 1024
 """Votes that 1.x expects unless the file says otherwise."""
 _SECAUTH_READ_SINCE = Version(3, 0, 2)
-_ADDRESS = re.compile(r"nodelist\.node\.(\d+)\.ring(\d+)_addr").fullmatch
+_ADDRESS = re.compile(r"nodelist\.node\.\d+\.ring(\d+)_addr").fullmatch
 _MEMBER = re.compile(r"totem\.interface\.(\d+)\.member\.\d+").fullmatch
 
 
@@ -77,9 +78,7 @@ def value_in_effect(key: str, option: Option, cmap: Cmap, release: Version) -> s
         case "totem.ip_version":
             return effective_ip_version(cmap, release)
         case "totem.interface.mcastport":
-            link = int(key.split(".")[2])
-            broadcast = any(cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in range(link + 1))
-            return str(default_port(link, release.grammar, broadcast=broadcast))
+            return str(ring_port(cmap, int(key.split(".")[2]), release))
         case "quorum.wait_for_all":
             two_node = cmap.entries.get("quorum.two_node")
             return "0" if two_node is None or str(two_node.value) == "0" else "1"
@@ -174,13 +173,8 @@ def default_pings(token: int, pong_count: int) -> tuple[int, int]:
 
 def conf_links(cmap: Cmap, release: Version) -> tuple[ConfLink, ...]:
     """The links in order of their number."""
-    members: dict[int, int] = {}
-    for key in cmap.entries:
-        if key.startswith("nodelist.node."):
-            if match := _ADDRESS(key):
-                members[int(match[2])] = members.get(int(match[2]), 0) + 1
-        elif not cmap.node_count and (match := _MEMBER(key)):
-            members[int(match[1])] = members.get(int(match[1]), 0) + 1
+    pattern = _ADDRESS if cmap.node_count else _MEMBER
+    members: Mapping[int, int] = Counter(int(match[1]) for key in cmap.entries if (match := pattern(key)))
     if not members and release.grammar < 3:
         members = dict.fromkeys(
             (number for number in (0, 1) if cmap.text(f"totem.interface.{number}.bindnetaddr") is not None), 0
@@ -213,17 +207,14 @@ def new_ring_port(link: int, grammar: int) -> int:
     return default_port(link, grammar, broadcast=grammar < 3)
 
 
-def ring_port(values: Mapping[str, str], link: int, release: Version) -> int:
+def ring_port(cmap: Cmap, link: int, release: Version) -> int:
     """The port on which a configuration has corosync listen on a link. All packets to a node go there.
 
-    `values`: the daemon's map, as text. The port before it is only one that the transport udp sends multicast from
-    (exec/totemudp.c, 3.1.7), so nothing has to reach it.
+    The port before it is only one that the transport udp sends multicast from (exec/totemudp.c, 3.1.7), so nothing has
+    to reach it. knet and udpu replace 0 by the default without a word.
     """
-    broadcast = any(values.get(f"totem.interface.{number}.broadcast") == "yes" for number in range(link + 1))
-    written = values.get(f"totem.interface.{link}.mcastport", "")
-    port = int(written) if written.isascii() and written.isdigit() and len(written) < 6 else 0
-    # knet and udpu replace 0 by the default without a word.
-    return port if 0 < port < 1 << 16 else default_port(link, release.grammar, broadcast=broadcast)
+    broadcast = any(cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in range(link + 1))
+    return cmap.number(f"totem.interface.{link}.mcastport") or default_port(link, release.grammar, broadcast=broadcast)
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,17 +264,19 @@ def compute_quorum(cmap: Cmap, release: Version, node_count: int) -> QuorumConfi
         device = cmap.number("quorum.device.votes") if given else max(len(votes) - 1, 0)
     counted = DEFAULT_EXPECTED_VOTES_V1 if release.grammar == 1 else sum(votes) + device
     expected = cmap.number("quorum.expected_votes") or counted
-    flag = {name: bool(cmap.number(f"quorum.{name}")) for name in ("two_node", "last_man_standing", "auto_tie_breaker")}
-    wait = bool(cmap.number("quorum.wait_for_all", int(flag["two_node"])))
-    tie = flag["auto_tie_breaker"] and is_valid_tie_breaker(cmap.text("quorum.auto_tie_breaker_node"))
-    two_node = flag["two_node"] and len(votes) <= 2 and not tie
+    two_node, last_man, asks_tie = (
+        bool(cmap.number(f"quorum.{name}")) for name in ("two_node", "last_man_standing", "auto_tie_breaker")
+    )
+    wait = bool(cmap.number("quorum.wait_for_all", two_node))
+    tie = asks_tie and is_valid_tie_breaker(cmap.text("quorum.auto_tie_breaker_node"))
+    two_node = two_node and len(votes) <= 2 and not tie
     if sum(votes) % 2 and not wait:  # votequorum ignores the tie breaker then
         tie = False
     # votequorum raises the expected votes to the most that it saw (recalculate_quorum, 2.4 and 3.1).
     needed = 1 if two_node else max(expected, sum(votes) + device) // 2 + 1
     may_fail = _may_fail(votes, device, needed)
     note = ""
-    if flag["last_man_standing"] and not two_node:
+    if last_man and not two_node:
         # The ring may shrink to two nodes, with the tie breaker to one.
         may_fail = max(len(votes) - (1 if tie else 2), may_fail)
         note = ", one after another with last_man_standing's window between"
@@ -291,18 +284,7 @@ def compute_quorum(cmap: Cmap, release: Version, node_count: int) -> QuorumConfi
         note = f", or {len(votes) // 2} at once as long as the tie breaker's node stays"
     elif two_node:
         note = " (two_node: the survivor goes on; fencing must decide a split)"
-    return QuorumConfig(
-        votes,
-        device,
-        expected,
-        needed,
-        two_node,
-        wait,
-        flag["last_man_standing"],
-        flag["auto_tie_breaker"],
-        may_fail,
-        note,
-    )
+    return QuorumConfig(votes, device, expected, needed, two_node, wait, last_man, asks_tie, may_fail, note)
 
 
 def _may_fail(votes: tuple[int, ...], device: int, needed: int) -> int:
@@ -364,10 +346,8 @@ class ConfEffects:
 
     def to_json(self) -> dict[str, object]:
         """All fields; the links of `link_down_ms` as strings."""
-        out: dict[str, object] = {name: getattr(self, name) for name in self.__slots__}
-        out["links"] = list(self.links)
-        out["link_down_ms"] = {str(link): ms for link, ms in self.link_down_ms.items()}
-        return out
+        down = {str(link): ms for link, ms in self.link_down_ms.items()}
+        return {**asdict(self), "links": list(self.links), "link_down_ms": down}
 
 
 def compute_effects(document: Document, *, release: Version = DEFAULT_RELEASE) -> ConfEffects:

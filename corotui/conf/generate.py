@@ -55,12 +55,8 @@ def generate_conf(ring: RingSpec) -> bytes:
     """
     _validate_spec(ring)
     release = ring.release
-    if release.grammar >= 3:
-        blocks = [_totem3(ring), nodelist_text(ring.nodes), _quorum(ring), _LOGGING]
-    elif release.grammar == 2:
-        blocks = [_totem2(ring), nodelist_text(ring.nodes), _quorum(ring), _LOGGING]
-    else:
-        blocks = [_totem1(ring), _LOGGING]
+    nodes = [nodelist_text(ring.nodes), _quorum(ring)] if release.grammar > 1 else []
+    blocks = [_totem(ring), *nodes, _LOGGING]
     conf = "\n".join(blocks).encode("utf-8")
     wrong = next((item for item in check(parse(conf), release=release) if item.severity is Severity.ERROR), None)
     if wrong is not None:
@@ -68,6 +64,8 @@ def generate_conf(ring: RingSpec) -> bytes:
     return conf
 
 
+_ENCRYPTED = f"    # All nodes hold the same {AUTHKEY_PATH}.\n    crypto_cipher: aes256\n    crypto_hash: sha256\n"
+_UNENCRYPTED = "    crypto_cipher: none\n    crypto_hash: none\n"  # without these lines corosync 3.2 would encrypt
 _LOGGING = """logging {
     to_stderr: no
     to_syslog: yes
@@ -76,58 +74,39 @@ _LOGGING = """logging {
 """
 
 
-def _totem3(ring: RingSpec) -> str:
-    key = "    crypto_cipher: none\n    crypto_hash: none\n"  # without these lines corosync 3.2 would encrypt
-    if ring.crypto:
-        key = f"    # All nodes hold the same {AUTHKEY_PATH}.\n    crypto_cipher: aes256\n    crypto_hash: sha256\n"
-    return (
-        "# The same file on every node; a comment has a line of its own.\n"
-        "totem {\n    version: 2\n"
-        f"    cluster_name: {ring.cluster_name}\n    config_version: 1\n    transport: knet\n{_token(ring)}{key}}}\n"
-    )
+def _totem(ring: RingSpec) -> str:
+    """The beginning of the file, up to the end of the section totem."""
+    grammar, links = ring.release.grammar, range(len(ring.nodes[0].addresses))
+    text = "# The same file on every node; a comment has a line of its own.\n"
+    if grammar == 1:
+        text += "compatibility: whitetank\n\ntotem {\n    version: 2\n    token: 10000\n    transport: udpu\n"
+    else:
+        text += f"totem {{\n    version: 2\n    cluster_name: {ring.cluster_name}\n    config_version: 1\n"
+        text += f"    transport: {'knet' if grammar >= 3 else 'udpu'}\n"
+        if ring.cloud:
+            text += f"    # Machines in a cloud pause for seconds at times.\n    token: {CLOUD_TOKEN}\n"
+    if grammar >= 3:
+        return text + (_ENCRYPTED if ring.crypto else _UNENCRYPTED) + "}\n"
+    if len(links) > 1:
+        text += "    rrp_mode: passive\n"
+    if grammar == 2 and any(6 in _families(ring, link) for link in links):
+        text += "    ip_version: ipv6\n"
+    text += f"    secauth: {'on' if ring.crypto else 'off'}\n"
+    if grammar == 1 or len(links) > 1:
+        text += "".join(_interface(ring, link) for link in links)
+    return text + "}\n"
 
 
-def _totem2(ring: RingSpec) -> str:
-    links = len(ring.nodes[0].addresses)
-    rrp = "    rrp_mode: passive\n" if links > 1 else ""
-    family = "    ip_version: ipv6\n" if any(6 in _families(ring, link) for link in range(links)) else ""
-    interfaces = "".join(
-        f"    interface {{\n        ringnumber: {link}\n        mcastport: {new_ring_port(link, 2)}\n    }}\n"
-        for link in range(links)
-    )
-    return (
-        "# The same file on every node; a comment has a line of its own.\n"
-        "totem {\n    version: 2\n"
-        f"    cluster_name: {ring.cluster_name}\n    config_version: 1\n    transport: udpu\n{_token(ring)}{rrp}"
-        f"{family}{_secauth(ring)}{interfaces if links > 1 else ''}}}\n"
-    )
-
-
-def _totem1(ring: RingSpec) -> str:
-    links = len(ring.nodes[0].addresses)
-    rrp = "    rrp_mode: passive\n" if links > 1 else ""
-    interfaces = ""
-    for link in range(links):
+def _interface(ring: RingSpec, link: int) -> str:
+    """The section of a ring of 1.x or 2.x. 1.x has no nodelist, and names network and members here."""
+    network = members = ""
+    if ring.release.grammar == 1:
+        network = f"        bindnetaddr: {_network(ring, link)}\n"
         members = "".join(
             f"        member {{\n            memberaddr: {node.addresses[link]}\n        }}\n" for node in ring.nodes
         )
-        interfaces += (
-            f"    interface {{\n        ringnumber: {link}\n        bindnetaddr: {_network(ring, link)}\n"
-            f"        mcastport: {new_ring_port(link, 1)}\n{members}    }}\n"
-        )
-    return (
-        "# The same file on every node; a comment has a line of its own.\n"
-        "compatibility: whitetank\n\n"
-        f"totem {{\n    version: 2\n    token: 10000\n    transport: udpu\n{rrp}{_secauth(ring)}{interfaces}}}\n"
-    )
-
-
-def _token(ring: RingSpec) -> str:
-    return f"    # Machines in a cloud pause for seconds at times.\n    token: {CLOUD_TOKEN}\n" if ring.cloud else ""
-
-
-def _secauth(ring: RingSpec) -> str:
-    return f"    secauth: {'on' if ring.crypto else 'off'}\n"
+    port = new_ring_port(link, ring.release.grammar)
+    return f"    interface {{\n        ringnumber: {link}\n{network}        mcastport: {port}\n{members}    }}\n"
 
 
 def nodelist_text(nodes: Sequence[NodeSpec]) -> str:

@@ -120,10 +120,12 @@ def diff_running(running: Mapping[str, str], new: Document, *, release: Version 
     return _diff(_Settings(_running_options(running, after, release), held), _Settings(after, nodes), release)
 
 
-def diff_maps(before: Mapping[str, str], after: Mapping[str, str], *, release: Version = DEFAULT_RELEASE) -> ConfDiff:
+def diff_maps(before: Mapping[str, str], after: Mapping[str, str]) -> ConfDiff:
     """What changed for a daemon whose map held `before` and holds `after`."""
-    old, new = (_Settings(_running_options(each, Cmap(), release), nodes_in_map(each)) for each in (before, after))
-    return _diff(old, new, release)
+    old, new = (
+        _Settings(_running_options(each, Cmap(), DEFAULT_RELEASE), nodes_in_map(each)) for each in (before, after)
+    )
+    return _diff(old, new, DEFAULT_RELEASE)
 
 
 class _Settings(NamedTuple):
@@ -138,8 +140,7 @@ class _Settings(NamedTuple):
 def _diff(old: _Settings, new: _Settings, release: Version) -> ConfDiff:
     changes = [*_nodes(old, new, release), *_options(old, new, release)]
     changes.sort(key=lambda change: -_RANK[change.apply_method])
-    needs: ApplyMethod = max((change.apply_method for change in changes), key=_RANK.__getitem__, default="none")
-    return ConfDiff(tuple(changes), needs)
+    return ConfDiff(tuple(changes), changes[0].apply_method if changes else "none")
 
 
 def _running_options(running: Mapping[str, str], after: Cmap, release: Version) -> Cmap:

@@ -70,7 +70,7 @@ def summarise(conf: bytes, release: Version) -> ConfSummary:
         directories=tuple(directories),
         node_names={number: node.name or node.addresses.get(0, "") for number, node in nodes.items()},
         addresses={number: dict(node.addresses) for number, node in nodes.items()},
-        ports={link: ring_port(values, link, release) for link in range(MAX_LINKS)},
+        ports={link: ring_port(cmap, link, release) for link in range(MAX_LINKS)},
         cmap=values,
     )
 

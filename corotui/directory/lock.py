@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Self
 
 from corotui.cluster.events import EventSink, Note, ignore_event
+from corotui.cluster.phrasing import format_moment
 from corotui.cluster.text import one_line
 from corotui.directory.files import open_file, read_file, write_error
 from corotui.errors import LockedError
@@ -61,10 +62,6 @@ class LockHolder:
         """Returns one line of JSON, which `parse` reads."""
         return json.dumps(asdict(self))
 
-    def at_step(self, step: str) -> Self:
-        """Returns the same holder at another step."""
-        return replace(self, step=step)
-
     @property
     def runs_beside(self) -> bool:
         """Whether it is known to be another process of this machine that has not ended."""
@@ -74,7 +71,7 @@ class LockHolder:
     def sentence(self) -> str:
         """Who works from where, since when and at which step, without a full stop."""
         step = f", at step {self.step}" if self.step else ""
-        since = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(self.since))
+        since = format_moment(self.since)
         return f"{self.operator or 'somebody'} (process {self.pid}) works from {self.directory} since {since}{step}"
 
 
@@ -130,7 +127,7 @@ class HeldLock:
 
     def show_step(self, step: str) -> None:
         """Shows others at which step this process is. A full disk is ignored: the lock is held all the same."""
-        self.holder = self.holder.at_step(step)
+        self.holder = replace(self.holder, step=step)
         text = self.holder.to_text().encode()
         with suppress(OSError):
             os.pwrite(self._handle, text, 0)

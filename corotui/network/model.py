@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from ipaddress import ip_network
 from typing import Self
 
 from corotui.cluster.dataclass_json import encode
@@ -65,6 +66,11 @@ class Endpoint:
             tuple(sorted(stack.wires(interface.name))),
             stack.describe(interface.name),
         )
+
+    @property
+    def network(self) -> IpNetwork:
+        """The network that the node has the address in; the address alone where its prefix is unknown."""
+        return ip_network(self.address if self.prefix is None else (self.address, self.prefix), strict=False)
 
     @property
     def state(self) -> str:

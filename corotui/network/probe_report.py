@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import ip_network
 
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
@@ -218,12 +217,7 @@ def remedies_for(cause: Cause, paths: Sequence[ProbePath], facts: Mapping[str, N
 
 def _openings(cause: Cause, others: Sequence[Endpoint], facts: Mapping[str, NodeFacts]) -> Iterator[Remedy]:
     """What lets the packets of the other ends through the node's own firewall, or else through that of the cloud."""
-    networks = list(
-        dict.fromkeys(
-            ip_network((end.address, end.address.max_prefixlen if end.prefix is None else end.prefix), strict=False)
-            for end in others
-        )
-    )
+    networks = list(dict.fromkeys(end.network for end in others))
     used = [port for _, port in cause.paths]
     usual = BASE_PORT_RANGE[0] <= min(used) and max(used) <= BASE_PORT_RANGE[1]
     ports = BASE_PORT_RANGE if usual else (min(used), max(used))
@@ -259,7 +253,7 @@ _WHY = {
 
 
 def not_proved(observations: Observations) -> Iterator[Finding]:
-    """Findings `udp-unproven`, one for each reason: nothing is said about these nodes."""
+    """Findings `udp-unproven`, one for each reason: nothing is said about these nodes. And `other-ports`."""
     reasons: dict[str, list[EndObservation]] = {}
     for end in observations.ends:
         if end.state in _WHY:
@@ -275,10 +269,6 @@ def not_proved(observations: Observations) -> Iterator[Finding]:
             place=", ".join(f"link {link}" for link in sorted({end.link for end in ends})),
             remedies=(Remedy("probe again", manual="With python3 or perl on each node, the probe tells most."),),
         )
-    yield from _other_ports(observations)
-
-
-def _other_ports(observations: Observations) -> Iterator[Finding]:
     other = [path for path in observations.paths if path.probed_port != path.port]
     if other:
         listed = format_list([f"{path.probed_port} instead of {path.port}" for path in other])

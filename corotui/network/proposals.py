@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from ipaddress import ip_network
+from itertools import permutations
 
 from corotui.cluster.phrasing import format_list
 from corotui.conf.version import Version
@@ -172,12 +173,7 @@ def bound_address(interfaces: Iterable[Interface], bindnetaddr: IpAddress) -> Ip
 
 def common_bindnetaddr(endpoints: Sequence[Endpoint], facts: Mapping[str, NodeFacts]) -> str:
     """The bindnetaddr with which every node binds to its end; "" if no single one does."""
-    networks = dict.fromkeys(
-        ip_network((end.address, end.prefix), strict=False).network_address
-        for end in endpoints
-        if end.prefix is not None
-    )
-    for address in networks:
+    for address in dict.fromkeys(end.network.network_address for end in endpoints):
         if all(bound_address(facts[end.node].interfaces, address) == end.address for end in endpoints):
             return str(address)
     return ""
@@ -249,13 +245,8 @@ def _why_unusable(chosen: Sequence[Candidate], missing: Sequence[str], kind: Lin
 
 def _outside_of_a_mask(ends: Sequence[Endpoint]) -> tuple[Endpoint, Endpoint] | None:
     """A node, and another whose address is not in the network that the first node's mask makes."""
-    for one in ends:
-        if one.prefix is not None:
-            network = ip_network((one.address, one.prefix), strict=False)
-            for other in ends:
-                if other.address not in network:
-                    return one, other
-    return None
+    pairs = permutations(ends, 2)
+    return next(((one, other) for one, other in pairs if other.address not in one.network), None)
 
 
 def _masks(ends: Sequence[Endpoint]) -> str:

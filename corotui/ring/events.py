@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from enum import Enum
+from math import inf
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
@@ -50,17 +52,13 @@ class MemberTracker:
 
         `talking`: see `talking_views`.
         """
-        moved = self._moved(talking)
+        moved = [view for view in talking if self.ring is not None and view.ring_id != self.ring.ring_id]
         if not 0 < len(moved) < len(talking):
             self._moved_at = None
             return None
         self._moved_at = at if self._moved_at is None else self._moved_at
         until = self._moved_at + (_OWED if any(view.is_outdated for view in talking) else SETTLING)
         return until if at < until else None
-
-    def _moved(self, talking: Sequence[NodeView]) -> list[NodeView]:
-        """The views of nodes that report another ring than the last one."""
-        return [view for view in talking if self.ring is not None and view.ring_id != self.ring.ring_id]
 
     def update(self, talking: Sequence[NodeView], views: Sequence[NodeView], at: float) -> list[RingEvent]:
         """Returns what changed since the last ring. `talking`: see `talking_views`; `views`: the views of all nodes."""
@@ -85,7 +83,7 @@ class MemberTracker:
                 self.formed_again = at
         # The token is lost some seconds before a new ring forms without the node. So the counts from the beginning of a
         # ring are kept, to compare with those at its end.
-        losses = {view.name: view.token_losses for view in talking if view.token_losses is not None}
+        losses = _token_losses(talking)
         formed = old is None or ring.ring_id != old.ring_id
         self._token_losses = {**self._token_losses, **losses} if formed else {**losses, **self._token_losses}
         return events
@@ -155,9 +153,13 @@ class MemberTracker:
 
     def _token_was_lost(self, ring: Partition, talking: Sequence[NodeView]) -> bool:
         """Whether members lost the token: they do if a node falls silent, not if it leaves with a message."""
-        losses: Mapping[str, int] = {view.name: view.token_losses for view in talking if view.token_losses is not None}
+        losses = _token_losses(talking)
         stayed = [name for name in ring.reporters if name in losses and name in self._token_losses]
         return any(losses[name] > self._token_losses[name] for name in stayed)
+
+
+def _token_losses(views: Sequence[NodeView]) -> dict[str, int]:
+    return {view.name: view.token_losses for view in views if view.token_losses is not None}
 
 
 def talking_views(views: tuple[NodeView, ...]) -> tuple[NodeView, ...]:
@@ -172,8 +174,6 @@ def talking_views(views: tuple[NodeView, ...]) -> tuple[NodeView, ...]:
         for link in view.links:
             if not link.connected:
                 lost_by.setdefault(link.peer, set()).add(view.name)
-    if not lost_by:
-        return answering
     heard = {link.peer for view in answering for link in view.links if link.connected}
     return tuple(
         view
@@ -194,7 +194,7 @@ def _with_quorum(event: RingEvent, ring: Partition, quorum: str) -> RingEvent:
     """The event with the number of members and the quorum that are left."""
     severity = Severity.ERROR if quorum and not ring.quorate else event.severity
     detail = ", ".join(filter(None, (event.detail, _count(ring))))
-    return RingEvent(event.at, event.text + quorum, severity, event.node, detail)
+    return replace(event, text=event.text + quorum, severity=severity, detail=detail)
 
 
 def _count(ring: Partition) -> str:
@@ -388,10 +388,10 @@ class LateTokenTracker:
         self._known: dict[str, tuple[float, float]] = {}
         self._late: tuple[float, float] | None = None
         """When the token was late first, and for how many seconds at most."""
-        self._told_at = float("-inf")
+        self._told_at = -inf
 
     def update(
-        self, views: tuple[NodeView, ...], explained_at: float | None, at: float, timers: RingTimers
+        self, views: tuple[NodeView, ...], explained_at: float, at: float, timers: RingTimers
     ) -> list[RingEvent]:
         """Returns a late token once no other change has followed. `explained_at`: when another change was last told."""
         for view in views:
@@ -402,7 +402,7 @@ class LateTokenTracker:
         if self._late is None or at - self._late[0] < timers.new_ring:
             return []
         (since, seconds), self._late = self._late, None
-        if at - self._told_at < _QUIET or (explained_at is not None and explained_at > since - timers.new_ring):
+        if at - self._told_at < _QUIET or explained_at > since - timers.new_ring:
             return []
         self._told_at = at
         detail = f"it did not come for {format_duration(seconds)}: a slow node or a full network"
@@ -428,9 +428,9 @@ class ChangeTracker:
         self._reloads = ReloadTracker()
         self._figures = FigureTracker()
         self._late_token = LateTokenTracker()
-        self._explained_at: float | None = None
-        self._reloaded_at: float | None = None  # corosync may be late with the token while it takes new settings
-        self.due = float("inf")
+        self._explained_at = -inf
+        self._reloaded_at = -inf  # corosync may be late with the token while it takes new settings
+        self.due = inf
         """When the next waiting event may have to be told, even if no node says anything new."""
 
     def update(self, ring: Ring, at: float) -> tuple[RingEvent, ...]:
@@ -461,10 +461,9 @@ class ChangeTracker:
         events += self._resources.update(ring.pacemaker, self._lost_at)
         if self._patient:
             events += self._figures.update(views, members, at)
-            told = [when for when in (self._explained_at, self._reloaded_at) if when is not None]
-            events += self._late_token.update(views, max(told, default=None), at, timers)
+            events += self._late_token.update(views, max(self._explained_at, self._reloaded_at), at, timers)
         formed = self._members.formed_again
-        self.due = min(self._links.due, float("inf") if formed is None else formed + 2 * SETTLING)
+        self.due = min(self._links.due, inf if formed is None else formed + 2 * SETTLING)
         return tuple(events)
 
     def _formed_again(self, at: float, timers: RingTimers) -> list[RingEvent]:
@@ -473,7 +472,7 @@ class ChangeTracker:
         if formed is None or (self._patient and at - formed < 2 * SETTLING):
             return []
         self._members.formed_again = None
-        if self._explained_at is not None and formed - self._explained_at < timers.new_ring:
+        if formed - self._explained_at < timers.new_ring:
             return []
         self._explained_at = at
         died = self._members.died

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from http.client import HTTPException
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from corotui.cluster.events import EventSink, Note
@@ -27,6 +27,7 @@ from corotui.cluster.text import outgoing_json
 from corotui.directory.files import read_file
 from corotui.errors import FileError, WorkError
 from corotui.ring.model import RingEvent
+from corotui.ssh.fanout import wait_for_event
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,9 +179,7 @@ async def _run(hook: Hook, body: bytes) -> None:
 class _NoRedirect(urllib.request.HTTPRedirectHandler):
     """Follows no redirect: that would turn the POST into a GET, and may lead from https to http."""
 
-    def redirect_request(
-        self, req: urllib.request.Request, fp: IO[bytes], code: int, msg: str, headers: object, newurl: str
-    ) -> None:
+    def redirect_request(self, *_: object, **__: object) -> None:
         return None
 
 
@@ -254,19 +253,13 @@ class _Caller:
         """Calls the hook some time after the first change, and then at intervals for as long as changes come."""
         while not self._closed.is_set():
             await self._wake.wait()
-            await self._pause(self._hook.wait)
+            await wait_for_event(self._closed, self._hook.wait)
             while self._waiting and not self._closed.is_set():
                 await self._call()
-                await self._pause(max(self._hook.interval, RETRY_AFTER if self._failed else 0.0))
+                await wait_for_event(self._closed, max(self._hook.interval, RETRY_AFTER if self._failed else 0.0))
             self._wake.clear()
         if self._waiting:
             await self._call()
-
-    async def _pause(self, seconds: float) -> None:
-        """Waits, but not beyond the end of the watch."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._closed.wait()
 
     async def _call(self) -> None:
         changes, self._waiting = self._waiting, []

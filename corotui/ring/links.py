@@ -9,6 +9,7 @@ import statistics
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from math import inf
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
@@ -181,7 +182,7 @@ class LinkTracker:
     _proved: set[LinkEnds] = field(default_factory=set)
     """Links that have been up since their nodes joined. The other links may still be on their way up."""
     _is_first: bool = True
-    due: float = float("inf")
+    due: float = inf
     """When the next link in `_down` has to be told."""
 
     def update(
@@ -202,7 +203,7 @@ class LinkTracker:
         due = {ends[0] for ends, time in times.items() if time <= at}
         events += self._tell_outages({ends for ends in self._down if ends[0] in due}, links, at)
         self._down = {ends: since for ends, since in self._down.items() if ends[0] not in due}
-        self.due = min((times[ends] for ends in self._down), default=float("inf"))
+        self.due = min((times[ends] for ends in self._down), default=inf)
         self._is_first = self._is_first and not links
         return events
 
@@ -213,7 +214,7 @@ class LinkTracker:
             before = next((other for other in self._outages if other.name == outage.name), None)
             if before is not None:
                 before.flaps, before.since, before.up_since = True, at, None
-                events.append(_flap_event(outage, "it is down again", at))
+                events.append(RingEvent(at, f"{outage.name} flaps", Severity.WARNING, outage.node, "it is down again"))
                 continue
             self._outages.append(outage)
             if not self._is_first:
@@ -248,10 +249,6 @@ class LinkTracker:
             if outage.flaps:
                 return [RingEvent(at, f"{outage.name} is steady again", Severity.INFO, outage.node)]
         return []
-
-
-def _flap_event(outage: Outage, detail: str, at: float) -> RingEvent:
-    return RingEvent(at, f"{outage.name} flaps", Severity.WARNING, outage.node, detail)
 
 
 _STEP = 15.0  # seconds between two checks of the figures: nodes tell their figures more often

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from bisect import insort
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import aclosing
 from operator import attrgetter
 from typing import Final
 
@@ -15,7 +14,6 @@ from corotui.ring.model import LoggedLine
 from corotui.ring.stream import start_command
 from corotui.ssh.connections import Connections
 from corotui.ssh.remote_script import with_functions
-from corotui.ssh.shell import Shell
 
 KEPT: Final = 2_000
 """How many lines a MergedLog keeps, of all nodes together."""
@@ -71,23 +69,17 @@ async def _follow(connections: Connections, name: str, lines: asyncio.Queue[Logg
     last = 0.0
     while True:
         try:
-            async with aclosing(_lines_after(last, await connections.shell(name))) as found:
-                async for line in found:
-                    last = line.at
-                    await lines.put(line)
+            shell = await connections.shell(name)
+            async with shell.session(start_command(), privileged=True) as session:
+                await session.write_line(with_functions(_SCRIPT))
+                ahead, known = seconds_ahead(await session.read_line()), last
+                while True:
+                    for line in parse_journal(name, await session.read_line(), ahead=ahead):
+                        if line.at > known + 0.001:  # each session compares the clocks anew, so a line's time differs
+                            last = line.at
+                            await lines.put(line)
         except (AuthenticationError, HostKeyError):
             return  # `watch` reports this error; repeated refused logins lock accounts
         except CorotuiError:
             pass
         await asyncio.sleep(_PAUSE)
-
-
-async def _lines_after(last: float, shell: Shell) -> AsyncGenerator[LoggedLine, None]:
-    """Yields the lines of a node that are newer than `last`, in Unix seconds by this machine's clock."""
-    async with shell.session(start_command(), privileged=True) as session:
-        await session.write_line(with_functions(_SCRIPT))
-        ahead = seconds_ahead(await session.read_line())
-        while True:
-            for line in parse_journal(shell.node, await session.read_line(), ahead=ahead):
-                if line.at > last + 0.001:  # each session compares the clocks anew, so the same line differs a little
-                    yield line

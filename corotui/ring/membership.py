@@ -6,7 +6,7 @@ consensus (8 s with the defaults). What counts is how many nodes report the same
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from corotui.cluster.finding import NODE_UNREACHABLE, VIEWS_DISAGREE, Evidence, Finding, Remedy, Severity, by_severity
@@ -39,18 +39,20 @@ DEVICE_SILENT = "qdevice-no-vote"
 def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     """Merges the views of all nodes, and compares the result with what the ring must be."""
     expected = expected_ring.nodes
-    if expected_ring.absent:
-        views = [_without_links_to(view, expected_ring.absent) for view in views]
+    if absent := expected_ring.absent:
+        views = [replace(view, links=tuple(link for link in view.links if link.peer not in absent)) for view in views]
     unconfigured = {view.name for view in views if _is_unconfigured(view)}
     if len(unconfigured) < len(views):
         views = [_without_votes(view) if view.name in unconfigured else view for view in views]
-    order = {name: position for position, name in enumerate(expected)}
+
+    def place(name: str) -> tuple[int, str]:
+        return expected.index(name) if name in expected else len(expected), name
+
     parts = partitions(views)
     main = next((part for part in parts if part.quorate), None)
     unheard = () if main else unheard_majority(views, answering_views(views))
-    members = tuple(sorted(main.members, key=lambda name: (order.get(name, len(order)), name))) if main else ()
-    by_name = {view.name: view for view in views}
-    ordered = tuple(sorted(by_name.values(), key=lambda view: (order.get(view.name, len(order)), view.name)))
+    members = tuple(sorted(main.members, key=place)) if main else ()
+    ordered = tuple(sorted(views, key=lambda view: place(view.name)))
     findings = (
         *node_findings(ordered, expected),
         *membership_findings(ordered, parts, main, expected, unheard),
@@ -74,11 +76,6 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         findings=by_severity(findings),
         unheard=unheard,
     )
-
-
-def _without_links_to(view: NodeView, absent: Collection[str]) -> NodeView:
-    """Returns the view without the links to nodes that the ring is knowingly without."""
-    return replace(view, links=tuple(link for link in view.links if link.peer not in absent))
 
 
 def _is_unconfigured(view: NodeView) -> bool:
@@ -317,7 +314,7 @@ def membership_findings(
         findings.append(_without_quorum(views, parts, expected, unheard))
     if split and all(part.is_complete for part in quorate):
         return findings
-    silent = {view.name for view in views if not (view.reachable and view.running) or view.hung}
+    silent = {view.name for view in views if not view.answers}
     reference = main or (parts[0] if parts else None)
     if reference is None:
         return findings

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 
+from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.ring.pacemaker import Pacemaker
 
@@ -50,10 +51,6 @@ class DeviceView:
     """Whether it casts its vote for the partition of this node."""
     votes: int | None = None
     """Votes of the device that this node counts, None if no member has a device registered."""
-
-    def to_json(self) -> dict[str, object]:
-        """The device as a JSON object."""
-        return asdict(self)
 
 
 TOLD = (
@@ -151,12 +148,11 @@ class NodeView:
         links = [asdict(link) for link in self.links]
         for link in links:
             link["latency_us"], link["loss_percent"] = link.pop("latency"), link.pop("loss")
-        told = {name: getattr(self, name) for name in TOLD}
         return {
-            **{name: list(value) if isinstance(value, tuple) else value for name, value in told.items()},
+            **{name: encode(getattr(self, name)) for name in TOLD},
             "corosync": self.corosync_version,
             "links": links,
-            "device": self.device.to_json() if self.device else None,
+            "device": encode(self.device),
         }
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from corotui.cluster.text import one_line
 from corotui.conf.document import running_nodes
 from corotui.ring import tools
 from corotui.ring.model import DeviceView, LinkView, NodeView
-from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits
+from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
 
 NO_PROVIDER = "NoProvider"
 """A flag that corosync does not have: no quorum provider is configured, so corosync decides no quorum."""
@@ -63,20 +64,17 @@ class NodeReport:
     @property
     def node_id(self) -> int | None:
         """The node's own id as it reports it, None if it does not."""
-        if self.quorum is not None and self.quorum.node_id is not None:
-            return self.quorum.node_id
-        node_id = tools.local_node_id(self.cmap)
-        if node_id is not None:
-            return node_id
-        return self.status.node_id if self.status else None
+        told = (
+            self.quorum and self.quorum.node_id,
+            tools.local_node_id(self.cmap),
+            self.status and self.status.node_id,
+        )
+        return next((node_id for node_id in told if isinstance(node_id, int)), None)
 
 
 def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: float) -> NodeReport:
     """Parses the sections. Never raises: what is not understood is left out, and stays in `sections`."""
-
-    def text(name: str) -> str:
-        return sections.get(name, MISSING_SECTION).text
-
+    text = partial(text_of, sections)
     values = tools.parse_map(text("cmap")) if "cmap" in sections else tools.parse_objects(text("objects"))
     stats = tools.parse_map(text("stats"))
     return NodeReport(
@@ -124,7 +122,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     # 1.4 has ids that mean nothing to a reader, so its members are named by their addresses.
     addresses = tools.member_addresses(report.cmap) if "objects" in report.sections else {}
     named = {**{member: addresses.get(member, str(member)) for member in ids}, **known}
-    version = _VERSION.search(report.sections.get("version", MISSING_SECTION).text)
+    version = _VERSION.search(text_of(report.sections, "version"))
     return NodeView(
         name=report.node,
         reachable=True,
@@ -184,7 +182,7 @@ def _quorate(
 
 def _member_blocks(report: NodeReport) -> int:
     """Number of nodes of a 1.4 ring without a nodelist. All nodes have the same key there, so lines are counted."""
-    text = report.sections.get("objects", MISSING_SECTION).text
+    text = text_of(report.sections, "objects")
     return len(set(re.findall(r"^totem\.interface\.member\.memberaddr=(.+)$", text, re.MULTILINE)))
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
@@ -18,7 +18,8 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.text import lines_of, one_line
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection
+from corotui.ring.tools import parse_int
+from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 
 MAINTENANCE_ON, MAINTENANCE_OFF = "crm_attribute -n maintenance-mode -v true", "crm_attribute -n maintenance-mode -D"
@@ -298,14 +299,14 @@ async def ask_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacema
 
 def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacemaker | None:
     """Parses the answer of a node. Never raises: if the answer is not understood, Pacemaker counts as stopped."""
-    tools = lines_of(sections.get("tools", MISSING_SECTION).text)
+    tools = lines_of(text_of(sections, "tools"))
     if "crm_mon" not in tools:
         return None
     tool = next((name for name in ("pcs", "crm") if name in tools), "")
-    status = parse_status(sections.get("status", MISSING_SECTION).text, now)
+    status = parse_status(text_of(sections, "status"), now)
     if status is None:
         return Pacemaker(Standing.STOPPED if "resources" in tools else Standing.UNUSED, taken_at=now, tool=tool)
-    origins = dict(_origins(sections.get("earlier", MISSING_SECTION).text))
+    origins = dict(_origins(text_of(sections, "earlier")))
     return replace(status, tool=tool, origins=origins)
 
 
@@ -364,10 +365,10 @@ def _is(element: ET.Element, name: str) -> bool:
 
 def _node(element: ET.Element) -> PacemakerNode:
     # Where fencing is on, a node without Pacemaker is "online", "pending" and in "standby" while its corosync runs.
-    waits, number = _is(element, "pending"), element.get("id", "")
+    waits = _is(element, "pending")
     return PacemakerNode(
         _text(element, "name"),
-        int(number) if re.fullmatch(r"\d{1,10}", number, re.ASCII) else None,
+        parse_int(element.get("id")),
         online=_is(element, "online") and not waits,
         pending=waits and _is(element, "expected_up"),
         unclean=_is(element, "unclean"),
@@ -417,37 +418,31 @@ def _resources(root: ET.Element, now: float) -> Iterator[Resource]:
     """Yields each resource once. The instances of a clone have one id, or "ID:NUMBER" if they are told apart."""
     changes, seconds = _changes(root, now), _seconds(root)
     instances: dict[str, list[ET.Element]] = {}
-    clones = {
-        id(each) for kind in ("clone", "bundle") for parent in root.iter(kind) for each in parent.iter("resource")
-    }
-    resources = root.find("resources")
-    for element in () if resources is None else resources.iter("resource"):
+    clones = {*root.iterfind(".//clone//resource"), *root.iterfind(".//bundle//resource")}
+    for element in root.iterfind("resources//resource"):
         instances.setdefault(_text(element, "id").partition(":")[0], []).append(element)
     for name, elements in list(instances.items())[:_MAX_RESOURCES]:
-
-        def places(roles: frozenset[str], elements: Sequence[ET.Element] = elements) -> tuple[str, ...]:
-            found = (
-                _text(node, "name") for each in elements if each.get("role") in roles for node in each.iter("node")
-            )
-            return tuple(dict.fromkeys(found))
-
-        def some(attribute: str, elements: Sequence[ET.Element] = elements) -> bool:
-            return any(_is(each, attribute) for each in elements)
-
+        some = {key for each in elements for key, value in each.items() if value == "true"}
         yield Resource(
             name,
             _text(elements[0], "resource_agent"),
-            places(_RUNNING),
-            places(frozenset({"Promoted", "Master"})),
+            _places(elements, _RUNNING),
+            _places(elements, ("Promoted", "Master")),
             is_off=elements[0].get("target_role") == "Stopped",
             failed=any(_is(each, "failed") and not _is(each, "failure_ignored") for each in elements),
-            blocked=some("blocked"),
-            managed=some("managed"),
-            orphaned=some("orphaned") or some("removed"),
-            is_clone=id(elements[0]) in clones,
+            blocked="blocked" in some,
+            managed="managed" in some,
+            orphaned="orphaned" in some or "removed" in some,
+            is_clone=elements[0] in clones,
             changes=changes.get(name, {}),
             seconds=seconds.get(name, 0.0),
         )
+
+
+def _places(instances: Sequence[ET.Element], roles: Collection[str]) -> tuple[str, ...]:
+    """The nodes on which a resource has one of these roles."""
+    nodes = (node for each in instances if each.get("role") in roles for node in each.iter("node"))
+    return tuple(dict.fromkeys(_text(node, "name") for node in nodes))
 
 
 def _origins(text: str) -> Iterator[tuple[str, Origin]]:
@@ -477,10 +472,9 @@ def _origins(text: str) -> Iterator[tuple[str, Origin]]:
         elif name in settings and values.get("value", "").lower() in _ON:
             setting = values["name"]
             settings[name].add(setting if setting == "maintenance-mode" else f"{setting} {node}")
-    newest_first = list(times)
     for setting in settings.get("cib.xml", ()):
         oldest = "cib.xml"
-        for name in newest_first[1:]:
+        for name in times:  # the newest first
             if setting not in settings[name]:
                 break
             oldest = name

@@ -7,13 +7,15 @@ import time
 from calendar import timegm
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 
-from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity, worst_severity
 from corotui.cluster.limits import bounded_lines, joined
 from corotui.conf.constants import QNETD_PORT
+from corotui.facts import daemons
 from corotui.ring import tools
 from corotui.ring.tools import parse_int
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_of
 
 _PRINTED = {
     "ffsplit": "Fifty-Fifty split",
@@ -33,8 +35,6 @@ class Certificate:
     """Its common name. The cluster's certificate must have the name of the cluster."""
     issuer: str = ""
     """The common name of the authority that signed it."""
-    serial: str = ""
-    """Its serial number, as printed."""
     not_before: float = 0.0
     """When it becomes valid, Unix seconds."""
     not_after: float = 0.0
@@ -158,12 +158,11 @@ class QdeviceReport:
 QDEVICE_SECTIONS = r"""
 # corosync-qdevice-tool connects to a socket below /run/corosync-qdevice, where only root can write: no guard is needed.
 # Nor can another user read the certificates, so that only root is told of them.
-device_keys() { ask corosync-cmapctl quorum.device.; }
 device_setting() { printf '%s\n' "$device_map" | sed -n "s/^quorum\.device\.net\.$1 (str) = //p" | head -n 1; }
 device_unit() {
     [ -d /run/systemd/system ] || return 127
     command -v corosync-qdevice >/dev/null 2>&1 || { echo LoadState=not-found && return; }
-    limit 5 systemctl show corosync-qdevice.service -p LoadState -p ActiveState -p UnitFileState -p Result
+    limit 5 systemctl show corosync-qdevice.service -p LoadState -p ActiveState -p UnitFileState
 }
 device_certificate() { limit 5 certutil -L -d /etc/corosync/qdevice/net/nssdb -n "$1" 2>&1 | head -n 12; }
 device_log() {
@@ -177,10 +176,10 @@ device_reach() {
     [ $? != 124 ] || echo "no answer within 3 s"
     return 1
 }
-device_map=$(device_keys 2>/dev/null)
+device_map=$(ask corosync-cmapctl quorum.device.)
 section device-unit device_unit
 if [ -n "$device_map" ] || [ -e /etc/corosync/qdevice/net/nssdb ]; then
-    section device-keys device_keys
+    section device-keys printf %s "$device_map"
     section device-clock date +%s
     if [ "$(id -u)" = 0 ]; then
         section device-tool limit 5 corosync-qdevice-tool -s -v
@@ -204,12 +203,9 @@ _TIME = "%a %b %d %H:%M:%S %Y"  # certutil prints GMT
 
 def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceReport:
     """Returns what the sections of QDEVICE_SECTIONS say."""
-
-    def text(name: str) -> str:
-        return sections.get(name, MISSING_SECTION).text
-
+    text = partial(text_of, sections)
     keys = tools.parse_map(text("device-keys"))
-    unit = dict(line.split("=", 1) for line in bounded_lines(text("device-unit"), 20) if "=" in line)
+    unit = daemons.service(text("device-unit"))
     reach = sections.get("device-reach", MISSING_SECTION)
     failed = reach.exit_code not in (0, 127, None)
     certificate = sections.get("device-certificate", MISSING_SECTION)
@@ -221,9 +217,9 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         algorithm=keys.get("quorum.device.net.algorithm", "ffsplit" if model else ""),
         model=model,
         tls=keys.get("quorum.device.net.tls", "on").lower(),
-        installed=unit.get("LoadState", "") not in ("", "not-found"),
-        active=unit.get("ActiveState", ""),
-        enabled=unit.get("UnitFileState", "") == "enabled",
+        installed=unit.load not in ("", "not-found"),
+        active=unit.active,
+        enabled=unit.enabled == "enabled",
         status=parse_status(text("device-tool")),
         certificate=parse_certificate(certificate.text),
         tells_certificates=bool(certificate.text.strip()) and not certificate.timed_out,
@@ -265,8 +261,7 @@ def parse_certificate(text: str) -> Certificate | None:
     if begin is None or end is None or subject is None:
         return None
     issuer = _NAME.search(fields.get("Issuer", ""))
-    serial = fields.get("Serial Number", "").split(" ")[0]
-    return Certificate(subject[1], issuer[1] if issuer else "", serial, begin, end)
+    return Certificate(subject[1], issuer[1] if issuer else "", begin, end)
 
 
 def _time(text: str) -> float | None:
@@ -302,20 +297,15 @@ def find_qdevice_faults(
     for report in reports:
         if report.error or not report.configured:
             continue
-        if report.active not in ("active", "") and not report.votes:
-            findings.append(_not_running(report))
-            findings += _certificate(report, cluster_name)
-            continue
         causes = [*_certificate(report, cluster_name)]
+        if report.active not in ("active", "") and not report.votes:
+            findings += (_not_running(report), *causes)
+            continue
         findings += causes
         connected = report.status is not None and report.status.is_connected
         if not connected and report.unreachable:
             unreachable.append(report)
-        elif (
-            report.status is not None
-            and not connected
-            and not any(cause.severity is Severity.ERROR for cause in causes)
-        ):
+        elif report.status and not connected and worst_severity(causes) is not Severity.ERROR:
             findings.append(_not_connected(report))
         elif connected and not report.votes:
             findings.append(_no_vote(report, inside=report.node in members))

@@ -53,21 +53,12 @@ async def query_ring(
     purpose: Purpose = Purpose.WORK,
 ) -> Ring:
     """Returns the ring as all nodes of `shells` see it now. A node that fails has a view with its error."""
-    return await merge_reports(await fetch_reports(shells, purpose), expected)
-
-
-async def merge_reports(reports: Sequence[NodeReport | NodeView], expected: ExpectedRing) -> Ring:
-    """Returns the ring as these reports of all nodes describe it."""
-    return merge_views(named_views(reports, expected.names), expected)
-
-
-async def fetch_reports(shells: Shells, purpose: Purpose = Purpose.WORK) -> list[NodeReport | NodeView]:
-    """Returns the report of each node, in the order of `shells`; a node without one has a view with its error."""
     results = await on_nodes(shells, lambda shell: fetch_report(shell, purpose))
-    return [
+    reports = [
         unreachable_view(node, result) if isinstance(result, CorotuiError) else result
         for node, result in results.by_node.items()
     ]
+    return merge_views(named_views(reports, expected.names), expected)
 
 
 async def fetch_report(shell: Shell, purpose: Purpose = Purpose.WORK) -> NodeReport:

@@ -19,7 +19,7 @@ import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator
-from contextlib import aclosing, suppress
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from typing import Final
@@ -28,6 +28,7 @@ from corotui.cluster.events import Purpose
 from corotui.errors import AFTER_SILENCE, CommandError, NodeUnreachableError
 from corotui.ring.node_report import KnetCounters, NodeReport, knet_counters
 from corotui.ring.query import fetch_report
+from corotui.ring.tools import parse_int
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
 
@@ -57,7 +58,6 @@ _TOGETHER = 0.3  # seconds within which all changes of one cause come, such as t
 _START = 10.0  # seconds until the script has to say "ready"
 _LINES_PER_ANSWER = LEASE // BEAT // 3  # lines from the node for each line to it: three answers in each lease
 _STATISTIC = re.compile(r"(stats\.[a-z0-9._]{1,80}) (\d{1,20})", re.ASCII)
-_NUMBER = re.compile(r"-?\d{1,10}", re.ASCII)
 
 
 async def pushed_reports(shell: Shell, first: NodeReport) -> AsyncGenerator[NodeReport, None]:
@@ -67,31 +67,24 @@ async def pushed_reports(shell: Shell, first: NodeReport) -> AsyncGenerator[Node
     later if the script ends there. Raises what `Shell.session` and `Shell.run` raise, and NodeUnreachableError for a
     node that falls silent.
     """
-    with suppress(CommandError):
-        async with aclosing(_reports(shell, first)) as reports:
-            async for report in reports:
-                yield report
-
-
-async def _reports(shell: Shell, first: NodeReport) -> AsyncGenerator[NodeReport, None]:
-    """Does the work of `pushed_reports`; raises CommandError if the script ends on the node."""
-    async with shell.session(start_command(), privileged=True) as session:
-        await session.write_line(node_part())
-        try:
-            async with asyncio.timeout(_START):
-                if await session.read_line() != "ready":
-                    return
-        except TimeoutError:
-            return
-        told = _Told(first)
-        tasks = [asyncio.create_task(told.listen(session)), asyncio.create_task(told.ask(shell))]
-        try:
-            while True:
-                yield await told.next_report()
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.wait(tasks)
+    with suppress(CommandError):  # the script has ended on the node
+        async with shell.session(start_command(), privileged=True) as session:
+            await session.write_line(node_part())
+            try:
+                async with asyncio.timeout(_START):
+                    if await session.read_line() != "ready":
+                        return
+            except TimeoutError:
+                return
+            told = _Told(first)
+            tasks = [asyncio.create_task(told.listen(session)), asyncio.create_task(told.ask(shell))]
+            try:
+                while True:
+                    yield await told.next_report()
+            finally:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.wait(tasks)
 
 
 class _Told:
@@ -166,10 +159,10 @@ class _Told:
         if word == "changed":
             self._report = replace(self._report, is_outdated=True)
             self._changed.set()
-        elif word == "late" and _NUMBER.fullmatch(rest):
-            self._report = replace(self._report, late_token=(time.time(), int(rest) / 1000))
-        elif word == "clock" and _NUMBER.fullmatch(rest):
-            self._report = replace(self._report, clock_jump=(time.time(), float(rest)))
+        elif word == "late" and (number := parse_int(rest)):
+            self._report = replace(self._report, late_token=(time.time(), number / 1000))
+        elif word == "clock" and (number := parse_int(rest)):
+            self._report = replace(self._report, clock_jump=(time.time(), float(number)))
         else:
             self._count_losses()
         self._news.set()

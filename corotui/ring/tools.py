@@ -10,6 +10,7 @@ from corotui.cluster.limits import bounded_lines
 from corotui.conf.constants import MAX_CMAP_KEY
 
 _CMAP = re.compile(rf"^(\S{{1,{MAX_CMAP_KEY}}}) \((?:[iu](?:8|16|32|64)|flt|dbl|str)\) = (.*)$")
+_INTEGER = re.compile(r"\s*-?\d{1,20}\s*", re.ASCII)
 _OBJECT = re.compile(rf"^([A-Za-z0-9_.\-]{{1,{MAX_CMAP_KEY}}})=(.*)$")
 
 
@@ -26,11 +27,7 @@ def parse_objects(text: str) -> dict[str, str]:
 
 def parse_int(text: str | None) -> int | None:
     """Parses a decimal integer of at most 20 digits, as 64 bits need; None for any other text."""
-    text = (text or "").strip()
-    digits = text.removeprefix("-")
-    if not digits.isascii() or not digits.isdigit() or len(digits) > 20:
-        return None
-    return int(text)
+    return int(text) if text and _INTEGER.fullmatch(text) else None
 
 
 def local_node_id(values: Mapping[str, str]) -> int | None:
@@ -49,12 +46,8 @@ _RING_0 = re.compile(r"\br\(0\) ip\(([0-9A-Fa-f.:]{2,45})\)")
 
 def member_addresses(values: Mapping[str, str]) -> dict[int, str]:
     """Node id -> address on ring 0, of every node that totem knows."""
-    by_id: dict[int, str] = {}
-    for key, value in values.items():
-        match, address = _MEMBER_IP.match(key), _RING_0.search(value)
-        if match and address:
-            by_id[int(match[1])] = address[1]
-    return by_id
+    found = ((_MEMBER_IP.match(key), _RING_0.search(value)) for key, value in values.items())
+    return {int(member[1]): address[1] for member, address in found if member and address}
 
 
 def member_ids(values: Mapping[str, str]) -> tuple[int, ...]:
@@ -160,10 +153,10 @@ def parse_quorum(text: str) -> QuorumStatus | None:
         provider=provider,
         node_id=node_id if node_id is not None or own is None else own.node_id,
         ring_id=fields.get("Ring ID", "").split(" ")[0] if provider or "Quorum type" not in fields else "",
-        votes=own.votes if own and own.votes is not None else _first_number(fields.get("Node votes")),
-        expected_votes=_first_number(fields.get("Expected votes")),
-        total_votes=_first_number(fields.get("Total votes")),
-        quorum=_first_number(fields.get("Quorum")),
+        votes=own.votes if own and own.votes is not None else _first_number(fields.get("Node votes", "")),
+        expected_votes=_first_number(fields.get("Expected votes", "")),
+        total_votes=_first_number(fields.get("Total votes", "")),
+        quorum=_first_number(fields.get("Quorum", "")),
         flags=tuple(fields.get("Flags", "").split()),
         members=tuple(members),
         device_votes=device_votes,
@@ -178,9 +171,8 @@ def _member(line: str, *, with_votes: bool) -> QuorumMember | None:
     return QuorumMember(int(match[1]), votes, line.rstrip().endswith("(local)"), device)
 
 
-def _first_number(text: str | None) -> int | None:
-    parts = (text or "").split()
-    return parse_int(parts[0]) if parts else None
+def _first_number(text: str) -> int | None:
+    return parse_int(text.partition(" ")[0])
 
 
 @dataclass(frozen=True, slots=True)

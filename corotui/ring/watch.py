@@ -20,6 +20,7 @@ from corotui.ring.query import fetch_report, named_views, query_pacemaker
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.stream import pushed_reports
 from corotui.ssh.connections import Connections
+from corotui.ssh.fanout import wait_for_event
 
 _FIRST_ANSWERS = 3.0  # seconds that the first Ring waits until half of the nodes have answered
 _LAST_ANSWERS = 1.0  # seconds that it then waits for the other half
@@ -124,10 +125,8 @@ class _WatchState:
 
         After an answer it waits a moment more, so that the answers of several nodes to one change come together.
         """
-        with suppress(TimeoutError):
-            async with asyncio.timeout(limit):
-                await self._changed.wait()
-                await asyncio.sleep(min(0.03, limit / 4))
+        if await wait_for_event(self._changed, limit):
+            await asyncio.sleep(min(0.03, limit / 4))
         self._changed.clear()
 
     def merged(self, expected: ExpectedRing) -> Ring:
@@ -139,14 +138,13 @@ class _WatchState:
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """The views of all nodes. A node without a current answer has an error. `names`: node id -> name."""
-        empty = (NodeView(name=name, reachable=False, taken_at=0.0) for name in self._order)
-        views = named_views([self._reports.get(view.name, view) for view in empty], {**self._ids, **names})
-        return [self._with_error(view) for view in views]
-
-    def _with_error(self, view: NodeView) -> NodeView:
-        if (error := self._errors.get(view.name)) is not None:
-            return replace(view, reachable=False, error=error.what)
-        return view if view.name in self._reports else replace(view, error="it has not answered yet")
+        silent = (NodeView(name, False, 0.0, error="it has not answered yet") for name in self._order)
+        views = named_views([self._reports.get(view.name, view) for view in silent], {**self._ids, **names})
+        errors = self._errors
+        return [
+            replace(view, reachable=False, error=errors[view.name].what) if view.name in errors else view
+            for view in views
+        ]
 
 
 async def _follow(connections: Connections, name: str, state: _WatchState, interval: float) -> None:
@@ -170,10 +168,7 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
 async def _follow_pacemaker(connections: Connections, state: _WatchState) -> None:
     """Asks one node for the state of Pacemaker, for ever: at intervals, and once a change of the ring has settled."""
     while True:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_PACEMAKER_INTERVAL):
-                await state.members_changed.wait()
-        if state.members_changed.is_set() and state.pacemaker is not None:
+        if await wait_for_event(state.members_changed, _PACEMAKER_INTERVAL) and state.pacemaker is not None:
             await asyncio.sleep(_SETTLED)
         state.members_changed.clear()
         if state.ring is not None:

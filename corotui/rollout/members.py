@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Any
 
 from corotui.cluster.commands import ServiceManager
+from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.model import Node, Ssh
 from corotui.directory import Directory
 from corotui.directory.database import StateDatabase
@@ -107,16 +108,6 @@ class LeavingNode:
         """Name of the node."""
         return self.node.name
 
-    def to_json(self) -> dict[str, object]:
-        """Returns the node as one JSON object: all that stopping it, or undoing that, needs in another process."""
-        return {**asdict(self), "node": node_to_json(self.node)}
-
-
-def leaving_from_json(saved: Mapping[str, Any]) -> LeavingNode:  # Any: JSON that `LeavingNode.to_json` made
-    """Returns the leaving node that `LeavingNode.to_json` described."""
-    node, manager = node_from_json(saved["node"]), ServiceManager(saved["service_manager"])
-    return LeavingNode(**{**saved, "node": node, "service_manager": manager})
-
 
 @dataclass(frozen=True, slots=True)
 class MemberChanges:
@@ -137,15 +128,15 @@ class MemberChanges:
         return tuple(node.name for node in self.leaving)
 
     def to_json(self) -> dict[str, object]:
-        """Returns the changes as one JSON object."""
-        return {**asdict(self), "leaving": [node.to_json() for node in self.leaving]}
+        """Returns the changes as one JSON object: all that another process needs to go on with them."""
+        leaving = [{**asdict(each), "node": node_to_json(each.node)} for each in self.leaving]
+        return {**encode(self), "leaving": leaving}
 
 
 def changes_from_json(saved: Mapping[str, Any]) -> MemberChanges:  # Any: JSON that `MemberChanges.to_json` made
     """Returns the changes that `MemberChanges.to_json` described; no changes for a journal of an earlier version."""
-    leaving = tuple(map(leaving_from_json, saved.get("leaving", ())))
-    names = {key: tuple(saved.get(key, ())) for key in ("dead", "absent", "gone")}
-    return MemberChanges(leaving, **names)
+    leaving = [{**each, "node": encode(node_from_json(each["node"]))} for each in saved.get("leaving", ())]
+    return decode(MemberChanges, {**saved, "leaving": leaving})
 
 
 NO_MEMBER_CHANGES = MemberChanges()
@@ -196,36 +187,31 @@ class MemberRegistry:
         An earlier record with another name and the same host or number is of the same node, which was renamed. It is
         replaced.
         """
-        known = {record.node.name: record for record in self.records()}
+        known = self.records()
         with self._open() as database, database.lazily():
             for node in nodes:
-                nodeid, record = nodeids.get(node.name), known.get(node.name)
-                if record and (record.node, record.nodeid, record.state) == (node, nodeid, MemberState.MEMBER):
+                nodeid = nodeids.get(node.name)
+                if any((each.node, each.nodeid, each.state) == (node, nodeid, MemberState.MEMBER) for each in known):
                     continue
-                for other in known.values():
+                for other in known:
                     is_same = is_same_host(other.node, node) or (nodeid is not None and other.nodeid == nodeid)
                     if is_same and other.node.name != node.name:
                         database.execute("DELETE FROM member WHERE name = ?", (other.node.name,))
-                database.execute(
-                    "INSERT OR REPLACE INTO member VALUES (?, ?, ?, ?, ?)",
-                    (node.name, nodeid, node_to_json(node), MemberState.MEMBER.value, time.time()),
-                )
+                _write(database, MemberRecord(node, nodeid, MemberState.MEMBER, time.time()))
 
     def mark(self, name: str, state: MemberState) -> None:
         """Records that a node left, or is dead. An unknown name, or a node already in that state, changes nothing."""
         with self._open() as database, database.lazily():
             database.execute(
                 "UPDATE member SET state = ?, since = ? WHERE name = ? AND state <> ?",
-                (state.value, time.time(), name, state.value),
+                (state, time.time(), name, state),
             )
 
     def put(self, records: Iterable[MemberRecord]) -> None:
         """Writes these records, and replaces earlier records of the same names."""
         with self._open() as database, database:
-            database.executemany(
-                "INSERT OR REPLACE INTO member VALUES (?, ?, ?, ?, ?)",
-                [(r.node.name, r.nodeid, node_to_json(r.node), r.state.value, r.since) for r in records],
-            )
+            for record in records:
+                _write(database, record)
 
     def add_debts(self, nodes: Iterable[str], run: int, generation: int) -> None:
         """Records that a rollout goes on without these nodes. `Debt.run` stays the first rollout that a node missed."""
@@ -259,3 +245,8 @@ class MemberRegistry:
                 "UPDATE debt SET generation = (SELECT max(number) FROM generation)"
                 " WHERE generation > (SELECT max(number) FROM generation)"
             )
+
+
+def _write(database: StateDatabase, record: MemberRecord) -> None:
+    row = (record.node.name, record.nodeid, node_to_json(record.node), record.state, record.since)
+    database.execute("INSERT OR REPLACE INTO member VALUES (?, ?, ?, ?, ?)", row)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from corotui.cluster.commands import ServiceManager, ServiceVerb
+from corotui.cluster.dataclass_json import encode
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
 from corotui.ring.expected import ExpectedRing, ring_from_conf
@@ -216,15 +217,25 @@ class NodePlan:
         return version_or_none(self.version)
 
     @property
+    def gets_key(self) -> bool:
+        """Whether it has another key afterwards."""
+        return self.key_action in (KeyAction.CREATE, KeyAction.COPY)
+
+    @property
+    def gets_conf(self) -> bool:
+        """Whether its corosync.conf is written."""
+        return self.conf_action is ConfAction.WRITE
+
+    @property
+    def rejoins(self) -> bool:
+        """Whether it leaves a running ring for a restart."""
+        return self.was_in_ring and self.service_action is ServiceAction.RESTART
+
+    @property
     def is_noop(self) -> bool:
         """Whether nothing happens on this node."""
-        return (
-            not self.needs_install
-            and self.key_action in (KeyAction.NONE, KeyAction.KEEP)
-            and self.conf_action is ConfAction.KEEP
-            and self.service_action is ServiceAction.NONE
-            and not self.enable
-        )
+        changes = self.needs_install or self.gets_key or self.gets_conf or self.enable
+        return not changes and self.service_action is ServiceAction.NONE
 
     def to_json(self) -> dict[str, object]:
         """Returns the node's plan as one JSON object."""
@@ -269,15 +280,6 @@ class ServiceChange:
     quorate: bool
     """Whether that ring has quorum."""
 
-    def to_json(self) -> dict[str, object]:
-        """Returns it as one JSON object."""
-        return asdict(self)
-
-    @classmethod
-    def from_json(cls, saved: Mapping[str, Any]) -> ServiceChange:  # Any: JSON that `to_json` made
-        """Returns it again."""
-        return cls(**{**saved, "nodes": tuple(saved["nodes"]), "present": tuple(saved["present"])})
-
 
 @dataclass(frozen=True, slots=True)
 class VersionRaise:
@@ -295,10 +297,6 @@ class VersionRaise:
         """What happens to the directory's file, and why."""
         before = f" in place of {self.old}" if self.old else ""
         return f"corosync.conf of this directory gets config_version {self.new}{before}: {self.why}."
-
-    def to_json(self) -> dict[str, object]:
-        """Returns it as one JSON object."""
-        return asdict(self)
 
 
 def name_links(links: Collection[int]) -> str:
@@ -356,10 +354,6 @@ class PlanReport:
     def conclusion(self) -> tuple[str, ...]:
         """Price and way back as the last lines of a plan, none where nothing is done."""
         return tuple(f"{name}: {text}" for name, text in (("Price", self.price), ("Way back", self.way_back)) if text)
-
-    def to_json(self) -> dict[str, object]:
-        """Returns the fields, to be part of a plan's JSON object."""
-        return asdict(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -432,9 +426,12 @@ class Plan:
     @property
     def rolling_nodes(self) -> tuple[NodePlan, ...]:
         """The nodes that are restarted one after another, in that order; empty unless `order` is ROLLING."""
-        if self.order is not StartOrder.ROLLING:
-            return ()
-        return tuple(node for node in self.nodes if node.was_in_ring and node.service_action is ServiceAction.RESTART)
+        return tuple(node for node in self.nodes if node.rejoins and self.order is StartOrder.ROLLING)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Names of `nodes`."""
+        return tuple(node.name for node in self.nodes)
 
     @property
     def expected_ring(self) -> ExpectedRing:
@@ -442,7 +439,7 @@ class Plan:
         releases = [node.release for node in self.nodes if node.release is not None]
         release = max(releases, default=DEFAULT_RELEASE)
         order = [*self.node_names.values()]  # that of the file, whichever nodes are changed first
-        names = sorted((node.name for node in self.nodes), key=lambda name: order.index(name) if name in order else -1)
+        names = sorted(self.names, key=lambda name: order.index(name) if name in order else -1)
         ring = ring_from_conf(names, self.node_names, self.conf, release, absent=self.members.absent)
         return replace(ring, needs_device=False)
 
@@ -458,24 +455,19 @@ class Plan:
 
     def node(self, name: str) -> NodePlan:
         """Returns the plan of a node. Raises KeyError for an unknown name."""
-        for node in self.nodes:
-            if node.name == name:
-                return node
-        raise KeyError(name)
+        return {node.name: node for node in self.nodes}[name]
 
     def files(self, node: NodePlan) -> tuple[PlannedFile, ...]:
         """Returns the files of a node that nobody else may change meanwhile.
 
         The key comes first, so that a node never has a new configuration without its key.
         """
-        gets_key = node.key_action in (KeyAction.CREATE, KeyAction.COPY)
-        gets_conf = node.conf_action is ConfAction.WRITE
-        key_after = self.key_sha256_after if gets_key else node.key_sha256_before
-        conf_after = self.conf_sha256 if gets_conf else node.conf_sha256_before
-        conf = PlannedFile(CONF_PATH, node.conf_sha256_before, conf_after, gets_conf)
+        key_after = self.key_sha256_after if node.gets_key else node.key_sha256_before
+        conf_after = self.conf_sha256 if node.gets_conf else node.conf_sha256_before
+        conf = PlannedFile(CONF_PATH, node.conf_sha256_before, conf_after, node.gets_conf)
         if node.key_action is KeyAction.NONE:
             return (conf,)
-        return PlannedFile(self.key_path, node.key_sha256_before, key_after, gets_key), conf
+        return PlannedFile(self.key_path, node.key_sha256_before, key_after, node.gets_key), conf
 
     def changed_files(self, node: NodePlan) -> tuple[PlannedFile, ...]:
         """Returns the files of a node that the rollout writes."""
@@ -510,13 +502,13 @@ class Plan:
             "members": self.members.to_json(),
             "order": self.order.value,
             "keeps_quorum": self.keeps_quorum,
-            "service_change": self.service_change.to_json() if self.service_change else None,
+            "service_change": encode(self.service_change),
             "key_from": self.key_source,
             "ring_limit": self.ring_limit,
             "conf_sha256": self.conf_sha256,
-            "config_version": self.version_raise.to_json() if self.version_raise else None,
+            "config_version": encode(self.version_raise),
             "moved_links": list(self.link_move.links) if self.link_move else [],
-            **self.report.to_json(),
+            **encode(self.report),
         }
 
 

@@ -15,15 +15,15 @@ import asyncio
 import hashlib
 import itertools
 import re
-import secrets
 import time
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from math import inf
-from typing import Any, Protocol
+from typing import Any
 
 from corotui.cluster.commands import command as command_line
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, EventSink, Purpose
@@ -40,7 +40,7 @@ from corotui.errors import (
 )
 from corotui.ssh.fanout import all_or_first_error
 from corotui.ssh.prompts import CachedPrompts, Secret
-from corotui.ssh.remote_script import without_sentinels
+from corotui.ssh.remote_script import new_sentinel, without_sentinels
 from corotui.ssh.shell import CommandResult
 
 MAX_OUTPUT = 16 << 20
@@ -64,41 +64,43 @@ _MAX_LINE = 8192  # bytes
 _LINE_PRICE = 32  # bytes for which each line counts, so that millions of empty ones end, too
 
 
-class Process(Protocol):
-    """A started process, on this machine or on a node."""
+class Process(ABC):
+    """A started process, on this machine or on a node. The streams of asyncio and of asyncssh are used alike."""
+
+    lost: tuple[type[Exception], ...] = (OSError,)
+    """What its streams raise once it no longer reads, or the connection is lost. `wait` says why."""
+
+    def __init__(self, stdin: Any, stdout: Any, stderr: Any) -> None:  # Any: the two libraries have no type in common
+        self.stdin, self.stdout, self.stderr = stdin, stdout, stderr
 
     async def write(self, data: bytes | bytearray) -> None:
-        """Writes to its stdin as fast as it reads. Never raises for a process that has ended or no longer reads.
-
-        Up to CHUNK bytes are not copied on the way to asyncio or asyncssh.
-        """
+        """Writes to its stdin as fast as it reads. A password is not copied on the way to asyncio or asyncssh."""
+        with suppress(*self.lost):
+            for start in range(0, len(data), CHUNK):
+                self.stdin.write(data[start : start + CHUNK] if len(data) > CHUNK else data)
+                await self.stdin.drain()
 
     async def write_eof(self) -> None:
         """Closes its stdin."""
+        with suppress(*self.lost):
+            self.stdin.write_eof()
 
-    async def read_out(self) -> bytes:
-        """Returns the next piece of its stdout, empty at the end."""
+    async def read(self, stream: Any) -> bytes:
+        """Returns the next piece of its `stdout` or `stderr`, empty at the end."""
+        with suppress(*self.lost):
+            return bytes(await stream.read(CHUNK))
+        return b""
 
-    async def read_err(self) -> bytes:
-        """Returns the next piece of its stderr, empty at the end."""
-
+    @abstractmethod
     async def wait(self) -> int | None:
         """Waits for its end. Returns the exit code, None after a signal.
 
         Raises ConnectionError if the connection ended first.
         """
 
+    @abstractmethod
     def close(self) -> None:
         """Releases its streams. A process on a node is not ended by this."""
-
-
-def chunks(data: bytes | bytearray) -> Iterator[bytes | bytearray]:
-    """Yields the data in pieces of at most CHUNK bytes; as it is, not as a copy, if it is no longer than that."""
-    if len(data) <= CHUNK:
-        yield data
-        return
-    for start in range(0, len(data), CHUNK):
-        yield data[start : start + CHUNK]
 
 
 @dataclass(slots=True, eq=False)
@@ -121,7 +123,7 @@ class Command:
     """Why it runs."""
     text: str = ""
     """The command as the operator sees it; "" before it was reported."""
-    token: str = field(default_factory=lambda: f"corotui-{secrets.token_hex(8)}")
+    token: str = field(default_factory=new_sentinel)
     """A random word in its sentinel and in sudo's prompt: no output holds it by chance."""
     clock: asyncio.Timeout = field(default_factory=lambda: asyncio.timeout(None))
     """Its time limit, first for the start, then for the command. It stands still while the operator is asked."""
@@ -227,18 +229,13 @@ class CommandShell(ABC):
 
     def __init__(self, node: str, user: str, *, sudo: bool, prompts: CachedPrompts, report: EventSink) -> None:
         """`user` is the login. `sudo`: whether privileged commands go through sudo; root never needs it."""
-        self._node = node
+        self.node = node
         self._user = user
         self._sudo = sudo and user != "root"
         self._prompts = prompts
         self._report = report
         self._channels = asyncio.Semaphore(CHANNELS)
         self._kills: set[asyncio.Task[None]] = set()
-
-    @property
-    def node(self) -> str:
-        """The node's name."""
-        return self._node
 
     @abstractmethod
     async def _spawn(self, line: str) -> Process:
@@ -266,7 +263,7 @@ class CommandShell(ABC):
         result = await self._run(command, data)
         if result.exit_code != 0 and self._user != "root" and not self._sudo:
             raise CommandError(
-                node=self._node,
+                node=self.node,
                 command=text,
                 returncode=result.exit_code,
                 output=result.error_text,
@@ -297,19 +294,39 @@ class CommandShell(ABC):
             aclosing(self._lines(run, reporter, is_endless=True)) as lines,
         ):
             try:
-                yield CommandSession(self._node, process, lines)
+                yield CommandSession(self.node, process, lines)
             finally:
                 await process.write_eof()
                 await asyncio.wait({run.exited}, timeout=_SESSION_END)
 
     async def _run(self, command: Command, stdin: bytes | None) -> CommandResult:
-        """Runs a command to its end, and reports it as its purpose asks for."""
+        """Starts a command, feeds and reads it to its end, and reports it as its purpose asks for."""
+
+        async def feed(process: Process) -> None:
+            await process.write(stdin or b"")
+            await process.write_eof()
+
+        async def collect(pieces: AsyncIterator[bytes], buffer: bytearray) -> None:
+            async for piece in pieces:
+                command.keep(buffer, piece)
+
         is_secret = command.purpose is Purpose.SECRET
         script = "" if is_secret or stdin is None else stdin_script(command.line, stdin)
-        async with self._reported(command, script) as reporter:
-            reporter.exited(await self._execute(command, stdin or b""))
+        async with (
+            self._reported(command, script) as reporter,
+            self._running(command) as process,
+            all_or_first_error() as group,
+        ):
+            feeding = group.create_task(feed(process))
+            reading = (
+                group.create_task(collect(self._stdout(command), command.out)),
+                group.create_task(collect(self._pieces(command, partial(process.read, process.stderr)), command.err)),
+            )
+            await asyncio.wait(reading)
+            reporter.exited(await self._exit_code(command))
+            feeding.cancel()
         return CommandResult(
-            node=self._node,
+            node=self.node,
             command=command.text,
             exit_code=reporter.exit_code,
             stdout=bytes(command.out),
@@ -319,33 +336,11 @@ class CommandShell(ABC):
             secret=is_secret,
         )
 
-    async def _execute(self, command: Command, stdin: bytes) -> int | None:
-        """Starts a command, feeds and reads it to its end, and returns its exit code."""
-
-        async def feed(process: Process) -> None:
-            await process.write(stdin)
-            await process.write_eof()
-
-        async def collect(pieces: AsyncIterator[bytes], buffer: bytearray) -> None:
-            async for piece in pieces:
-                command.keep(buffer, piece)
-
-        async with self._running(command) as process, all_or_first_error() as group:
-            feeding = group.create_task(feed(process))
-            reading = (
-                group.create_task(collect(self._stdout(command), command.out)),
-                group.create_task(collect(self._pieces(command, process.read_err), command.err)),
-            )
-            await asyncio.wait(reading)
-            exit_code = await self._exit_code(command)
-            feeding.cancel()
-        return exit_code
-
     @asynccontextmanager
     async def _reported(self, command: Command, script: str = "") -> AsyncIterator[CommandReporter]:
         """Reports a command from its start to its end, and turns the end of its time into an error."""
         command.text = command.text or display_text(command.line, privileged=command.privileged and self._sudo)
-        reporter = CommandReporter(self._node, command.text, self._report, script=script, purpose=command.purpose)
+        reporter = CommandReporter(self.node, command.text, self._report, script=script, purpose=command.purpose)
         try:
             yield reporter
         except TimeoutError:
@@ -358,7 +353,7 @@ class CommandShell(ABC):
             seconds = command.seconds or 0.0
             reporter.error = f"stopped after {seconds:g} s"
             raise CommandTimeoutError(
-                node=self._node, command=command.text, seconds=seconds, stdout=command.shown
+                node=self.node, command=command.text, seconds=seconds, stdout=command.shown
             ) from None
         except CorotuiError as error:
             if not isinstance(error, CommandError):
@@ -407,7 +402,7 @@ class CommandShell(ABC):
         try:
             return await asyncio.shield(command.exited)
         except ConnectionError as error:
-            raise connection_lost(self._node, error) from None
+            raise connection_lost(self.node, error) from None
 
     async def _pieces(
         self, command: Command, read: Callable[[], Awaitable[bytes]], most: float = MAX_OUTPUT
@@ -428,9 +423,7 @@ class CommandShell(ABC):
                 piece = reading.result()
                 total += len(piece) + _LINE_PRICE * piece.count(b"\n")
                 if total > most:
-                    raise OutputLimitError(
-                        node=self._node, command=command.text, limit=MAX_OUTPUT, stdout=command.shown
-                    )
+                    raise OutputLimitError(node=self.node, command=command.text, limit=MAX_OUTPUT, stdout=command.shown)
                 yield piece
                 reading = asyncio.ensure_future(read())
         finally:
@@ -440,7 +433,9 @@ class CommandShell(ABC):
         """Yields what a command prints to stdout: all that follows the sentinel."""
         assert command.process
         mark, early = command.begun + b"\n", b""
-        async with aclosing(self._pieces(command, command.process.read_out, most)) as pieces:
+        async with aclosing(
+            self._pieces(command, partial(command.process.read, command.process.stdout), most)
+        ) as pieces:
             async for piece in pieces:
                 if not mark:
                     yield piece
@@ -470,7 +465,7 @@ class CommandShell(ABC):
         exit_code = await self._exit_code(command)
         reporter.exited(exit_code)
         if exit_code != 0 or is_endless:
-            raise CommandError(node=self._node, command=command.text, returncode=exit_code, output="\n".join(last))
+            raise CommandError(node=self.node, command=command.text, returncode=exit_code, output="\n".join(last))
 
     async def _start(self, command: Command) -> Process:
         """Starts a command and waits until it has begun.
@@ -501,7 +496,7 @@ class CommandShell(ABC):
                 while command.prompt in command.said:
                     del command.said[: command.said.index(command.prompt) + len(command.prompt)]
                     await self._answer_sudo(command, process, answers)
-                piece = await process.read_err()
+                piece = await process.read(process.stderr)
                 total += len(piece)
                 if not piece or total > MAX_OUTPUT:
                     raise await self._refusal(command, process, answers)
@@ -510,7 +505,7 @@ class CommandShell(ABC):
             command.groups = {int(match[1]), int(match[2])}
             command.keep(command.err, bytes(command.said[match.end() :]))
             if answers:
-                self._prompts.sudo_accepted(self._node, self._user, answers[-1])
+                self._prompts.sudo_accepted(self.node, self._user, answers[-1])
         finally:
             answers.clear()
 
@@ -518,12 +513,12 @@ class CommandShell(ABC):
         """Gives sudo the next password. Raises AuthenticationError if there is none."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
-                self._node, self._user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
+                self.node, self._user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
             )
         if answer is None:
             raise AuthenticationError(
                 f"sudo asks for the password of {self._user}, and none was given",
-                node=self._node,
+                node=self.node,
                 stage="sudo",
                 next_step=f"Try again with the right password, or allow {self._user} to use sudo without one.",
             )
@@ -535,14 +530,13 @@ class CommandShell(ABC):
         """Returns the error for a command that the login shell or sudo did not run."""
         await process.write_eof()
         try:
-            async with asyncio.timeout(_LINGER):
-                await process.wait()
+            await asyncio.wait_for(process.wait(), _LINGER)
         except TimeoutError:
             pass
         except ConnectionError as error:
-            return connection_lost(self._node, error)
+            return connection_lost(self.node, error)
         if answers:
-            self._prompts.sudo_refused(self._node, self._user, answers[-1])
+            self._prompts.sudo_refused(self.node, self._user, answers[-1])
         return self._start_error(command)
 
     def _start_error(self, command: Command) -> CorotuiError:
@@ -553,7 +547,7 @@ class CommandShell(ABC):
         if is_sudo:
             return AuthenticationError(
                 f"sudo did not run `sh` for {self._user}, and said: {said}",
-                node=self._node,
+                node=self.node,
                 stage="sudo",
                 next_step=f"corotui runs `sh` through sudo, without a terminal. Allow {self._user} that in sudoers "
                 "there, give the right password, or log in as root.",
@@ -561,7 +555,7 @@ class CommandShell(ABC):
         what = f"the login shell of {self._user} ran no command" if command.process else "the node opens no session"
         return NodeUnreachableError(
             f"{what}, and said: {said}",
-            node=self._node,
+            node=self.node,
             stage="run",
             next_step="Log in there by ssh and see, or choose another user.",
         )

@@ -92,7 +92,7 @@ class ShellConnector:
             tunnel = await self._jump_connection(node.name, target.jumps) if target.jumps else None
         except (NodeUnreachableError, HostKeyError) as error:
             raise error.for_node(node.name) from None  # the attempt may have been that of another node
-        connection = await self._connector(node.name, target, tunnel, on_lost).connect()
+        connection = await Connector(node.name, target, tunnel, self._known_hosts, self._prompts, on_lost).connect()
         shell = old or RemoteShell(node.name, target.user, sudo=node.ssh.sudo, prompts=self._prompts, report=report)
         shell.connection = connection
         return shell
@@ -119,65 +119,37 @@ class ShellConnector:
                 return known
             tunnel = await self._jump_connection(node, jumps[:-1]) if len(jumps) > 1 else None
             try:
-                # on_lost does nothing: the nodes behind the jump host are lost too, and report it
-                self._jumps[jumps] = await self._connector(node, jumps[-1], tunnel, lambda _: None).connect()
+                self._jumps[jumps] = await Connector(
+                    node, jumps[-1], tunnel, self._known_hosts, self._prompts
+                ).connect()
             except (NodeUnreachableError, HostKeyError) as error:
                 error.what = f"the jump host {jumps[-1].destination}: {error.what}"
                 raise
             return self._jumps[jumps]
-
-    def _connector(
-        self, node: str, target: SshTarget, tunnel: asyncssh.SSHClientConnection | None, on_lost: Callable[[str], None]
-    ) -> Connector:
-        """Returns the connector for one target."""
-        return Connector(
-            node, target, tunnel=tunnel, known_hosts=self._known_hosts, prompts=self._prompts, on_lost=on_lost
-        )
 
 
 async def _close(connection: asyncssh.SSHClientConnection) -> None:
     """Closes a connection, and aborts it if it has not ended after _CLOSE_TIMEOUT."""
     connection.close()
     try:
-        async with asyncio.timeout(_CLOSE_TIMEOUT):
-            await connection.wait_closed()
+        await asyncio.wait_for(connection.wait_closed(), _CLOSE_TIMEOUT)
     except TimeoutError:
         connection.abort()
 
 
-@dataclass(slots=True)
-class _FailedHandshake:
-    """A handshake that failed."""
-
-    login: LoginClient
-    """The client of the handshake, with the stage that was reached."""
-    error: Exception
-    """Why it failed."""
-
-
+@dataclass(frozen=True, slots=True)
 class Connector:
     """Connects to one target, a node or a jump host."""
 
-    def __init__(
-        self,
-        node: str,
-        target: SshTarget,
-        *,
-        tunnel: asyncssh.SSHClientConnection | None,
-        known_hosts: Path,
-        prompts: CachedPrompts,
-        on_lost: Callable[[str], None],
-    ) -> None:
-        """`node`: the name for errors. `tunnel`: the connection to the jump host before the target, None for none.
-
-        `on_lost` gets the reason when the connection ends later.
-        """
-        self._node = node
-        self._target = target
-        self._tunnel = tunnel
-        self._known_hosts = known_hosts
-        self._prompts = prompts
-        self._on_lost = on_lost
+    node: str
+    """The name for errors."""
+    target: SshTarget
+    tunnel: asyncssh.SSHClientConnection | None
+    """The connection to the jump host before the target, None for none."""
+    known_hosts: Path
+    prompts: CachedPrompts
+    on_lost: Callable[[str], None] = lambda reason: None
+    """Gets the reason when the connection ends later. That of a jump host needs no report: its nodes are lost, too."""
 
     async def connect(self) -> asyncssh.SSHClientConnection:
         """Returns the connection.
@@ -190,11 +162,11 @@ class Connector:
         certificates = True
         while True:
             tries += 1
-            known = await known_keys(self._target, self._known_hosts)
+            known = await known_keys(self.target, self.known_hosts)
             outcome = await self._handshake(known, certificates=certificates)
             if isinstance(outcome, asyncssh.SSHClientConnection):
                 return outcome
-            login, error = outcome.login, outcome.error
+            login, error = outcome
             if isinstance(error, asyncssh.HostKeyNotVerifiable):
                 if "-cert-" in login.presented.partition(" ")[0] and not login.revoked_because:
                     certificates = False  # of another authority, or expired: then the plain key counts, as for ssh
@@ -213,25 +185,25 @@ class Connector:
 
     async def _handshake(
         self, known: HostKeys, *, certificates: bool
-    ) -> asyncssh.SSHClientConnection | _FailedHandshake:
-        """Returns the connection, or how the handshake failed. Raises NodeUnreachableError if no socket connects."""
-        sock = None if self._tunnel or self._target.proxy_command else await self._connect_socket()
+    ) -> asyncssh.SSHClientConnection | tuple[LoginClient, Exception]:
+        """Returns the connection, or the client and its error. Raises NodeUnreachableError if no socket connects."""
+        sock = None if self.tunnel or self.target.proxy_command else await self._connect_socket()
         clock = asyncio.timeout(STAGE_TIMEOUT)
-        login = LoginClient(self._node, self._target, self._prompts, clock, known, self._on_lost)
+        login = LoginClient(self.node, self.target, self.prompts, clock, known, self.on_lost)
         try:
             async with clock:
                 return await asyncssh.connect(
-                    self._target.host,
-                    self._target.port,
+                    self.target.host,
+                    self.target.port,
                     sock=sock,
-                    tunnel=self._tunnel,
+                    tunnel=self.tunnel,
                     client_factory=lambda: login,
                     known_hosts=lambda *_: ((), (), ()),  # `login` is asked; given keys, asyncssh offers no other kind
                     server_host_key_algs=_host_key_algorithms(known, certificates=certificates),
-                    **_arguments(self._target),
+                    **_arguments(self.target),
                 )
         except (asyncssh.Error, OSError, ValueError, TimeoutError) as error:
-            return _FailedHandshake(login, error)
+            return login, error
         finally:
             if sock is not None and not login.has_connection:
                 sock.close()
@@ -239,8 +211,8 @@ class Connector:
     async def _connect_socket(self) -> socket.socket:
         """Returns a TCP connection to the first address that accepts it. Raises NodeUnreachableError."""
         loop = asyncio.get_running_loop()
-        host, port = self._target.host, self._target.port
-        family = {"inet": socket.AF_INET, "inet6": socket.AF_INET6}.get(self._target.setting("addressfamily"), 0)
+        host, port = self.target.host, self.target.port
+        family = {"inet": socket.AF_INET, "inet6": socket.AF_INET6}.get(self.target.setting("addressfamily"), 0)
         try:
             async with asyncio.timeout(STAGE_TIMEOUT):
                 addresses = await loop.getaddrinfo(host, port, family=family, type=socket.SOCK_STREAM)
@@ -248,7 +220,7 @@ class Connector:
             why = one_line(getattr(error, "strerror", "") or str(error)) or "the resolver does not answer"
             raise NodeUnreachableError(
                 f"the name {host} has no address here: {why}",
-                node=self._node,
+                node=self.node,
                 stage="resolve",
                 next_step="Write an address as `host` in cluster.toml, or put the name into DNS or /etc/hosts here.",
             ) from None
@@ -265,14 +237,14 @@ class Connector:
             why = failure.strerror or f"nothing within {PORT_TIMEOUT:g} s"
             what = f"{host} does not answer on port {port}: {why}"
             step = "Check that the machine is on, that the address is right, and that no firewall drops the port."
-        raise NodeUnreachableError(what, node=self._node, stage="connect", next_step=step)
+        raise NodeUnreachableError(what, node=self.node, stage="connect", next_step=step)
 
     async def _connect_to(self, kind: int, address: Any, seconds: float) -> socket.socket:
         """Returns a TCP connection to one address. Raises OSError."""
         sock = socket.socket(kind, socket.SOCK_STREAM)
         try:
             sock.setblocking(False)
-            if own := self._target.setting("bindaddress"):
+            if own := self.target.setting("bindaddress"):
                 sock.bind((own, 0))
             async with asyncio.timeout(seconds):
                 await asyncio.get_running_loop().sock_connect(sock, address)
@@ -283,13 +255,13 @@ class Connector:
 
     async def _verify_host_key(self, login: LoginClient, known: HostKeys, error: Exception) -> None:
         """Returns if the key is now trusted, else raises HostKeyError. No credentials have been sent yet."""
-        target, key = self._target, login.presented
+        target, key = self.target, login.presented
         shown = f"{fingerprint(key)} ({key.partition(' ')[0]})" if key else ""
 
         def refusal(what: str, next_step: str, known_fingerprints: str | None = None) -> HostKeyError:
             return HostKeyError(
                 what,
-                node=self._node,
+                node=self.node,
                 fingerprint=shown.partition(" ")[0],
                 known_fingerprints=known_fingerprints,
                 next_step=next_step,
@@ -316,12 +288,12 @@ class Connector:
                 f"{compare}, and add it to known_hosts yourself.",
             )
         host = target.setting("hostkeyalias") or target.host
-        if not await self._prompts.host_key(self._node, host, target.port, kind, fingerprint(key)):
+        if not await self.prompts.host_key(self.node, host, target.port, kind, fingerprint(key)):
             raise refusal(
                 f"{target.known_name} is not known here, and its host key {shown} was not accepted",
                 f"{compare}; accept it in the console, or give --accept-new-host-keys.",
             )
-        remember_key(self._known_hosts, target, key)
+        remember_key(self.known_hosts, target, key)
 
     def _handshake_error(self, login: LoginClient, error: Exception) -> CorotuiError:
         """Returns the error for a handshake that failed, in words of its stage."""
@@ -330,34 +302,34 @@ class Connector:
             reason = f"no answer within {STAGE_TIMEOUT:g} s"
         if login.stage == "authenticate":
             return self._auth_error(login, error, reason)
-        place = f"{self._target.host} port {self._target.port}"
-        if self._tunnel and not login.has_connection:
+        place = f"{self.target.host} port {self.target.port}"
+        if self.tunnel and not login.has_connection:
             what = f"the jump host did not reach {place}: {reason}"
             step = "Check that the node is on, and AllowTcpForwarding and PermitOpen in the jump host's sshd_config."
-        elif self._target.proxy_command:
+        elif self.target.proxy_command:
             what = f"the ProxyCommand of the ssh configuration does not lead to the sshd of {place}: {reason}"
             step = "Check that the node is on, and run that command by hand."
         else:
             what = f"what answers at {place} is no sshd that lets corotui in: {reason}"
             step = "Check that `port` is that of sshd, and see its log there: it may refuse this address."
-        return NodeUnreachableError(what, node=self._node, stage="connect", next_step=step)
+        return NodeUnreachableError(what, node=self.node, stage="connect", next_step=step)
 
     def _auth_error(self, login: LoginClient, error: Exception, reason: str) -> AuthenticationError:
         """Returns the error for a login that the node refused or did not answer."""
-        what = f"{self._target.destination} was not let in: {reason}. Tried: {login.tried}"
+        what = f"{self.target.destination} was not let in: {reason}. Tried: {login.tried}"
         if login.refused_because:
-            what = f"{self._target.destination} was not let in. Its sshd says: {login.refused_because}"
-            step = f"Correct the account of {self._target.user} there, or write another `user` in cluster.toml."
+            what = f"{self.target.destination} was not let in. Its sshd says: {login.refused_because}"
+            step = f"Correct the account of {self.target.user} there, or write another `user` in cluster.toml."
         elif isinstance(error, TimeoutError):
             step = "The machine may be overloaded, or its user directory (LDAP, NFS home) hang."
         else:
             step = (
-                f"Put your key there (`ssh-copy-id {self._target.destination}`), or write the right `user` and `key` "
+                f"Put your key there (`ssh-copy-id {self.target.destination}`), or write the right `user` and `key` "
                 "in cluster.toml. sshd's log there may say more."
             )
-        if ignored := self._target.without_effect:
+        if ignored := self.target.without_effect:
             step += f" These keywords of the ssh configuration have no effect here: {', '.join(ignored)}."
-        return AuthenticationError(what, node=self._node, stage="authenticate", next_step=step)
+        return AuthenticationError(what, node=self.node, stage="authenticate", next_step=step)
 
 
 def _arguments(target: SshTarget) -> dict[str, Any]:

@@ -8,7 +8,6 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
 
 from corotui.cluster.events import Connection, EventSink, NodeState, ignore_event
@@ -60,15 +59,12 @@ class Connections:
         self._remote_shells: dict[Node, RemoteShell] = {}
         self._attempts = SharedAttempts[Node]()
         self._shell_connector: ShellConnector | None = None
-        self._loading = asyncio.Lock()
         self._closing = False
 
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         await self.close()
 
     async def open(self, names: Iterable[str] | None = None) -> Shells:
@@ -160,13 +156,10 @@ class Connections:
 
     async def _load_connector(self) -> ShellConnector:
         """Returns the connector. The first call imports asyncssh."""
-        async with self._loading:
-            if self._shell_connector is None:
-                await asyncio.to_thread(importlib.import_module, "corotui.ssh.connect")
-                from corotui.ssh.connect import ShellConnector
-
-                self._shell_connector = ShellConnector(*self._files, self._prompts)
-            return self._shell_connector
+        if self._shell_connector is None:
+            module = await asyncio.to_thread(importlib.import_module, "corotui.ssh.connect")
+            self._shell_connector = self._shell_connector or module.ShellConnector(*self._files, self._prompts)
+        return self._shell_connector
 
 
 class OpeningShell:
@@ -176,15 +169,10 @@ class OpeningShell:
     """
 
     def __init__(self, node: str, connect: Callable[[], Awaitable[Shell]]) -> None:
-        self._node = node
+        self.node = node
         self._connect = connect
         self._connecting = asyncio.Lock()
         self._result: Shell | CorotuiError | None = None
-
-    @property
-    def node(self) -> str:
-        """See Shell.node."""
-        return self._node
 
     async def _connected(self) -> Shell:
         async with self._connecting:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Generic, Self, TypeVar
 
@@ -54,22 +54,17 @@ class Shells(NodeResults[Shell]):
 
     def shell(self, node: str) -> Shell:
         """Returns the shell of a node; raises its error, or NodeUnreachableError for a node that was not connected."""
-        shell = self.by_node.get(node)
-        if shell is None:
-            raise NodeUnreachableError("There is no connection.", node=node, stage="connect")
+        shell = self._connection(node)
         if isinstance(shell, CorotuiError):
             raise shell
         return shell
 
     def for_nodes(self, nodes: Iterable[str]) -> Self:
         """Returns the connections to exactly these nodes. A node that was not connected has a NodeUnreachableError."""
-        return type(self)(
-            {
-                node: self.by_node.get(node)
-                or NodeUnreachableError("There is no connection.", node=node, stage="connect")
-                for node in nodes
-            }
-        )
+        return type(self)({node: self._connection(node) for node in nodes})
+
+    def _connection(self, node: str) -> Shell | CorotuiError:
+        return self.by_node.get(node) or NodeUnreachableError("There is no connection.", node=node, stage="connect")
 
 
 async def on_nodes(shells: Shells, operation: Callable[[Shell], Awaitable[T]]) -> NodeResults[T]:
@@ -140,6 +135,23 @@ async def gather_or_raise(work: Sequence[Coroutine[object, object, T]]) -> tuple
     return tuple(task.result() for task in tasks)
 
 
+async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
+    """Waits until an event is set, at most `seconds`. Returns whether it is."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()
+    return event.is_set()
+
+
+async def attempts(seconds: float, pause: float) -> AsyncIterator[None]:
+    """Yields for each look at what is waited for: at once, then after each pause, until `seconds` are over."""
+    deadline = time.monotonic() + seconds
+    yield
+    while time.monotonic() < deadline:
+        await asyncio.sleep(pause)
+        yield
+
+
 class StopRequest:
     """A request to stop, made once by a key, a signal or a lost terminal. The work checks it at its safe points."""
 
@@ -161,12 +173,7 @@ class StopRequest:
 
     async def wait_for(self, seconds: float) -> bool:
         """Waits until a stop is requested, at most `seconds`. Returns whether it was."""
-        try:
-            async with asyncio.timeout(seconds):
-                await self._event.wait()
-        except TimeoutError:
-            return False
-        return True
+        return await wait_for_event(self._event, seconds)
 
 
 async def run_to_safe_point(work: Awaitable[T], request_stop: Callable[[], None] = lambda: None) -> T:

@@ -16,7 +16,6 @@ from dataclasses import dataclass
 
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
-from corotui.cluster.text import lines_of
 from corotui.conf.constants import MIN_KEY_SIZE
 from corotui.conf.version import Version
 from corotui.errors import WorkError
@@ -24,7 +23,6 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
 
 _STAGED_SUFFIX = ".corotui-new"
-_TEST_SUFFIX = ".corotui-test"
 PREVIOUS_SUFFIX = ".corotui-previous"
 EXIT_FOREIGN_FILE = 3
 """Exit code of COMMIT and ROLL_BACK: a file is neither the one from before nor the one that was written."""
@@ -42,7 +40,7 @@ MAX_KEY_SIZE = 4096
 PREAMBLE = f"""\
 shift
 umask 077
-new={_STAGED_SUFFIX}${{1:+-$1}} test={_TEST_SUFFIX}${{1:+-$1}} previous={PREVIOUS_SUFFIX}
+new={_STAGED_SUFFIX}${{1:+-$1}} test=.corotui-test${{1:+-$1}} previous={PREVIOUS_SUFFIX}
 shift
 """
 """What the scripts begin with."""
@@ -183,11 +181,6 @@ def staged_path(path: str, file_id: str) -> str:
     return f"{path}{_STAGED_SUFFIX}{'-' if file_id else ''}{file_id}"
 
 
-def candidate_path(path: str, file_id: str) -> str:
-    """Returns the path of the file with which a target is tested."""
-    return f"{path}{_TEST_SUFFIX}{'-' if file_id else ''}{file_id}"
-
-
 def expect_done(result: CommandResult) -> CommandResult:
     """Returns the result of COMMIT or ROLL_BACK.
 
@@ -196,8 +189,7 @@ def expect_done(result: CommandResult) -> CommandResult:
     if result.exit_code == EXIT_NOT_HELD:
         raise WorkError("the lock on the node was lost", node=result.node)
     if result.exit_code == EXIT_FOREIGN_FILE:
-        fields = [line.split(" ") for line in lines_of(result.text) if line.startswith("strange ")]
-        foreign = ", ".join(field[1] for field in fields if len(field) > 1)
+        foreign = ", ".join(re.findall(r"(?m)^strange (\S+)", result.text))
         raise WorkError(f"{foreign} was changed by somebody else; left as it is", node=result.node)
     return result.expect()
 
@@ -226,12 +218,7 @@ def parse_owner(output: str) -> FileOwner | None:
 
 def parse_sums(output: str) -> dict[str, str]:
     """Parses lines "sum PATH SHA256" to path -> sha256 ("-" for no file); other lines are ignored."""
-    sums: dict[str, str] = {}
-    for line in lines_of(output):
-        fields = line.split(" ")
-        if len(fields) == 3 and fields[0] == "sum":
-            sums[fields[1]] = fields[2]
-    return sums
+    return dict(re.findall(r"(?m)^sum ([^ \n]*) ([^ \n]*)$", output))
 
 
 async def make_key(shell: Shell, key_path: str, file_id: str, release: Version | None) -> None:
@@ -253,11 +240,6 @@ async def fetch_key(shell: Shell, path: str) -> bytes:
     return result.stdout
 
 
-async def stage_key(shell: Shell, key_path: str, file_id: str, key: bytes) -> None:
-    """Writes the key as the staged file of `key_path`: mode 0400, owner root."""
-    await shell.put(staged_path(key_path, file_id), key, mode=0o400)
-
-
-def sha256_of(key: bytes) -> str:
-    """Returns the sha256 in hex; the nodes are asked for it instead of the key."""
-    return hashlib.sha256(key).hexdigest()
+def sha256_of(content: bytes) -> str:
+    """Returns the sha256 in hex, by which files are compared. Nodes are asked for it instead of a key."""
+    return hashlib.sha256(content).hexdigest()

@@ -11,8 +11,8 @@ from asyncio.subprocess import SubprocessStreamProtocol
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Node
 from corotui.errors import NodeUnreachableError
-from corotui.ssh.commands import CHUNK, CommandShell, Process, chunks
-from corotui.ssh.prompts import CachedPrompts, NonInteractive, Prompter
+from corotui.ssh.commands import CHUNK, CommandShell, Process
+from corotui.ssh.prompts import CachedPrompts, NonInteractive
 
 
 class LocalShell(CommandShell):
@@ -22,14 +22,13 @@ class LocalShell(CommandShell):
         self,
         node: Node,
         *,
-        prompter: Prompter | None = None,
         report: EventSink = ignore_event,
         prompts: CachedPrompts | None = None,
     ) -> None:
-        """`prompts`: answers that are shared with other shells. Without it, `prompter` asks for this shell alone."""
+        """`prompts`: answers that are shared with other shells. Without it nobody is asked."""
         root = os.geteuid() == 0
         user = "root" if root else getpass.getuser()
-        cached = prompts or CachedPrompts(prompter or NonInteractive())
+        cached = prompts or CachedPrompts(NonInteractive())
         super().__init__(node.name, user, sudo=not root, prompts=cached, report=report)
 
     async def _spawn(self, line: str) -> Process:
@@ -46,7 +45,7 @@ class LocalShell(CommandShell):
             )
         except OSError as error:
             what = f"no process can be started on this machine: {error.strerror or error}"
-            raise NodeUnreachableError(what, node=self._node, stage="run") from None
+            raise NodeUnreachableError(what, node=self.node, stage="run") from None
         return _LocalProcess(transport, protocol)
 
 
@@ -63,36 +62,13 @@ class _Protocol(SubprocessStreamProtocol):
         self.exited.set()
 
 
-class _LocalProcess:
+class _LocalProcess(Process):
     """A Process on this machine, in a session of its own."""
 
     def __init__(self, transport: asyncio.SubprocessTransport, protocol: _Protocol) -> None:
         self._transport = transport
         self._exited = protocol.exited
-        assert protocol.stdin
-        assert protocol.stdout
-        assert protocol.stderr
-        self._in, self._out, self._err = protocol.stdin, protocol.stdout, protocol.stderr
-
-    async def write(self, data: bytes | bytearray) -> None:
-        try:
-            for piece in chunks(data):
-                self._in.write(piece)
-                await self._in.drain()
-        except OSError:
-            pass  # it no longer reads; its exit code says why
-
-    async def write_eof(self) -> None:
-        try:
-            self._in.write_eof()
-        except OSError:
-            pass
-
-    async def read_out(self) -> bytes:
-        return await self._out.read(CHUNK)
-
-    async def read_err(self) -> bytes:
-        return await self._err.read(CHUNK)
+        super().__init__(protocol.stdin, protocol.stdout, protocol.stderr)
 
     async def wait(self) -> int | None:
         await self._exited.wait()
@@ -100,7 +76,7 @@ class _LocalProcess:
         return code if code is not None and code >= 0 else None
 
     def close(self) -> None:
-        self._in.close()
+        self.stdin.close()
         if self._transport.get_returncode() is None:
             try:
                 os.killpg(self._transport.get_pid(), signal.SIGKILL)

@@ -12,12 +12,13 @@ import asyncio
 import secrets
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
+from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.directory.lock import LockHolder
 from corotui.errors import CommandError, CorotuiError, LockedError, WorkError
-from corotui.ssh.fanout import Shells, on_each
+from corotui.ssh.fanout import Shells, on_each, wait_for_event
 from corotui.ssh.shell import LineSession, Shell
 
 LEASE = 20
@@ -175,11 +176,8 @@ class NodeLock:
 
     async def _confirm_until_released(self) -> None:
         """Sends a sign of life every BEAT seconds."""
-        while not self._released.is_set():
-            with suppress(TimeoutError):
-                async with asyncio.timeout(BEAT):
-                    await self._released.wait()
-            if self._confirmed is not None and not self._released.is_set():
+        while not await wait_for_event(self._released, BEAT):
+            if self._confirmed is not None:
                 await self._ask("hold")
 
     async def _ask(self, word: str) -> str:
@@ -250,7 +248,7 @@ class ClusterLock:
         """Shows others at which step this change is."""
         if step == self.holder.step:
             return
-        self.holder = self.holder.at_step(step)
+        self.holder = replace(self.holder, step=step)
         self._tell_directory(step)
         for lock in self._locks.values():
             lock.show_step(self.holder)

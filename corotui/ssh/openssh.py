@@ -58,7 +58,10 @@ class SshTarget:
 
     def setting(self, keyword: str) -> str:
         """The value of a keyword, "" for none."""
-        return next((value for name, value in self.settings if name == keyword and value != "none"), "")
+        return next(iter(self._values(keyword)), "")
+
+    def _values(self, keyword: str) -> list[str]:
+        return [value for name, value in self.settings if name == keyword and value != "none"]
 
     @property
     def user(self) -> str:
@@ -147,8 +150,7 @@ class SshTarget:
         return [name for keyword, name in _WITHOUT_EFFECT.items() if self.setting(keyword)]
 
     def _paths(self, keyword: str) -> tuple[Path, ...]:
-        values = [value for name, value in self.settings if name == keyword and value != "none"]
-        return tuple(Path(self._expand(value)).expanduser() for value in values)
+        return tuple(Path(self._expand(value)).expanduser() for value in self._values(keyword))
 
     def _expand(self, text: str) -> str:
         """Fills in the tokens and variables that `ssh -G` leaves as they are written (TOKENS in ssh_config(5))."""

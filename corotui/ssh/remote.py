@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from typing import cast
 
 import asyncssh
 from asyncssh.channel import SSHChannel
 
-from corotui.cluster.events import EventSink
 from corotui.cluster.text import one_line
 from corotui.errors import AFTER_SILENCE, NodeUnreachableError
-from corotui.ssh.commands import CHUNK, CommandShell, Process, chunks
-from corotui.ssh.prompts import CachedPrompts
+from corotui.ssh.commands import CommandShell, Process
+from corotui.ssh.fanout import attempts
 
 _SESSIONS_END = 5.0  # seconds
 _WINDOW = 1 << 20  # bytes that a node may send ahead of our reading, for each command
@@ -21,10 +19,8 @@ _WINDOW = 1 << 20  # bytes that a node may send ahead of our reading, for each c
 class RemoteShell(CommandShell):
     """A Shell over asyncssh. Its connection can be replaced by a new one to the same node."""
 
-    def __init__(self, node: str, user: str, *, sudo: bool, prompts: CachedPrompts, report: EventSink) -> None:
-        super().__init__(node, user, sudo=sudo, prompts=prompts, report=report)
-        self.connection: asyncssh.SSHClientConnection | None = None
-        """The current connection, None before the first one and after `ShellConnector.close`."""
+    connection: asyncssh.SSHClientConnection | None = None
+    """The current connection, None before the first one and after `ShellConnector.close`."""
 
     @property
     def connected(self) -> bool:
@@ -33,16 +29,12 @@ class RemoteShell(CommandShell):
 
     async def _spawn(self, line: str) -> Process:
         """Starts a line. A busy node still counts sessions that have ended: it is asked again for _SESSIONS_END."""
-        end = asyncio.get_running_loop().time() + _SESSIONS_END
-        while True:
+        async for _ in attempts(_SESSIONS_END, 0.1):
             try:
                 return await self._open_session(line)
             except asyncssh.ChannelOpenError as error:
-                if asyncio.get_running_loop().time() > end:
-                    what = f"it opens no further session: {one_line(error.reason)}"
-                    step = "Its sshd may allow few at once: see MaxSessions in its sshd_config."
-                    raise self._unreachable(what, step) from None
-            await asyncio.sleep(0.1)
+                what = f"it opens no further session: {one_line(error.reason)}"
+        raise self._unreachable(what, "Its sshd may allow few at once: see MaxSessions in its sshd_config.")
 
     async def _open_session(self, line: str) -> Process:
         """Raises ChannelOpenError if only the session was refused, NodeUnreachableError for a lost connection."""
@@ -73,7 +65,7 @@ class RemoteShell(CommandShell):
 
     def _unreachable(self, what: str, next_step: str = AFTER_SILENCE) -> NodeUnreachableError:
         """Returns the error for a command that could not be started."""
-        return NodeUnreachableError(what, node=self._node, stage="run", next_step=next_step)
+        return NodeUnreachableError(what, node=self.node, stage="run", next_step=next_step)
 
 
 class _Session(asyncssh.SSHClientProcess[bytes]):
@@ -115,32 +107,15 @@ class _Session(asyncssh.SSHClientProcess[bytes]):
         self.exited.set()
 
 
-class _RemoteProcess:
+class _RemoteProcess(Process):
     """A Process on a node, over one channel of the connection."""
 
+    lost = (asyncssh.Error, OSError)
+
     def __init__(self, channel: asyncssh.SSHClientChannel[bytes], session: _Session) -> None:
+        super().__init__(session.stdin, session.stdout, session.stderr)
         self._channel = channel
         self._session = session
-
-    async def write(self, data: bytes | bytearray) -> None:
-        try:
-            for piece in chunks(data):
-                self._session.stdin.write(cast("bytes", piece))  # asyncssh copies any buffer
-                await self._session.stdin.drain()
-        except (asyncssh.Error, OSError):
-            pass  # it no longer reads; its exit code says why
-
-    async def write_eof(self) -> None:
-        try:
-            self._session.stdin.write_eof()
-        except (asyncssh.Error, OSError):
-            pass
-
-    async def read_out(self) -> bytes:
-        return await self._read(self._session.stdout)
-
-    async def read_err(self) -> bytes:
-        return await self._read(self._session.stderr)
 
     async def wait(self) -> int | None:
         await self._session.exited.wait()
@@ -152,9 +127,3 @@ class _RemoteProcess:
 
     def close(self) -> None:
         self._channel.close()
-
-    async def _read(self, reader: asyncssh.SSHReader[bytes]) -> bytes:
-        try:
-            return await reader.read(CHUNK)
-        except (asyncssh.Error, OSError):
-            return b""  # the connection is lost: `wait` raises that

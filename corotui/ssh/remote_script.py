@@ -166,6 +166,11 @@ MISSING_SECTION = OutputSection("", None)
 """Stands for a section that is not in the output."""
 
 
+def text_of(sections: Mapping[str, OutputSection], name: str) -> str:
+    """Returns what a section holds, "" if it is not in the output."""
+    return sections.get(name, MISSING_SECTION).text
+
+
 @dataclass(frozen=True, slots=True)
 class FramedScript:
     """A script whose commands run through `section`, so that their output is returned for each of them."""

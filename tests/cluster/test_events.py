@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import fields
 
 import pytest
 
@@ -39,7 +40,7 @@ FINDING = Finding(Severity.ERROR, "host-firewall", "c's firewall drops UDP 5405"
 def test_an_event_is_one_json_object(event: Event, kind: str) -> None:
     document = json.loads(json.dumps(to_json(event)))
     assert document.pop("event") == kind
-    assert set(document) == set(event.__slots__)
+    assert set(document) == {field.name for field in fields(event)}
     assert document["at"] == event.at
 
 

@@ -23,6 +23,16 @@ from tests.support.conf_strategies import ANY_BYTES
 SAMPLES = tomllib.loads(Path("tests/fixtures/conf/samples.toml").read_text("utf-8"))
 
 
+def checked(data: bytes, release: str = "3.1.7") -> tuple[Diagnostic, ...]:
+    return check(parse(data), release=parse_version(release))
+
+
+def only(code: str, data: bytes) -> Diagnostic:
+    """The one diagnostic of a file that has this code."""
+    (found,) = (one for one in checked(data) if one.code == code)
+    return found
+
+
 def test_every_code_has_an_example() -> None:
     assert sorted(EXAMPLES) == sorted(code for code, means in CODES.items() if means != "no longer given")
 
@@ -46,7 +56,7 @@ def test_a_code_is_given_for_its_mistake_alone_and_its_fix_mends_it(code: str) -
 
 
 def test_a_well_made_file_has_no_diagnostic() -> None:
-    assert check(parse(WELL)) == ()
+    assert checked(WELL) == ()
 
 
 @pytest.mark.parametrize("release", ["1.4.10", "2.4.6", "3.1.7"])
@@ -55,7 +65,7 @@ def test_no_fix_deletes_a_node(release: str) -> None:
     listed = b"totem {\nversion: 2\ntransport: udpu\ninterface {\nbindnetaddr: 10.78.0.0\n" + members + b"}\n}\n"
     nodelist = WELL[WELL.index(b"nodelist") :]
     for data in (listed, listed + nodelist, WELL.replace(b"}\nnode {\n", b"", 1)):
-        for one in check(parse(data), release=parse_version(release)):
+        for one in checked(data, release):
             if one.fix is not None:
                 assert one.fix.apply(data).count(b"addr: 10.77.0.") == data.count(b"addr: 10.77.0."), one
 
@@ -78,13 +88,13 @@ def test_places_and_fixes_stand_inside_the_file(data: bytes, release: str) -> No
 
 def test_all_errors_are_found_at_once() -> None:
     data = b"totem {\ntoken: x\njoin: y\nbogus\n}\n}\nquorum {\ntwo_node: yes\n"
-    found = [(one.line, one.code) for one in check(parse(data)) if one.stage == "parser"]
+    found = [(one.line, one.code) for one in checked(data) if one.stage == "parser"]
     expected = [(2, "number"), (3, "number"), (4, "bare-word"), (6, "brace-extra"), (8, "brace-missing"), (8, "number")]
     assert sorted(found) == expected
 
 
 def test_columns_count_what_an_editor_shows() -> None:
-    found = [one for one in check(parse("totem {\n  ip_version: äöx\n}\n".encode())) if one.code == "choice"]
+    found = [one for one in checked("totem {\n  ip_version: äöx\n}\n".encode()) if one.code == "choice"]
     assert (found[0].line, found[0].column, found[0].length) == (2, 15, 3)
 
 
@@ -93,7 +103,7 @@ def test_one_mistake_is_said_once() -> None:
     data = data.replace(
         b"provider: corosync_votequorum", b"provider: corosync_votequorum\ntwo_node: 1\nexpected_votes yes"
     )
-    found = {one.line: one for one in check(parse(data)) if one.severity == "error"}
+    found = {one.line: one for one in checked(data) if one.severity == "error"}
     lines = data.decode().splitlines()
     reported = {lines[number - 1]: (one.code, one.fix.title if one.fix else "") for number, one in found.items()}
     assert reported == {
@@ -107,7 +117,7 @@ def test_one_mistake_is_said_once() -> None:
     }
     for one in found.values():
         if one.fix is not None:
-            assert one.line not in {left.line for left in check(parse(one.fix.apply(data))) if left.code == one.code}
+            assert one.line not in {left.line for left in checked(one.fix.apply(data)) if left.code == one.code}
 
 
 @pytest.mark.parametrize(
@@ -123,7 +133,7 @@ def test_one_mistake_is_said_once() -> None:
 )
 def test_a_number_with_a_unit_becomes_one_in_the_unit_of_its_option(line: str, fixed: str) -> None:
     data = conf(line)
-    (wrong,) = (one for one in check(parse(data)) if one.code == "number")
+    wrong = only("number", data)
     assert (wrong.fix.edits[0].text if wrong.fix else "") == fixed
 
 
@@ -132,13 +142,13 @@ def test_a_brace_that_is_missing_is_set_where_it_was(brace: int) -> None:
     """At the end of the file it would put the sections that follow into another one, where they have no effect."""
     parts = WELL.decode().split("}\n")
     data = ("}\n".join(parts[:brace]) + "}\n".join(["", *parts[brace:]]).removeprefix("}\n")).encode()
-    (missing,) = (one for one in check(parse(data)) if one.code == "brace-missing")
+    missing = only("brace-missing", data)
     assert missing.fix is not None
     assert missing.fix.apply(data) == WELL
 
 
 def test_an_option_in_another_section_is_sent_to_its_own() -> None:
-    found = check(parse(WELL + b"logging {\n    token: 5000\n}\n"))
+    found = checked(WELL + b"logging {\n    token: 5000\n}\n")
     assert [one.message for one in found if one.code == "unknown-option"] == [
         "There is no option token in logging; it belongs into totem."
     ]
@@ -167,7 +177,7 @@ DAMAGES: dict[str, Callable[[str], bytes]] = {
 @pytest.mark.parametrize("by", DAMAGES)
 def test_a_file_that_changed_on_its_way_has_one_cause_and_its_fix_gives_the_file(by: str) -> None:
     well = edit.format_document(parse(WELL)).document.data
-    (cause,) = check(parse(DAMAGES[by](well.decode())))
+    (cause,) = checked(DAMAGES[by](well.decode()))
     assert cause.stage == "parser"
     assert cause.fix is not None
     mended = parse(cause.fix.apply(DAMAGES[by](well.decode())))
@@ -176,28 +186,28 @@ def test_a_file_that_changed_on_its_way_has_one_cause_and_its_fix_gives_the_file
 
 
 @pytest.mark.parametrize(
-    ("line", "code"),
+    "line",
     [
-        ("[root@node1 ~]# cat /etc/corosync/corosync.conf", "shell-line"),
-        ("$ sudo cat /etc/corosync/corosync.conf", "shell-line"),
-        ("cat <<EOF > /etc/corosync/corosync.conf", "shell-line"),
+        "[root@node1 ~]# cat /etc/corosync/corosync.conf",
+        "$ sudo cat /etc/corosync/corosync.conf",
+        "cat <<EOF > /etc/corosync/corosync.conf",
     ],
 )
-def test_what_was_copied_too_is_one_finding(line: str, code: str) -> None:
-    (found,) = check(parse(f"{line}\n".encode() + WELL))
-    assert (found.code, found.severity) == (code, "error")
+def test_what_was_copied_too_is_one_finding(line: str) -> None:
+    (found,) = checked(f"{line}\n".encode() + WELL)
+    assert (found.code, found.severity) == ("shell-line", "error")
     assert found.fix is not None
     assert found.fix.apply(f"{line}\n".encode() + WELL) == WELL
 
 
 @pytest.mark.parametrize("value", ["$NODE2_IP", "${node2}", "{{ node2.ip }}", "<IP of node 2>", "@NODE_TWO@"])
 def test_a_variable_that_nobody_filled_in_is_an_error_and_the_only_one(value: str) -> None:
-    (found,) = check(parse(WELL.replace(b"10.77.0.2", value.encode())))
+    (found,) = checked(WELL.replace(b"10.77.0.2", value.encode()))
     assert (found.code, found.severity) == ("template-variable", "error")
 
 
 def test_a_line_that_cannot_be_read_makes_nothing_missing() -> None:
-    (found,) = check(parse(WELL.replace(b"version: 2", b"version 2")))
+    (found,) = checked(WELL.replace(b"version: 2", b"version 2"))
     assert (found.code, found.fix.title if found.fix else "") == ("bare-word", "write a colon")
     (found,) = check(parse(WELL.replace(b"10.77.0.2", b"10.77.0.2 # db")), environment=MACHINE)
     assert (found.code, found.severity) == ("trailing-comment", "error")
@@ -209,18 +219,18 @@ def test_a_line_that_cannot_be_read_makes_nothing_missing() -> None:
     "address", ["10.77.0.300", "10.77.0.2:5405", "10.77.0.2/24", "n\u00f6de2", "node 2", "10.77.0.08"]
 )
 def test_what_can_be_neither_address_nor_name_is_refused_without_facts(address: str) -> None:
-    (found,) = check(parse(WELL.replace(b"10.77.0.2", address.encode())))
+    (found,) = checked(WELL.replace(b"10.77.0.2", address.encode()))
     assert (found.code, found.stage) == ("node-address", "start")
 
 
 def test_a_short_line_with_a_nul_byte_is_not_called_long() -> None:
-    (one,) = (one for one in check(parse(b"# a\0b\n" + WELL)) if one.code == "line-too-long")
+    one = only("line-too-long", b"# a\0b\n" + WELL)
     assert "NUL byte" in one.message
 
 
 def test_a_node_without_the_second_ring_is_refused_by_3_x_only() -> None:
     nodes = (LINKS[0], node(2))
-    (found,) = check(parse(conf(nodes=nodes, quorum=TWO_NODE)))
+    (found,) = checked(conf(nodes=nodes, quorum=TWO_NODE))
     assert (found.code, found.stage) == ("link-count", "start")
     old = parse(conf("transport: udpu\nrrp_mode: passive", nodes=nodes, quorum=TWO_NODE, crypto="secauth: off"))
     (found,) = (one for one in check(old, release=parse_version("2.4.6")) if one.code == "link-count")
@@ -234,30 +244,30 @@ def test_a_node_without_the_second_ring_is_refused_by_3_x_only() -> None:
 )
 def test_a_ringnumber_is_an_error_where_its_section_applies_to_another_link(lines: str, severity: str) -> None:
     data = conf(f"interface {{\n{lines}\nknet_link_priority: 5\n}}", nodes=LINKS, quorum=TWO_NODE)
-    assert [(item.code, item.severity) for item in check(parse(data))] == [("ringnumber", severity)]
+    assert [(item.code, item.severity) for item in checked(data)] == [("ringnumber", severity)]
 
 
 def test_sections_with_ringnumber_are_not_called_the_same_link() -> None:
     rings = "".join(f"interface {{\nringnumber: {ring}\nmcastport: {5410 + 10 * ring}\n}}\n" for ring in (0, 1))
     data = conf(rings, nodes=LINKS, quorum=TWO_NODE)
-    found = check(parse(data))
+    found = checked(data)
     assert [item.code for item in found] == ["ringnumber", "ringnumber"]
     for item in reversed(found):
         assert item.fix is not None
         data = item.fix.apply(data)
-    assert not check(parse(data))
+    assert not checked(data)
 
 
 @pytest.mark.parametrize(("release", "word"), [("3.1.7", "reload"), ("3.0.4", "stop"), ("2.4.6", "stop")])
 def test_a_weak_hash_is_reloaded_only_where_corosync_can(release: str, word: str) -> None:
     data = conf(crypto="crypto_cipher: aes256\ncrypto_hash: sha1")
-    weak = next(item for item in check(parse(data), release=parse_version(release)) if item.code == "weak-hash")
+    weak = next(item for item in checked(data, release) if item.code == "weak-hash")
     assert word in weak.why
 
 
 def test_two_nodes_of_which_one_goes_on_alone_need_no_two_node() -> None:
     data = conf(nodes=(node(1, "quorum_votes: 2"), node(2)))
-    assert "two-node-missing" not in [item.code for item in check(parse(data))]
+    assert "two-node-missing" not in [item.code for item in checked(data)]
 
 
 @pytest.mark.parametrize(
@@ -270,7 +280,7 @@ def test_two_nodes_of_which_one_goes_on_alone_need_no_two_node() -> None:
 )
 def test_two_node_with_other_expected_votes(expected: int, switch: str, why: str) -> None:
     data = conf(nodes=TWO, quorum=f"{TWO_NODE}\nexpected_votes: {expected}\n{switch}")
-    (found,) = (one for one in check(parse(data)) if one.code == "two-node-nodes")
+    found = only("two-node-nodes", data)
     assert found.why == f"{why} Take expected_votes out, and give each node one vote."
 
 
@@ -300,7 +310,7 @@ def test_two_node_with_other_expected_votes(expected: int, switch: str, why: str
 def test_what_other_expected_votes_mean(count: int, expected: int, more: str, why: str) -> None:
     nodes = tuple(node(number) for number in range(1, count + 1))
     data = conf(nodes=nodes, quorum=f"{VOTES}expected_votes: {expected}\n{more}")
-    (found,) = (one for one in check(parse(data)) if one.code == "expected-votes")
+    found = only("expected-votes", data)
     assert found.why == f"{why} Without the line corosync counts the nodes."
 
 
@@ -308,13 +318,13 @@ def test_sections_of_the_same_daemon_are_not_called_an_option_that_is_set_twice(
     """The daemon stores their name at the closing brace. A fix took that line out."""
     one = b"logging_daemon {\nname: qdevice\n%s\n}\n"
     data = WELL + b"logging {\n" + one % b"to_syslog: yes" + one % b"to_stderr: no" + b"}\n"
-    assert "set-twice" not in [item.code for item in check(parse(data))]
+    assert "set-twice" not in [item.code for item in checked(data)]
 
 
 def test_of_an_option_that_is_set_twice_the_line_without_effect_is_named() -> None:
     """In a section of a subsystem the first line holds, elsewhere the last one."""
     data = WELL + b"logging {\nlogger_subsys {\nsubsys: QUORUM\nto_syslog: yes\nto_syslog: no\n}\n}\n"
-    (twice,) = (item for item in check(parse(data)) if item.code == "set-twice")
+    twice = only("set-twice", data)
     lines = data.decode().splitlines()
     assert lines[twice.line - 1] == "to_syslog: no"
     assert twice.why == f"Line {twice.line - 1} sets it, too, and that value holds."
@@ -339,7 +349,7 @@ def test_the_cause_comes_first_and_what_can_be_mended_is(name: str) -> None:
 def test_several_things_that_happened_on_the_way_are_one_finding() -> None:
     text = WELL.decode().replace("cluster_name: db", "cluster_name: db # it").replace("  ", "\u00a0\u00a0")
     data = "".join(f"> {line};\r\n" for line in text.splitlines()).encode("utf-16")
-    (found,) = check(parse(data))
+    (found,) = checked(data)
     assert found.message.startswith("The file is saved as UTF-16. Something")
     assert apply_fixes(parse(data))[0].data.count(b": ") == WELL.count(b": ")
     assert not check(apply_fixes(parse(data))[0])
@@ -347,11 +357,11 @@ def test_several_things_that_happened_on_the_way_are_one_finding() -> None:
 
 def test_what_else_is_wrong_stands_behind_the_cause_at_its_line() -> None:
     data = b"".join(b"> " + line for line in WELL.replace(b"10.77.0.2", b"10.77.0.300").splitlines(True))
-    assert [(one.code, one.line) for one in check(parse(data))] == [("line-marks", 1), ("node-address", 17)]
+    assert [(one.code, one.line) for one in checked(data)] == [("line-marks", 1), ("node-address", 17)]
 
 
 def test_the_file_is_seen_from_each_node() -> None:
     data = swap(WELL, "ring0_addr: 10.77.0.3", "quorum_votes: 1")
-    assert check(parse(data))[0].code == "link-count"
+    assert checked(data)[0].code == "link-count"
     found = predict_verdict(parse(data))
     assert (found.test, found.assumed[-1]) == (8, "this host is node3")

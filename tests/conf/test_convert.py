@@ -6,7 +6,7 @@ import pytest
 
 from corotui.conf.check import check
 from corotui.conf.convert import convert
-from corotui.conf.document import conf_nodes, option_value, parse
+from corotui.conf.document import Document, conf_nodes, option_value, parse
 from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.conf.verdict import predict_verdict
 from corotui.conf.version import Version, parse_version
@@ -15,12 +15,18 @@ from tests.support.next_release import configurations
 
 NODES = tuple(NodeSpec(f"node{n}", n, (f"10.77.0.{n}", f"10.78.0.{n}")) for n in (1, 2, 3))
 
+ONE_LINK = tuple(NodeSpec(node.name, node.nodeid, node.addresses[:1]) for node in NODES)
+
+
+def names_in(document: Document) -> list[str]:
+    return [node.name for node in conf_nodes(document)]
+
 
 @pytest.mark.parametrize("corosync", ["1.4.2", "2.4.6"])
 @pytest.mark.parametrize("links", [1, 2])
 @pytest.mark.parametrize("crypto", [True, False])
 def test_what_was_well_is_well_afterwards(corosync: str, links: int, crypto: bool) -> None:
-    ring = tuple(NodeSpec(node.name, node.nodeid, node.addresses[:links]) for node in NODES)
+    ring = ONE_LINK if links == 1 else NODES
     old = parse(generate_conf(RingSpec("db", ring, parse_version(corosync), crypto)))
     done = convert(old, names={node.addresses[0]: node.name for node in ring} if links > 1 else None)
     assert predict_verdict(done.document).test == 0
@@ -90,13 +96,9 @@ def test_a_file_that_names_no_nodes_is_refused() -> None:
 
 
 def test_names_are_taken_by_address() -> None:
-    old = parse(
-        generate_conf(
-            RingSpec("db", tuple(NodeSpec(n.name, n.nodeid, n.addresses[:1]) for n in NODES), Version(1, 4, 2))
-        )
-    )
+    old = parse(generate_conf(RingSpec("db", ONE_LINK, Version(1, 4, 2))))
     done = convert(old, names={"10.77.0.2": "beta"})
-    assert [node.name for node in conf_nodes(done.document)] == ["", "beta", ""]
+    assert names_in(done.document) == ["", "beta", ""]
 
 
 def test_pacemaker_knows_the_nodes_by_the_names_that_it_had() -> None:
@@ -107,16 +109,13 @@ def test_pacemaker_knows_the_nodes_by_the_names_that_it_had() -> None:
     )
     old = parse(f"totem {{\n version: 2\n transport: udpu\n rrp_mode: passive\n}}\n{two_links}}}\n".encode())
     done = convert(old)
-    assert [node.name for node in conf_nodes(done.document)] == ["shop-a", ""]
+    assert names_in(done.document) == ["shop-a", ""]
     (refused,) = (entry.why for entry in done.report if entry.what == "refused")
     assert "--name ADDRESS=NAME" in refused
-    assert [node.name for node in conf_nodes(convert(old, names={"10.1.0.2": "shop-b"}).document)] == [
-        "shop-a",
-        "shop-b",
-    ]
+    assert names_in(convert(old, names={"10.1.0.2": "shop-b"}).document) == ["shop-a", "shop-b"]
     members = b"".join(b"member {\nmemberaddr: 10.0.0.%d\n}\n" % n for n in (1, 2))
     named = convert(parse(b"totem {\nversion: 2\ninterface {\nbindnetaddr: 10.0.0.0\n" + members + b"}\n}\n"))
-    assert [node.name for node in conf_nodes(named.document)] == ["", ""]
+    assert names_in(named.document) == ["", ""]
     assert predict_verdict(named.document).test == 0
 
 
@@ -200,8 +199,7 @@ def test_comments_stay_where_braces_and_sections_had_them() -> None:
 
 
 def test_comments_of_members_stay_in_an_interface_that_stays() -> None:
-    nodes = tuple(NodeSpec(node.name, node.nodeid, node.addresses[:1]) for node in NODES)
-    old = generate_conf(RingSpec("db", nodes, Version(1, 4, 10))).replace(b"mcastport: 5405", b"mcastport: 5410")
+    old = generate_conf(RingSpec("db", ONE_LINK, Version(1, 4, 10))).replace(b"mcastport: 5405", b"mcastport: 5410")
     done = convert(parse(old.replace(b"memberaddr: 10.77.0.2", b"# the old one\n memberaddr: 10.77.0.2")))
     assert b"        # the old one\n    }\n" in done.document.data
     assert predict_verdict(done.document).test == 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from os.path import commonprefix
 
 import pytest
 from hypothesis import example, given
@@ -12,7 +13,7 @@ from hypothesis import strategies as st
 from corotui.conf import edit
 from corotui.conf.check import check
 from corotui.conf.convert import convert
-from corotui.conf.document import Document, conf_nodes, config_version, option_line, option_value, parse
+from corotui.conf.document import Document, conf_nodes, config_version, option_value, parse
 from corotui.conf.edit import EditResult
 from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.errors import UsageError
@@ -45,19 +46,6 @@ quorum {\r
 \tprovider: corosync_votequorum\r
 \ttwo_node: 1\r
 }"""
-
-
-def untouched(before: bytes, done: EditResult) -> bool:
-    """Whether the bytes outside the changes are those of before, in their order."""
-    out, at, place = [], 0, 0
-    after = done.document.data
-    for change in done.edits:
-        kept = before[at : change.start]
-        new = change.text.encode("utf-8", "surrogateescape")
-        out.append(after[place : place + len(kept)] == kept)
-        place += len(kept) + len(new)
-        at = change.end
-    return all(out) and after[place:] == before[at:]
 
 
 def test_a_value_is_changed_where_it_stands() -> None:
@@ -100,8 +88,10 @@ def test_untouched_bytes_stay(data: bytes, change: Change) -> None:
         done = change(document)
     except UsageError:
         return
-    if len({(one.start, one.end) for one in done.edits}) == len(done.edits) and len(done.edits) <= 1:
-        assert untouched(data, done)
+    after = done.document.data
+    before = len(commonprefix([data, after]))  # noqa: RUF071 - of bytes, not of paths
+    behind = len(commonprefix([data[before:][::-1], after[before:][::-1]]))  # noqa: RUF071
+    assert b"\n" not in data[before : len(data) - behind], "all but a part of one line stays"
 
 
 @given(st.sampled_from([WELL, ODD]), st.sampled_from(EDITS))
@@ -119,7 +109,7 @@ def test_what_was_set_is_read_again(data: bytes, key: str) -> None:
         done = edit.set_option(parse(data), key, "17")
     except UsageError:
         return
-    found = option_line(done.document, key)
+    found = done.document.options_by_key.get(key)
     if b"\0" not in data:
         assert found is not None
         assert found.value == "17"

@@ -41,6 +41,7 @@ version = "3.1.7"
 build_node = "b"
 # the end
 """
+DEFAULTS = Ssh(user="ec2-user", sudo=True)
 
 
 def mode(path: Path) -> int:
@@ -55,9 +56,6 @@ def directory(tmp_path: Path) -> Directory:
 
 def replace_node(directory: Directory, name: str, *nodes: Node) -> None:
     directory.write_cluster(directory.read_cluster().with_replaced(name, *nodes))
-
-
-remove = replace_node
 
 
 def set_install(directory: Directory, install: Install) -> None:
@@ -98,11 +96,11 @@ def test_paths_do_not_depend_on_where_one_stands(directory: Directory, monkeypat
 
 
 def test_a_node_comes_and_goes_and_all_else_stays(directory: Directory) -> None:
-    directory.add_node(Node("c", "10.0.0.3", Ssh(user="ec2-user", sudo=True)))
+    directory.add_node(Node("c", "10.0.0.3", DEFAULTS))
     assert [node.name for node in directory.read_cluster().nodes] == ["a", "b", "c"]
     added = directory.cluster_toml.read_text()
     assert all(line in added.splitlines() for line in WRITTEN.splitlines())
-    remove(directory, "c")
+    replace_node(directory, "c")
     assert [line for line in directory.cluster_toml.read_text().splitlines() if line] == [
         line for line in WRITTEN.splitlines() if line
     ]
@@ -110,27 +108,27 @@ def test_a_node_comes_and_goes_and_all_else_stays(directory: Directory) -> None:
 
 def test_a_node_gets_only_what_differs_from_the_defaults(directory: Directory) -> None:
     directory.add_node(Node("c", "10.0.0.3", Ssh(user="ec2-user", sudo=False, port=2222)))
-    directory.add_node(Node("d", "localhost", Ssh(user="ec2-user", sudo=True), local=True))
+    directory.add_node(Node("d", "localhost", DEFAULTS, local=True))
     text = directory.cluster_toml.read_text()
     assert text.count("ec2-user") == 1
     cluster = directory.read_cluster()
     assert cluster.node("c").ssh == Ssh(user="ec2-user", sudo=False, port=2222)
-    assert cluster.node("d") == Node("d", "localhost", Ssh(user="ec2-user", sudo=True), local=True)
+    assert cluster.node("d") == Node("d", "localhost", DEFAULTS, local=True)
 
 
 def test_jump_and_key_can_be_taken_back_for_one_node(directory: Directory) -> None:
     directory.cluster_toml.write_text(WRITTEN.replace("[ssh]", '[ssh]\njump = "bastion"\nkey = "/keys/id"'))
-    directory.add_node(Node("c", "10.0.0.3", Ssh(user="ec2-user", sudo=True)))
+    directory.add_node(Node("c", "10.0.0.3", DEFAULTS))
     cluster = directory.read_cluster()
     assert cluster.node("a").ssh.jump == "bastion"
-    assert cluster.node("c").ssh == Ssh(user="ec2-user", sudo=True)
+    assert cluster.node("c").ssh == DEFAULTS
 
 
 def test_a_key_beside_the_file_stays_beside_it(directory: Directory) -> None:
     directory.cluster_toml.write_text(WRITTEN.replace("[ssh]", '[ssh]\nkey = "id"'))
     key = str(directory.path / "id")
     assert directory.read_cluster().node("a").ssh.key == key
-    directory.add_node(Node("c", "10.0.0.3", Ssh(user="ec2-user", sudo=True, key=key)))
+    directory.add_node(Node("c", "10.0.0.3", replace(DEFAULTS, key=key)))
     assert directory.read_cluster().node("c").ssh.key == key
     assert directory.cluster_toml.read_text().count("key = ") == 1
 
@@ -153,7 +151,7 @@ def test_a_node_that_cannot_be_changes_nothing(directory: Directory, node: Node,
 
 
 def test_removing_the_build_node_leaves_a_file_that_can_be_read(directory: Directory) -> None:
-    remove(directory, "b")
+    replace_node(directory, "b")
     assert [node.name for node in directory.read_cluster().nodes] == ["a"]
     assert directory.read_cluster().install == Install(InstallMethod.SOURCE, "3.1.7")
 
@@ -161,7 +159,7 @@ def test_removing_the_build_node_leaves_a_file_that_can_be_read(directory: Direc
 def test_removing_the_last_node(directory: Directory) -> None:
     set_install(directory, Install())
     for name in "ab":
-        remove(directory, name)
+        replace_node(directory, name)
     assert directory.read_cluster().nodes == ()
 
 
@@ -190,7 +188,7 @@ def test_a_replaced_node_can_go_back_to_the_defaults(directory: Directory) -> No
 
 
 def test_the_build_node_follows_a_new_name(directory: Directory) -> None:
-    replace_node(directory, "b", Node("c", "10.0.0.2", Ssh(user="ec2-user", sudo=True)))
+    replace_node(directory, "b", Node("c", "10.0.0.2", DEFAULTS))
     assert directory.read_cluster().install.build_node == "c"
 
 
@@ -208,7 +206,7 @@ def test_a_changed_build_node_leaves_the_version_that_is_written(directory: Dire
     directory.cluster_toml.write_text(text)
     replace_node(directory, "a", Node("b", "h"))
     assert directory.cluster_toml.read_text() == text.replace('"a"', '"b"')
-    remove(directory, "b")
+    replace_node(directory, "b")
     assert directory.read_cluster().install == Install(version="3.1.7")
 
 
@@ -227,9 +225,7 @@ def test_a_replacement_that_cannot_be_changes_nothing(directory: Directory, name
 
 
 def test_a_node_in_an_inline_table_can_be_replaced(directory: Directory) -> None:
-    text = '[cluster]\nname = "x"\n\nnode = [\n  { name = "a", host = "h" }, # one\n]\n'.replace(
-        '[cluster]\nname = "x"\n\nnode', 'cluster = { name = "x" }\nnode'
-    )
+    text = 'cluster = { name = "x" }\nnode = [\n  { name = "a", host = "h" }, # one\n]\n'
     directory.cluster_toml.write_text(text)
     replace_node(directory, "a", Node("b", "i", Ssh(user="root")))
     assert directory.read_cluster().nodes == (Node("b", "i", Ssh(user="root")),)
@@ -275,7 +271,7 @@ def test_what_is_added_is_read_and_what_is_removed_is_gone(
         directory.add_node(node)
     assert list(directory.read_cluster().nodes) == nodes
     for node in nodes:
-        remove(directory, node.name)
+        replace_node(directory, node.name)
     assert directory.cluster_toml.read_text().strip() == empty.strip()
 
 
@@ -367,18 +363,19 @@ def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
     assert target.read_text() == "old"
     replace_file(target, b"new", mode=0o644, durable=False)
     assert target.read_text() == "new"
-    assert target.stat().st_mode & 0o777 == 0o644
+    assert mode(target) == 0o644
     assert [path.name for path in tmp_path.iterdir()] == ["record.json"]
 
 
 @pytest.mark.parametrize(("before", "after"), [(None, 0o600), (0o600, 0o600), (0o640, 0o640), (0o644, 0o640)])
-def test_others_do_not_read_a_configuration_with_a_key_in_it(tmp_path: Path, before: int | None, after: int) -> None:
-    directory = Directory.create(tmp_path / "db", "db")
+def test_others_do_not_read_a_configuration_with_a_key_in_it(
+    directory: Directory, before: int | None, after: int
+) -> None:
     if before is not None:
         directory.write_conf(b"totem {\n}\n")
         directory.corosync_conf.chmod(before)
     directory.write_conf(b"totem {\n    key: 0123456789abcdef\n}\n")
-    assert stat.S_IMODE(directory.corosync_conf.stat().st_mode) == after
+    assert mode(directory.corosync_conf) == after
 
 
 def test_nodes_added_at_once_are_laid_out_like_nodes_added_one_by_one(tmp_path: Path) -> None:

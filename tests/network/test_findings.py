@@ -70,8 +70,7 @@ def test_a_host_name_that_passes_for_another_node_and_one_with_capitals() -> Non
 
 
 def test_interfaces_of_two_nodes_that_look_alike() -> None:
-    found_codes = codes(node(1), node(2, interfaces=(*node(2).interfaces, interface("\u0435th0", "10.9.0.2/24"))))
-    assert "names-alike" in found_codes
+    assert "names-alike" in codes(node(1), node(2, interface("\u0435th0", "10.9.0.2/24")))
 
 
 def test_a_host_called_localhost_is_left_alone() -> None:
@@ -134,7 +133,7 @@ def test_mtu_that_differs() -> None:
     assert codes(node(1), facts("node2", interface("eth0", "10.0.0.2/24", mtu=None))) == []
 
 
-def beside(*changes: object, **fields: Any) -> NodeFacts:
+def beside(**fields: Any) -> NodeFacts:
     """node2 with a second interface, changed."""
     return node(2, replace(interface("eth1", "10.1.0.2/24", up=False), **fields))
 
@@ -165,7 +164,7 @@ def test_an_address_twice_as_secondary_or_single_address() -> None:
         both = [
             replace(node(n), interfaces=(interface("eth0", f"10.0.0.{n}/24", text, secondary=True),)) for n in (1, 2)
         ]
-        assert [one.code for one in found(*both)] == ["address-twice"], text
+        assert codes(*both) == ["address-twice"], text
 
 
 def test_the_same_docker_bridge_everywhere_is_no_fault() -> None:

@@ -14,21 +14,23 @@ from hypothesis import strategies as st
 from corotui.network.probing.observations import EndState, ProbeTool, QnetdServer
 from corotui.network.probing.observe import NodeAnswer, observe
 from corotui.ssh.fanout import Shells
-from corotui.ssh.shell import Shell
 from tests.support.assertions import assert_never_raises
 from tests.support.probe_nodes import NodeWithTools, free_port, loopback_path, pairs_of
 
-THREE = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
+TWO = ("127.0.0.1", "127.0.0.2")
+THREE = (*TWO, "127.0.0.3")
 
 
-def nodes(folder: Path, *programs: str) -> dict[str, Shell]:
-    return {f"node{n}": NodeWithTools(folder / f"node{n}", program) for n, program in enumerate(programs, 1)}
+def nodes(folder: Path, *programs: str, **before: str) -> Shells:
+    """Nodes that each have one program. `before`: node -> what runs there first."""
+    named = {f"node{n}": program for n, program in enumerate(programs, 1)}
+    return Shells({name: NodeWithTools(folder / name, named[name], before=before.get(name, "true")) for name in named})
 
 
 async def test_python_and_perl_understand_each_other_on_all_paths(tmp_path: Path) -> None:
     shells = nodes(tmp_path, "python3", "perl", "perl")
     second = ("127.0.1.1", "127.0.1.2", "127.0.1.3")
-    observed = await observe(Shells(shells), (loopback_path(*THREE), loopback_path(*second, link=1, mtu=9000)))
+    observed = await observe(shells, (loopback_path(*THREE), loopback_path(*second, link=1, mtu=9000)))
     assert {end.state for end in observed.ends} == {EndState.BOUND}
     assert {end.tool for end in observed.ends} == {ProbeTool.PYTHON, ProbeTool.PERL}
     assert len(observed.pairs) == 12
@@ -41,7 +43,7 @@ async def test_python_and_perl_understand_each_other_on_all_paths(tmp_path: Path
 
 
 async def test_a_node_without_a_tool_takes_no_part(tmp_path: Path) -> None:
-    observed = await observe(Shells(nodes(tmp_path, "perl", "perl", "sh")), (loopback_path(*THREE),))
+    observed = await observe(nodes(tmp_path, "perl", "perl", "sh"), (loopback_path(*THREE),))
     assert [(end.state, end.tool) for end in observed.ends] == [
         (EndState.BOUND, ProbeTool.PERL),
         (EndState.BOUND, ProbeTool.PERL),
@@ -53,7 +55,7 @@ async def test_a_node_without_a_tool_takes_no_part(tmp_path: Path) -> None:
 @pytest.mark.parametrize("program", ["python3", "perl"])
 async def test_an_address_that_is_gone(tmp_path: Path, program: str) -> None:
     shells = nodes(tmp_path, program, program, program)
-    observed = await observe(Shells(shells), (loopback_path("127.0.0.1", "127.0.0.2", "192.0.2.99"),))
+    observed = await observe(shells, (loopback_path(*TWO, "192.0.2.99"),))
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.BOUND, EndState.NO_ADDRESS]
     assert {(pair.sender, pair.arrived) for pair in observed.pairs} == {("node1", 250), ("node2", 250)}
 
@@ -66,28 +68,21 @@ async def test_a_node_that_says_nothing_or_too_much_is_left_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, patience: float, before: str, words: str
 ) -> None:
     monkeypatch.setattr("corotui.network.probing.observe._ANSWER_SECONDS", patience)
-    shells: dict[str, Shell] = {"node1": NodeWithTools(tmp_path / "node1", "perl", before=before)}
-    (end, _) = (await observe(Shells(shells), (loopback_path("127.0.0.1", "127.0.0.2"),))).ends
+    shells = nodes(tmp_path, "perl", node1=before)
+    (end, _) = (await observe(shells, (loopback_path(*TWO),))).ends
     assert end.state is EndState.FAILED
     assert words in end.detail
 
 
 async def test_a_node_whose_sudo_is_slow_changes_only_the_time(tmp_path: Path) -> None:
-    shells: dict[str, Shell] = {
-        "node1": NodeWithTools(tmp_path / "node1", "perl"),
-        "node2": NodeWithTools(tmp_path / "node2", "perl", before="sleep 2"),
-    }
-    observed = await observe(Shells(shells), (loopback_path("127.0.0.1", "127.0.0.2"),))
+    shells = nodes(tmp_path, "perl", "perl", node2="sleep 2")
+    observed = await observe(shells, (loopback_path(*TWO),))
     assert [pair.arrived for pair in observed.pairs] == [250, 250]
 
 
 async def test_a_node_that_is_not_ready_in_time_is_late_and_the_others_are_measured(tmp_path: Path) -> None:
-    shells: dict[str, Shell] = {
-        "node1": NodeWithTools(tmp_path / "node1", "perl"),
-        "node2": NodeWithTools(tmp_path / "node2", "perl"),
-        "node3": NodeWithTools(tmp_path / "node3", "perl", before="sleep 60"),
-    }
-    observed = await observe(Shells(shells), (loopback_path(*THREE),), patience=4)
+    shells = nodes(tmp_path, "perl", "perl", "perl", node3="sleep 60")
+    observed = await observe(shells, (loopback_path(*THREE),), patience=4)
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.BOUND, EndState.LATE]
     assert [pair.arrived for pair in observed.pairs] == [250, 250]
 
@@ -95,8 +90,8 @@ async def test_a_node_that_is_not_ready_in_time_is_late_and_the_others_are_measu
 async def test_the_way_to_the_quorum_devices_server(tmp_path: Path) -> None:
     server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
-    path = loopback_path("127.0.0.1", "127.0.0.2")
-    shells = Shells(nodes(tmp_path, "python3", "perl"))
+    path = loopback_path(*TWO)
+    shells = nodes(tmp_path, "python3", "perl")
     async with server:
         observed = await observe(shells, (path,), QnetdServer("127.0.0.1", port))
     assert observed.qnetd_errors == {}
@@ -117,7 +112,7 @@ async def test_no_command_line_holds_the_nonce(tmp_path: Path, monkeypatch: pyte
 async def test_nothing_is_left_where_the_operators_side_ends(tmp_path: Path, program: str) -> None:
     port = free_port()
     shells = nodes(tmp_path, program, program)
-    probing = asyncio.create_task(observe(Shells(shells), (loopback_path("127.0.0.1", "127.0.0.2", port=port),)))
+    probing = asyncio.create_task(observe(shells, (loopback_path(*TWO, port=port),)))
     while not is_taken(port):
         assert not probing.done()
         await asyncio.sleep(0.02)
@@ -140,7 +135,7 @@ async def test_a_port_that_a_program_holds(tmp_path: Path) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind(("127.0.0.2", 0))
         path = loopback_path(*THREE, port=sock.getsockname()[1])
-        observed = await observe(Shells(nodes(tmp_path, "perl", "python3", "perl")), (path,))
+        observed = await observe(nodes(tmp_path, "perl", "python3", "perl"), (path,))
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.PORT_TAKEN, EndState.BOUND]
     assert {pair.arrived for pair in observed.pairs} == {250}
 

@@ -9,13 +9,14 @@ import asyncio
 import sqlite3
 import stat
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from corotui.cluster.events import Event, Note, ignore_event
+from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
@@ -31,6 +32,7 @@ from corotui.ring.history.store import (
     changes_in_gap,
     gaps,
     history_path,
+    latest_events,
     make_sample,
     ring_of,
     unrecorded,
@@ -55,6 +57,14 @@ def entry(at: float, *events: str, since: float = NOW, seen: Ring | None = None)
     return HistoryEntry(Watched(since, at, at + 5), samples, changes)
 
 
+def recorder(directory: Directory, interval: float = 1, report: EventSink = ignore_event) -> Any:
+    return recording(directory, EXPECTED, interval=interval, report=report)
+
+
+def told(events: Iterable[RingEvent]) -> list[str]:
+    return [event.text for event in events]
+
+
 @pytest.fixture
 def directory(tmp_path: Path) -> Directory:
     return Directory.create(tmp_path / "db", "db")
@@ -67,7 +77,7 @@ def history(directory: Directory) -> Iterator[RingHistory]:
 
 
 def texts(history: RingHistory) -> list[str]:
-    return [event.text for event in history.events(0, NOW * 2)]
+    return told(history.events(0, NOW * 2))
 
 
 def test_a_ring_comes_back_as_it_was(history: RingHistory) -> None:
@@ -110,7 +120,7 @@ def test_a_console_that_begins_after_the_last_one_leaves_a_gap(history: RingHist
     assert [span.began for span in history.watched(NOW + 60, NOW * 2)] == [NOW, NOW + 3600]
 
 
-def test_old_samples_go_and_a_change_stays(history: RingHistory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_samples_go_and_a_change_stays(history: RingHistory) -> None:
     stopped = ring(*(node_view(name, taken_at=NOW) for name in NAMES[:2]), node_view("node3", running=False))
     for second in range(100):
         history.write(entry(NOW + second, seen=stopped if second == 42 else None))
@@ -134,14 +144,13 @@ def test_the_file_keeps_its_size(directory: Directory, history: RingHistory, mon
     assert history.sample_at(NOW + 1) is None
 
 
-RING = merge_views([node_view(name) for name in NAMES], EXPECTED)
+RING = ring(*map(node_view, NAMES))
+STOPPED = node_view("node3", running=False)
+LESS = ring(*(node_view(name, NAMES[:2], ring_id="1.e") for name in NAMES[:2]), STOPPED)
 
 
 def written(directory: Directory) -> list[str]:
-    if not history_path(directory).exists():
-        return []
-    with RingHistory(directory) as history:
-        return [event.text for event in history.events(0, 9e9)]
+    return told(latest_events(directory, 0))
 
 
 async def until(condition: Callable[[], bool]) -> None:
@@ -155,7 +164,7 @@ def event(text: str) -> RingEvent:
 
 
 async def test_an_event_is_written_at_once(directory: Directory) -> None:
-    async with recording(directory, EXPECTED, interval=1, report=ignore_event) as keep:
+    async with recorder(directory) as keep:
         keep(RING)
         keep(event("node3 left"))
         await until(lambda: written(directory) == ["node3 left"])
@@ -163,7 +172,7 @@ async def test_an_event_is_written_at_once(directory: Directory) -> None:
 
 async def test_the_end_of_the_watch_writes_the_rest_and_lets_the_next_one_write(directory: Directory) -> None:
     for text in ("first", "second"):
-        async with recording(directory, EXPECTED, interval=1, report=ignore_event) as keep:
+        async with recorder(directory) as keep:
             keep(RING)
             keep(event(text))
     assert written(directory) == ["first", "second"]
@@ -174,7 +183,7 @@ async def test_a_time_in_which_no_node_answers_is_a_gap(directory: Directory, mo
     monkeypatch.setattr(record, "LONGEST_PAUSE", 0.5)
     silent = merge_views([node_view(name, reachable=False) for name in NAMES], EXPECTED)
     began = time.time()
-    async with recording(directory, EXPECTED, interval=0, report=ignore_event) as keep:
+    async with recorder(directory, 0) as keep:
         for ring in (RING, silent, silent, RING):
             keep(ring)
             await asyncio.sleep(0.3)
@@ -183,8 +192,8 @@ async def test_a_time_in_which_no_node_answers_is_a_gap(directory: Directory, mo
 
 
 async def test_two_watches_at_once_write_each_change_once(directory: Directory) -> None:
-    async with recording(directory, EXPECTED, interval=1, report=ignore_event) as other:
-        async with recording(directory, EXPECTED, interval=1, report=ignore_event) as first:
+    async with recorder(directory) as other:
+        async with recorder(directory) as first:
             first(RING)
             await until(history_path(directory).exists)
             for keep in (first, other):
@@ -196,12 +205,10 @@ async def test_two_watches_at_once_write_each_change_once(directory: Directory) 
     assert written(directory) == ["node3 left", "node3 joined"]
 
 
-async def test_a_history_that_cannot_be_written_is_said_once(
-    directory: Directory, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_history_that_cannot_be_written_is_said_once(directory: Directory) -> None:
     said: list[Event] = []
     history_path(directory).mkdir()
-    async with recording(directory, EXPECTED, interval=1, report=said.append) as keep:
+    async with recorder(directory, report=said.append) as keep:
         keep(RING)
         keep(event("node3 left"))
         await until(lambda: bool(said))
@@ -229,22 +236,18 @@ async def test_what_changed_while_nobody_looked_is_written(
         write(history, entry)
 
     monkeypatch.setattr(RingHistory, "write", fail_first)
-    less = merge_views(
-        [*(node_view(name, NAMES[:2]) for name in NAMES[:2]), node_view("node3", running=False)], EXPECTED
-    )
-    for ring in (RING, less, less):
-        async with recording(directory, EXPECTED, interval=1, report=ignore_event) as keep:
+    for ring in (RING, LESS, LESS):
+        async with recorder(directory) as keep:
             keep(ring)
             await asyncio.sleep(0.2)
-    with RingHistory(directory) as history:
-        events = list(history.events(0, 9e9))
-    assert [event.text for event in events] == ["node3 left"]
+    events = latest_events(directory, 0)
+    assert told(events) == ["node3 left"]
     assert events[0].detail == "2 members, quorum, while nobody looked"
 
 
 async def test_a_defect_is_raised_to_the_watch(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     async def go_on() -> None:
-        async with asyncio.timeout(20), recording(directory, EXPECTED, interval=1, report=ignore_event) as keep:
+        async with asyncio.timeout(20), recorder(directory) as keep:
             while True:
                 keep(RING)
                 await asyncio.sleep(0.01)
@@ -285,12 +288,12 @@ def journals(first: str, third: str = "") -> dict[str, tuple[LoggedLine, ...]]:
     return found | ({"node3": parse_journal("node3", third, ahead=0)} if third else {})
 
 
-def told(events: tuple[RingEvent, ...]) -> list[str]:
-    return [event.text for event in events]
+def replayed(first: str, third: str = "", until: float = 3000) -> tuple[tuple[RingEvent, ...], Ring]:
+    return replay(WHOLE, journals(first, third), EXPECTED, until)
 
 
 def test_a_node_that_was_killed_and_came_back() -> None:
-    events, ring = replay(WHOLE, journals(KILLED + BACK, RESTARTED), EXPECTED, until=3000)
+    events, ring = replayed(KILLED + BACK, RESTARTED)
     assert "node3 vanished" in told(events)
     assert told(events).count("node3 joined") == 1
     assert not [text for text in told(events) if text.startswith(("node1", "node2"))]
@@ -301,7 +304,7 @@ def test_a_node_that_was_killed_and_came_back() -> None:
 
 
 def test_a_node_whose_journal_cannot_be_read_is_known_from_the_others() -> None:
-    events, ring = replay(WHOLE, journals(KILLED), EXPECTED, until=3000)
+    events, ring = replayed(KILLED)
     assert "node3 vanished" in told(events)
     assert ring.members == NAMES[:2]
 
@@ -316,7 +319,7 @@ def test_a_node_that_did_not_run_before_has_its_name_and_older_lines_are_no_news
 
 def test_a_file_that_was_tested_stopped_nothing() -> None:
     tested = "1000.540204 node1 corosync[1817]:   [MAIN  ] Corosync Cluster Engine exiting normally\n"
-    assert replay(WHOLE, journals(tested), EXPECTED, until=3000)[0] == ()
+    assert replayed(tested)[0] == ()
 
 
 def test_a_clean_stop_is_known_from_the_nodes_own_journal() -> None:
@@ -326,17 +329,17 @@ def test_a_clean_stop_is_known_from_the_nodes_own_journal() -> None:
 1000.200000 node3 corosync[900]:   [MAIN  ] Corosync Cluster Engine exiting normally
 1000.300000 node3 systemd[1]: Stopped corosync.service - Corosync Cluster Engine.
 """
-    _, ring = replay(WHOLE, journals("", stopped), EXPECTED, until=3000)
+    _, ring = replayed("", stopped)
     assert [view.name for view in ring.nodes if not view.running] == ["node3"]
 
 
 def test_what_was_logged_after_the_gap_is_left_to_the_watch() -> None:
-    assert replay(WHOLE, journals(BACK), EXPECTED, until=1500)[0] == ()
+    assert replayed(BACK, until=1500)[0] == ()
 
 
 def test_lines_that_make_no_sense_change_nothing() -> None:
     odd = "1000.0 node1 corosync[1]: [QUORUM] Members[9]: 1\nMembers[2]: 1 2\n9999999999999.1 a b[1]: exiting\n\x00"
-    assert replay(WHOLE, journals(odd), EXPECTED, until=3000)[0] == ()
+    assert replayed(odd)[0] == ()
 
 
 def test_the_time_of_a_line_is_that_of_this_machine() -> None:
@@ -344,62 +347,45 @@ def test_the_time_of_a_line_is_that_of_this_machine() -> None:
     assert line.at == 940.1
 
 
-def test_the_history_has_the_changes_of_a_gap_instead_of_the_difference(tmp_path: Path) -> None:
+def test_the_history_has_the_changes_of_a_gap_instead_of_the_difference(
+    directory: Directory, history: RingHistory
+) -> None:
     """node3 was killed in the gap and is back; node2 was stopped just before it ended, which no journal says."""
-    directory = Directory.create(tmp_path / "db", "db")
-    two = replace(node_view("node2", running=False))
-    after = merge_views(
-        [
-            node_view("node1", ("node1", "node3"), ring_id="1.16"),
-            two,
-            node_view("node3", ("node1", "node3"), ring_id="1.16"),
-        ],
-        EXPECTED,
-    )
+    two = ("node1", "node3")
+    after = ring(*(node_view(name, two, ring_id="1.16") for name in two), node_view("node2", running=False))
 
     def entry(ring: Ring, at: float, *events: RingEvent) -> HistoryEntry:
         return HistoryEntry(Watched(at, at + 1, at + 1), (make_sample(ring, EXPECTED, at),), events)
 
-    with RingHistory(directory) as history:
-        history.write(entry(WHOLE, 500))
-        history.write(entry(after, 3000, RingEvent(3000, "node2 left", detail=f"2 members, {UNSEEN}")))
+    history.write(entry(WHOLE, 500))
+    history.write(entry(after, 3000, RingEvent(3000, "node2 left", detail=f"2 members, {UNSEEN}")))
     gap = Gap(501, 3000)
     said = journals(KILLED + BACK, RESTARTED)
     assert _fill(directory, gap, WHOLE, said, EXPECTED)
     assert _fill(directory, gap, WHOLE, said, EXPECTED) == ()
-    with RingHistory(directory) as history:
-        found = tuple(history.events(0, 9999))
-    assert told(found).count("node3 joined") == 1
-    assert told(found).count("node2 left") == 1
-    assert told(found).count("the ring formed again") <= 1, "the journals have told it"
-    assert found[-1].at == 3000
+    assert texts(history).count("node3 joined") == 1
+    assert texts(history).count("node2 left") == 1
+    assert texts(history).count("the ring formed again") <= 1, "the journals have told it"
+    assert history.last_events(9999, 1)[0].at == 3000
 
 
-def test_what_the_watch_has_told_since_the_gap_is_not_told_again(tmp_path: Path) -> None:
+def test_what_the_watch_has_told_since_the_gap_is_not_told_again(directory: Directory, history: RingHistory) -> None:
     """node3 leaves two seconds after the gap; the journals are read after that."""
-    directory = Directory.create(tmp_path / "db", "db")
-    two = merge_views(
-        [*(node_view(name, NAMES[:2], ring_id="1.e") for name in NAMES[:2]), node_view("node3", running=False)],
-        EXPECTED,
-    )
     left = RingEvent(3002, "node3 left", detail="2 members, quorum")
-    samples = (make_sample(WHOLE, EXPECTED, 3000), make_sample(two, EXPECTED, 3002))
-    with RingHistory(directory) as history:
-        history.write(HistoryEntry(Watched(3000, 3003, 3003), samples, (left,)))
+    samples = (make_sample(WHOLE, EXPECTED, 3000), make_sample(LESS, EXPECTED, 3002))
+    history.write(HistoryEntry(Watched(3000, 3003, 3003), samples, (left,)))
     assert _fill(directory, Gap(501, 3000), WHOLE, journals("", " "), EXPECTED) == ()
-    with RingHistory(directory) as history:
-        assert tuple(history.events(0, 9999)) == (left,)
+    assert tuple(history.events(0, 9999)) == (left,)
 
 
-def test_a_node_that_joins_just_before_and_just_after_the_end_of_a_gap_has_joined_twice(tmp_path: Path) -> None:
-    directory = Directory.create(tmp_path / "db", "db")
+def test_a_node_that_joins_just_before_and_just_after_the_end_of_a_gap_has_joined_twice(
+    directory: Directory, history: RingHistory
+) -> None:
     since = (RingEvent(2005, "node3 left", detail="2 members, quorum"), RingEvent(2008, "node3 joined"))
-    with RingHistory(directory) as history:
-        samples = (make_sample(WHOLE, EXPECTED, 2003), make_sample(WHOLE, EXPECTED, 2008))
-        history.write(HistoryEntry(Watched(2003, 2009, 2009), samples, since))
+    samples = (make_sample(WHOLE, EXPECTED, 2003), make_sample(WHOLE, EXPECTED, 2008))
+    history.write(HistoryEntry(Watched(2003, 2009, 2009), samples, since))
     assert _fill(directory, Gap(501, 2003), WHOLE, journals(KILLED + BACK, RESTARTED), EXPECTED)
-    with RingHistory(directory) as history:
-        assert told(tuple(history.events(0, 9999))).count("node3 joined") == 2
+    assert texts(history).count("node3 joined") == 2
 
 
 def test_an_event_that_both_saw_is_written_once() -> None:
@@ -417,13 +403,5 @@ def test_gaps() -> None:
 
 
 def test_a_node_that_has_not_answered_yet_is_no_change() -> None:
-    names = ("node1", "node2", "node3")
-    whole = merge_views([node_view(name) for name in names], ExpectedRing(names))
-    early = merge_views(
-        [*map(node_view, names[:2]), node_view("node3", reachable=False, taken_at=0.0)], ExpectedRing(names)
-    )
-    gone = merge_views(
-        [node_view(names[0]), node_view(names[1]), node_view("node3", running=False)], ExpectedRing(names)
-    )
-    assert changes_in_gap(whole, early, 1) == ()
-    assert [event.text for event in changes_in_gap(whole, gone, 1)] == ["corosync stopped on node3"]
+    assert changes_in_gap(RING, ring(*RING.nodes[:2], node_view("node3", reachable=False, taken_at=0.0)), 1) == ()
+    assert told(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli.verbs import VERBS
-from corotui.cluster.events import Event, Note
+from corotui.cluster.events import Event, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.errors import FileError, UntrustedFileError, WorkError
 from corotui.ring.hooks import MAX_EVENTS, Hook, call, hooked, message, read_hooks
@@ -70,7 +70,7 @@ def test_a_file_that_others_can_write_is_refused(tmp_path: Path) -> None:
 async def test_changes_that_come_together_are_one_call_and_none_is_missed(tmp_path: Path) -> None:
     written = tmp_path / "written"
     hook = Hook(command=("sh", "-c", f"cat >> {written}; echo >> {written}"), wait=0.3, interval=0.3)
-    async with hooked([hook], "db", lambda event: None) as take:
+    async with hooked([hook], "db", ignore_event) as take:
         for number in range(20):
             take(RingEvent(number, f"link {number} is down"))
             await asyncio.sleep(0.05)
@@ -82,7 +82,7 @@ async def test_changes_that_come_together_are_one_call_and_none_is_missed(tmp_pa
 async def test_a_failed_call_leaves_its_changes_for_the_next(tmp_path: Path) -> None:
     written = tmp_path / "written"
     failing = f"[ -e {written} ] && exec cat >> {written}; touch {written}; exit 1"
-    async with hooked([Hook(command=("sh", "-c", failing), wait=0)], "db", lambda event: None) as take:
+    async with hooked([Hook(command=("sh", "-c", failing), wait=0)], "db", ignore_event) as take:
         take(LOST)
         while not written.exists():  # noqa: ASYNC110 - the disk tells nobody
             await asyncio.sleep(0.02)
@@ -107,7 +107,7 @@ def test_the_message_is_for_programs_and_for_people() -> None:
 async def test_a_command_gets_the_changes_when_the_watch_ends(tmp_path: Path) -> None:
     written = tmp_path / "written"
     hook = Hook(command=("sh", "-c", f"cat >> {written}"))
-    async with hooked([hook], "db", lambda event: None) as take:
+    async with hooked([hook], "db", ignore_event) as take:
         take(LOST)
         take(JOINED)
     assert len(json.loads(written.read_text())["events"]) == 2

@@ -18,12 +18,17 @@ from tests.support.ring_outputs import node_view
 EXPECTED = ("node1", "node2", "node3")
 
 
+def merged(*views: NodeView, nodes: int = 3, **votes: int) -> Ring:
+    """The ring by these views, of a cluster of so many nodes."""
+    return merge_views(views, ExpectedRing(EXPECTED[:nodes], **votes))
+
+
 def codes(ring: Ring) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in ring.findings]
 
 
 def test_three_nodes_that_agree_are_healthy() -> None:
-    ring = merge_views([node_view(name) for name in EXPECTED], ExpectedRing(EXPECTED))
+    ring = merged(*map(node_view, EXPECTED))
     assert ring.healthy
     assert ring.quorate
     assert ring.members == EXPECTED
@@ -31,7 +36,7 @@ def test_three_nodes_that_agree_are_healthy() -> None:
 
 
 def test_no_views_at_all() -> None:
-    ring = merge_views([], ExpectedRing(EXPECTED))
+    ring = merged()
     assert not ring.healthy
     assert not ring.quorate
     assert codes(ring) == [("node-unreachable", name) for name in EXPECTED]
@@ -39,13 +44,10 @@ def test_no_views_at_all() -> None:
 
 def test_one_node_cut_off() -> None:
     rest = ("node1", "node2")
-    ring = merge_views(
-        [
-            node_view("node1", rest, ring_id="1.d", down=("node3",), down_count=1),
-            node_view("node2", rest, ring_id="1.d", down=("node3",), down_count=1),
-            node_view("node3", ("node3",), ring_id="3.d", quorate=False, down=rest, down_count=1),
-        ],
-        ExpectedRing(EXPECTED),
+    ring = merged(
+        node_view("node1", rest, ring_id="1.d", down=("node3",), down_count=1),
+        node_view("node2", rest, ring_id="1.d", down=("node3",), down_count=1),
+        node_view("node3", ("node3",), ring_id="3.d", quorate=False, down=rest, down_count=1),
     )
     assert (ring.healthy, ring.quorate, ring.members) == (False, True, rest)
     assert ("member-missing", "node3") in codes(ring)
@@ -55,10 +57,7 @@ def test_one_node_cut_off() -> None:
 
 def test_a_cut_off_node_that_still_reports_the_old_ring_does_not_count() -> None:
     rest = ("node1", "node2")
-    ring = merge_views(
-        [node_view("node1", rest, ring_id="1.d"), node_view("node2", rest, ring_id="1.d"), node_view("node3")],
-        ExpectedRing(EXPECTED),
-    )
+    ring = merged(node_view("node1", rest, ring_id="1.d"), node_view("node2", rest, ring_id="1.d"), node_view("node3"))
     assert ring.members == rest
     assert not ring.healthy
     assert ("views-disagree", None) in codes(ring)
@@ -66,10 +65,7 @@ def test_a_cut_off_node_that_still_reports_the_old_ring_does_not_count() -> None
 
 
 def test_two_quorate_partitions_are_a_split_brain() -> None:
-    ring = merge_views(
-        [node_view("node1", ("node1",), ring_id="1.9"), node_view("node2", ("node2",), ring_id="2.9")],
-        ExpectedRing(("node1", "node2")),
-    )
+    ring = merged(node_view("node1", ("node1",), ring_id="1.9"), node_view("node2", ("node2",), ring_id="2.9"), nodes=2)
     [split] = [finding for finding in ring.findings if finding.code == "split-brain"]
     assert split.severity is Severity.ERROR
     assert not ring.healthy
@@ -77,7 +73,7 @@ def test_two_quorate_partitions_are_a_split_brain() -> None:
 
 def test_rings_that_expect_no_other_node_are_separate() -> None:
     alone = [replace(node_view(name, (name,), ring_id="1.5"), expected_votes=1, total_votes=1) for name in EXPECTED]
-    ring = merge_views(alone, ExpectedRing(EXPECTED))
+    ring = merged(*alone)
     assert codes(ring) == [("separate-rings", None)]
     assert not ring.healthy
 
@@ -85,7 +81,7 @@ def test_rings_that_expect_no_other_node_are_separate() -> None:
 def test_no_partition_has_quorum() -> None:
     views = [node_view("node1", ("node1",), quorate=False, down=("node2", "node3"))]
     views += [node_view(name, running=False, error="corosync is not running") for name in ("node2", "node3")]
-    ring = merge_views(views, ExpectedRing(EXPECTED))
+    ring = merged(*views)
     assert (ring.quorate, ring.members) == (False, ())
     assert ("majority-lost", None) in codes(ring)
     stopped = [("daemon-stopped", "node2"), ("daemon-stopped", "node3")]
@@ -95,45 +91,42 @@ def test_no_partition_has_quorum() -> None:
 def test_nodes_that_were_not_heard_may_have_quorum() -> None:
     alone = node_view("node3", ("node3",), quorate=False)
     silent = [node_view(name, reachable=False) for name in ("node1", "node2")]
-    ring = merge_views([*silent, alone], ExpectedRing(EXPECTED))
+    ring = merged(*silent, alone)
     (finding,) = (each for each in ring.findings if each.code == "quorum-unknown")
     assert finding.what == "No node that answers has quorum. Not heard: node1, node2."
     assert "majority-lost" not in dict(codes(ring))
     stopped = node_view("node1", running=False)
-    assert ("majority-lost", None) in codes(merge_views([stopped, silent[1], alone], ExpectedRing(EXPECTED)))
+    assert ("majority-lost", None) in codes(merged(stopped, silent[1], alone))
 
 
 def test_the_other_one_of_two_nodes_may_have_quorum() -> None:
     alone = replace(node_view("node1", ("node1",), quorate=False), expected_votes=2, quorum=1)
-    ring = merge_views([alone, node_view("node2", reachable=False)], ExpectedRing(EXPECTED[:2]))
+    ring = merged(alone, node_view("node2", reachable=False), nodes=2)
     assert ring.unheard == ("node2",)
 
 
 def test_a_user_whom_corosync_does_not_answer_learns_how_to_be_let_in() -> None:
     silent = [replace(node_view(name, ()), error=ERROR_TEXTS[NO_ACCESS]) for name in EXPECTED]
-    ring = merge_views(silent, ExpectedRing(EXPECTED))
+    ring = merged(*silent)
     assert codes(ring) == [("no-access", name) for name in EXPECTED]
     assert "/etc/corosync/uidgid.d/" in ring.findings[0].remedies[0].manual
 
 
 def test_an_unreachable_node_does_not_count_with_its_old_view() -> None:
     old = node_view("node3", reachable=False, error="the connection was lost")
-    ring = merge_views([node_view("node1"), node_view("node2"), old], ExpectedRing(EXPECTED))
+    ring = merged(node_view("node1"), node_view("node2"), old)
     assert not ring.healthy
     assert codes(ring) == [("node-unreachable", "node3")]
 
 
 def test_a_hung_node_is_not_healthy() -> None:
-    views: list[NodeView] = [node_view("node1"), node_view("node2"), node_view("node3", hung=True)]
-    ring = merge_views(views, ExpectedRing(EXPECTED))
+    ring = merged(node_view("node1"), node_view("node2"), node_view("node3", hung=True))
     assert not ring.healthy
     assert codes(ring) == [("daemon-hung", "node3")]
 
 
 def test_a_link_down_between_members_is_a_warning_that_says_which_end() -> None:
-    ring = merge_views(
-        [node_view("node1", down=("node2",)), node_view("node2"), node_view("node3")], ExpectedRing(EXPECTED)
-    )
+    ring = merged(node_view("node1", down=("node2",)), node_view("node2"), node_view("node3"))
     [finding] = ring.findings
     assert (finding.severity, finding.code, finding.node) == (Severity.WARNING, "link-down", "node1")
     assert "node2 says it is up" in finding.what
@@ -141,7 +134,7 @@ def test_a_link_down_between_members_is_a_warning_that_says_which_end() -> None:
 
 
 def test_a_member_outside_the_cluster_directory_is_reported() -> None:
-    ring = merge_views([node_view("node1"), node_view("node2")], ExpectedRing(("node1", "node2")))
+    ring = merged(node_view("node1"), node_view("node2"), nodes=2)
     assert ("not-expected", "node3") in codes(ring)
     assert not ring.healthy, "a surplus member votes in every decision"
 
@@ -149,8 +142,8 @@ def test_a_member_outside_the_cluster_directory_is_reported() -> None:
 def test_votes_other_than_those_of_the_configuration_are_reported() -> None:
     """A node that was taken out and still runs, or a reload that a daemon did not apply, leaves its votes behind."""
     views = [replace(node_view(name), total_votes=3, expected_votes=3) for name in EXPECTED]
-    assert merge_views(views, ExpectedRing(EXPECTED, total_votes=3, expected_votes=3)).healthy
-    ring = merge_views(views, ExpectedRing(EXPECTED, total_votes=3, expected_votes=5))
+    assert merged(*views, total_votes=3, expected_votes=3).healthy
+    ring = merged(*views, total_votes=3, expected_votes=5)
     assert not ring.healthy
     [finding] = ring.findings
     assert (finding.code, finding.severity) == ("votes-differ", Severity.ERROR)
@@ -198,7 +191,7 @@ def test_a_quorum_device_with_other_votes_is_an_error() -> None:
 
 def test_votes_of_1_4_are_not_compared() -> None:
     views = [replace(node_view(name), corosync_version="1.4.10", expected_votes=1024) for name in EXPECTED]
-    assert merge_views(views, ExpectedRing(EXPECTED, total_votes=3, expected_votes=3)).healthy
+    assert merged(*views, total_votes=3, expected_votes=3).healthy
 
 
 @pytest.mark.parametrize(
@@ -228,6 +221,6 @@ def test_a_node_with_the_file_of_its_package_has_no_quorum_of_this_ring(*, other
     sample = {"nodelist.node.0.nodeid": "1", "nodelist.node.0.ring0_addr": "127.0.0.1"}
     alone = replace(node_view("node1", ("node1",), ring_id="1.5"), expected_votes=1, quorum=1, settings=sample)
     other = replace(node_view("node2", ("node2",), ring_id="2.9", reachable=other_answers), expected_votes=2, quorum=1)
-    ring = merge_views([alone, other], ExpectedRing(EXPECTED[:2]))
+    ring = merged(alone, other, nodes=2)
     assert ring.members == (("node2",) if other_answers else ())
     assert "split-brain" not in dict(codes(ring))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cluster.finding import Severity
+from corotui.cluster.finding import Finding, Severity
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, Standing, parse_pacemaker, parse_status
 from corotui.ring.resources import ResourceTracker, with_pacemaker
@@ -20,8 +20,8 @@ NOW = 1_800_000_000.0
 ANSWERS = Path(__file__).parent.parent / "fixtures" / "pacemaker"
 
 
-def answer(name: str) -> Pacemaker:
-    sections = {"tools": OutputSection("crm_mon\ncrm\nresources", 0)}
+def answer(name: str, earlier: str = "") -> Pacemaker:
+    sections = {"tools": OutputSection("crm_mon\ncrm\nresources", 0), "earlier": OutputSection(earlier, 0)}
     sections["status"] = OutputSection((ANSWERS / f"{name}.xml").read_text(), 0)
     state = parse_pacemaker(sections, NOW)
     assert state is not None
@@ -34,6 +34,10 @@ def ring_of(*members: str) -> Ring:
         for number, name in enumerate(NAMES, 1)
     ]
     return Ring(True, True, 3, members, tuple(views))
+
+
+def findings(state: Pacemaker, members: tuple[str, ...] = NAMES) -> tuple[Finding, ...]:
+    return with_pacemaker(ring_of(*members), state).findings
 
 
 @pytest.mark.parametrize(
@@ -76,17 +80,17 @@ def test_nothing_starts_before_there_is_a_fence_device() -> None:
     """Fencing is on by default, so that the first resource of a new cluster does not start."""
     state = answer("healthy")
     first = replace(state, fences=True, resources=(replace(state.resources[0], nodes=()),))
-    (finding,) = with_pacemaker(ring_of(*NAMES), first).findings
+    (finding,) = findings(first)
     assert "no fence device" in finding.why
 
 
 def test_maintenance_mode_ends_by_a_remedy_only_while_every_node_is_there() -> None:
     """A missing node would be fenced."""
     state = answer("cluster-maintenance")
-    (whole,) = with_pacemaker(ring_of(*NAMES), state).findings
+    (whole,) = findings(state)
     assert whole.remedies[0].commands == ("crm maintenance off",)
     lost = replace(state, nodes=(*state.nodes[:2], replace(state.nodes[2], online=False)))
-    found = with_pacemaker(ring_of(*NAMES[:2]), lost).findings
+    found = findings(lost, NAMES[:2])
     (remedy,) = next(each for each in found if each.code == "pacemaker-maintenance").remedies
     assert not remedy.is_automatic
     assert "node3" in remedy.manual
@@ -101,14 +105,14 @@ def test_a_node_that_only_pacemaker_knows() -> None:
 
 
 def test_a_member_of_the_ring_without_pacemaker() -> None:
-    (finding,) = with_pacemaker(ring_of(*NAMES), answer("removed-node")).findings
+    (finding,) = findings(answer("removed-node"))
     assert (finding.code, finding.node, finding.severity) == ("pacemaker-stopped", "node3", Severity.WARNING)
 
 
 def test_a_member_that_was_renamed_while_pacemaker_ran() -> None:
     state = answer("removed-node")
     nodes = tuple(replace(node, name="db3") if node.name == "node3" else node for node in state.nodes)
-    (finding,) = with_pacemaker(ring_of(*NAMES), replace(state, nodes=nodes)).findings
+    (finding,) = findings(replace(state, nodes=nodes))
     assert finding.what == "Pacemaker takes no part on node3, which it calls db3."
 
 
@@ -129,11 +133,7 @@ cib-8.raw:      <node id="1" uname="node1">
 cib-7.raw:<cib update-origin="node1" update-client="crm_attribute" update-user="bob">
 cib-7.raw:      <node id="1" uname="node1">
 cib-7.raw:          <nvpair id="nodes-1-standby" name="standby" value="on"/>"""
-    sections = {"tools": OutputSection("crm_mon", 0), "earlier": OutputSection(earlier, 0)}
-    sections["status"] = OutputSection((ANSWERS / "standby.xml").read_text(), 0)
-    state = parse_pacemaker(sections, NOW)
-    assert state is not None
-    origin = state.origins["standby node1"]
+    origin = answer("standby", earlier).origins["standby node1"]
     assert (origin.since, origin.by) == (1800000200.0, "alice with crm_attribute on node2")
 
 

@@ -9,21 +9,33 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.cluster.finding import Severity
-from corotui.ring.qdevice import SCRIPT, find_qdevice_faults, parse_certificate, parse_report, parse_status
+from corotui.cluster.finding import Finding, Severity
+from corotui.ring.qdevice import (
+    SCRIPT,
+    QdeviceReport,
+    find_qdevice_faults,
+    parse_certificate,
+    parse_report,
+    parse_status,
+)
 from corotui.ssh.remote_script import OutputSection
 from tests.support.assertions import assert_never_raises
 from tests.support.fake_shell import FakeShell, local_processes
 from tests.support.qdevice_outputs import NAMES, qdevice_reports, qdevice_sections
 
+HEALTHY = qdevice_reports("healthy")[0]
+
+
+def found(*reports: QdeviceReport) -> tuple[Finding, ...]:
+    return find_qdevice_faults(reports, "qdev", NAMES)
+
 
 def faults(case: str, *, cluster_name: str = "qdev") -> list[tuple[str, str | None]]:
-    found = find_qdevice_faults(qdevice_reports(case), cluster_name, NAMES)
-    return [(finding.code, finding.node) for finding in found]
+    return [(each.code, each.node) for each in find_qdevice_faults(qdevice_reports(case), cluster_name, NAMES)]
 
 
 def test_a_node_whose_device_votes() -> None:
-    report = qdevice_reports("healthy")[0]
+    report = HEALTHY
     assert (report.host, report.port, report.algorithm) == ("10.77.1.4", 5403, "lms")
     assert (report.installed, report.active, report.enabled, report.unreachable) == (True, "active", True, "")
     assert report.status is not None
@@ -50,7 +62,7 @@ def test_a_daemon_that_has_not_read_its_new_settings(key: str, value: str, evide
     changed = replace(sections["device-keys"], text=f"{text}\n{key} (str) = {value}")
     report = parse_report("node1", {**sections, "device-keys": changed})
     assert report.votes
-    (finding,) = find_qdevice_faults([report], "qdev", NAMES)
+    (finding,) = found(report)
     assert (finding.code, finding.severity) == ("qdevice-settings-unread", Severity.WARNING)
     assert [item.text for item in finding.evidence] == [evidence]
 
@@ -63,7 +75,7 @@ def test_a_node_without_a_device() -> None:
 
 @pytest.mark.parametrize(("case", "evidence"), [("qnetd-stopped", "Connection refused"), ("port-closed", "no answer")])
 def test_qnetd_that_no_node_reaches_is_one_finding(case: str, evidence: str) -> None:
-    (finding,) = find_qdevice_faults(qdevice_reports(case), "qdev", NAMES)
+    (finding,) = found(*qdevice_reports(case))
     assert (finding.code, finding.node, finding.severity) == ("qnetd-unreachable", None, Severity.ERROR)
     assert finding.what == "qnetd on 10.77.1.4, TCP port 5403, cannot be reached from node1, node2, node3."
     assert [item.node for item in finding.evidence] == list(NAMES)
@@ -72,13 +84,13 @@ def test_qnetd_that_no_node_reaches_is_one_finding(case: str, evidence: str) -> 
 
 def test_qnetd_that_one_node_does_not_reach() -> None:
     reports = [qdevice_reports("qnetd-stopped")[0], *qdevice_reports("healthy")[1:]]
-    (finding,) = find_qdevice_faults(reports, "qdev", NAMES)
+    (finding,) = found(*reports)
     assert (finding.code, finding.node) == ("qnetd-unreachable", "node1")
     assert "Other nodes reach it" in finding.why
 
 
 def test_a_daemon_that_does_not_run_on_one_node() -> None:
-    (finding,) = find_qdevice_faults(qdevice_reports("qdevice-stopped"), "qdev", NAMES)
+    (finding,) = found(*qdevice_reports("qdevice-stopped"))
     assert (finding.code, finding.node) == ("qdevice-not-running", "node2")
     assert finding.evidence[0].text == "ActiveState=inactive"
     assert "systemctl start corosync-qdevice" in finding.remedies[0].commands[0]
@@ -93,7 +105,7 @@ def test_a_daemon_that_does_not_run_on_one_node() -> None:
     ],
 )
 def test_a_certificate_that_qnetd_refuses(case: str, code: str, words: str) -> None:
-    (finding,) = find_qdevice_faults(qdevice_reports(case), "qdev", NAMES)
+    (finding,) = found(*qdevice_reports(case))
     assert (finding.code, finding.node, finding.severity) == (code, "node1", Severity.ERROR)
     assert words in finding.what
     assert finding.evidence[-1].text == "state: Connecting, casts no vote"
@@ -115,34 +127,34 @@ def test_an_answer_that_is_missing_is_no_fault(section: str, is_asked: bool) -> 
         sections[section] = OutputSection("", 124)
     else:
         del sections[section]
-    assert find_qdevice_faults([parse_report("node1", sections)], "qdev", NAMES) == ()
+    assert found(parse_report("node1", sections)) == ()
 
 
 def test_a_vote_that_is_not_cast() -> None:
     reports = qdevice_reports("no-vote")
     (cut_off,) = find_qdevice_faults(reports, "qdev", ("node1", "node2"))
     assert (cut_off.code, cut_off.node, cut_off.severity) == ("qdevice-vote-not-cast", "node3", Severity.INFO)
-    (inside,) = find_qdevice_faults(reports, "qdev", NAMES)
+    (inside,) = found(*reports)
     assert (inside.severity, inside.certain) == (Severity.ERROR, False)
     assert inside.evidence[0].text == "state: Connected, casts no vote"
 
 
 def test_a_certificate_that_expires_soon_is_a_warning() -> None:
-    report = qdevice_reports("healthy")[0]
+    report = HEALTHY
     assert report.certificate is not None
     assert report.clock is not None
     soon = replace(report.certificate, not_after=report.clock + 29 * 86400)
-    (finding,) = find_qdevice_faults([replace(report, certificate=soon)], "qdev", NAMES)
+    (finding,) = found(replace(report, certificate=soon))
     assert (finding.code, finding.severity) == ("qdevice-certificate-expires", Severity.WARNING)
 
 
 def test_an_authority_that_expired_is_renewed_on_the_qnetd_host() -> None:
     """`qdevice add` finds an authority there, and would sign with it again."""
-    report = qdevice_reports("healthy")[0]
+    report = HEALTHY
     assert report.ca is not None
     assert report.clock is not None
     expired = replace(report, ca=replace(report.ca, not_after=report.clock - 86400))
-    (finding,) = find_qdevice_faults([expired], "qdev", NAMES)
+    (finding,) = found(expired)
     assert finding.code == "qdevice-certificate-expired"
     assert finding.evidence[0].source.endswith("'QNet CA'")
     (remedy,) = finding.remedies
@@ -151,10 +163,10 @@ def test_an_authority_that_expired_is_renewed_on_the_qnetd_host() -> None:
 
 
 def test_without_tls_no_certificate_is_missed() -> None:
-    report = replace(qdevice_reports("healthy")[0], certificate=None, tls="off")
+    report = replace(HEALTHY, certificate=None, tls="off")
     assert report.status is not None
     report = replace(report, status=replace(report.status, tls_setting="Unsupported"))
-    assert find_qdevice_faults([report], "qdev", NAMES) == ()
+    assert found(report) == ()
 
 
 def test_the_name_that_the_certificate_must_have_is_the_clusters() -> None:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import re
-import subprocess
-from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -17,7 +15,8 @@ from corotui.ring.model import DeviceView, LinkView, NodeView
 from corotui.ring.node_report import make_view, parse_report
 from corotui.ring.query import SCRIPT, query_ring
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import OutputSection, new_sentinel, sentinel_line, split_sections
+from corotui.ssh.remote_script import OutputSection, sentinel_line, split_sections
+from tests.support.fake_shell import FakeShell, local_processes
 from tests.support.ring_outputs import framed, recorded, ring_shell, sections_317
 
 
@@ -45,28 +44,26 @@ async def test_a_shell_that_does_not_run_scripts_is_reported_with_its_output() -
     assert "\ufffdThis account \x1b[1mis disabled" in found.error
 
 
-def test_the_script_runs_in_a_plain_sh_without_corosync() -> None:
-    mark = new_sentinel()
-    done = subprocess.run(
-        ["sh", "-s", "ring"],
-        input=(sentinel_line(mark) + SCRIPT.script.text).encode(),
-        capture_output=True,
-        env={"PATH": "/usr/bin:/bin"},
-        timeout=60,
-        check=False,
-    )
-    found = split_sections(done.stdout, mark)
+async def test_the_script_runs_in_a_plain_sh_without_corosync() -> None:
+    shell = FakeShell(local_processes(environ={"PATH": "/usr/bin:/bin"}, inherit=False))
+    done = await SCRIPT.script.run(shell, head=sentinel_line("mark"))
+    found = split_sections(done.stdout, "mark")
     assert done.stderr == b""
     assert {"version", "cfgtool", "quorumtool"} <= set(found)
-    assert all(isinstance(section, OutputSection) and section.exit_code is not None for section in found.values())
+    assert all(section.exit_code is not None for section in found.values())
 
 
 def seen(sections: dict[str, OutputSection]) -> NodeView:
     return make_view(parse_report("node1", sections, 5.0), {1: "node1", 2: "node2"})
 
 
+def changed(**texts: str) -> NodeView:
+    """The view of the recorded node, with other answers in these sections."""
+    return seen(sections_317() | {name: OutputSection(text, 0) for name, text in texts.items()})
+
+
 def test_a_healthy_node_317() -> None:
-    found = seen(sections_317())
+    found = changed()
     assert (found.corosync_version, found.running, found.hung, found.error) == ("3.1.7", True, False, "")
     assert (found.node_id, found.ring_id, found.quorate, found.members) == (1, "1.9", True, ("node1", "node2"))
     assert found.links == (
@@ -85,9 +82,7 @@ def device_of(quorumtool: str) -> DeviceView | None:
         f"quorum.device.{key} (str) = {value}\n"
         for key, value in (("model", "net"), ("net.host", "10.77.1.4"), ("net.algorithm", "lms"))
     )
-    return seen(
-        {**sections_317(), "cmap": OutputSection(cmap, 0), "quorumtool": OutputSection(recorded(quorumtool), 0)}
-    ).device
+    return changed(cmap=cmap, quorumtool=recorded(quorumtool)).device
 
 
 def test_the_quorum_device_as_a_node_sees_it() -> None:
@@ -95,25 +90,25 @@ def test_the_quorum_device_as_a_node_sees_it() -> None:
     assert device_of("3.1.7-qnetd-stopped-quorumtool-s") == DeviceView("10.77.1.4", "lms", True, True, False, 0)
     assert device_of("3.1.7-qdevice-stopped-quorumtool-s") == DeviceView("10.77.1.4", "lms", votes=0)
     assert device_of("3.1.7-quorumtool-s") == DeviceView("10.77.1.4", "lms")
-    assert seen(sections_317()).device is None
+    assert changed().device is None
 
 
 def test_a_link_that_is_down_has_no_latency() -> None:
-    sections = sections_317()
     text = recorded("3.1.7-cmapctl-stats").replace("node2.link0.connected (u8) = 1", "node2.link0.connected (u8) = 0")
-    link = seen({**sections, "stats": OutputSection(text, 0)}).links[0]
+    link = changed(stats=text).links[0]
     assert (link.connected, link.latency, link.down_count) == (False, None, 1)
 
 
-@pytest.mark.parametrize("source", ["stats", "cfgtool"])
-def test_a_link_that_knet_refused_is_not_in_use(source: str) -> None:
+@pytest.mark.parametrize(
+    "texts",
+    [
+        {"stats": re.sub(r"stats\.knet\.node\d\.link1.*\n", "", recorded("3.1.7-cmapctl-stats"))},
+        {"stats": "", "cfgtool": recorded("3.1.7-cfgtool-s").partition("LINK ID 1")[0]},
+    ],
+)
+def test_a_link_that_knet_refused_is_not_in_use(texts: dict[str, str]) -> None:
     """The map has it, since the daemon read it from its file; knet has not."""
-    sections = sections_317() | ({} if source == "stats" else {"stats": OutputSection("", 1)})
-    text = sections[source].text
-    without = (
-        re.sub(r"stats\.knet\.node\d\.link1.*\n", "", text) if source == "stats" else text.partition("LINK ID 1")[0]
-    )
-    view = seen({**sections, source: OutputSection(without, 0)})
+    view = changed(**texts)
     assert [(link.link, link.peer, link.connected, link.enabled) for link in view.links] == [
         (0, "node2", True, True),
         (1, "node2", False, False),
@@ -125,22 +120,13 @@ def test_a_link_that_knet_refused_is_not_in_use(source: str) -> None:
 
 
 def test_without_statistics_knet_links_come_from_cfgtool() -> None:
-    found = seen({**sections_317(), "stats": OutputSection("", 1)})
-    assert found.links == (LinkView(0, "node2", True), LinkView(1, "node2", True))
+    assert changed(stats="").links == (LinkView(0, "node2", True), LinkView(1, "node2", True))
 
 
 def test_udpu_links_follow_the_membership() -> None:
-    sections = sections_317()
     text = recorded("3.1.7-cmapctl").replace("totem.transport (str) = knet", "totem.transport (str) = udpu")
     alone = recorded("3.1.7-quorumtool-s").replace("         2          1 n2\n", "")
-    found = seen(
-        {
-            **sections,
-            "cmap": OutputSection(text, 0),
-            "stats": OutputSection("", 0),
-            "quorumtool": OutputSection(alone, 2),
-        }
-    )
+    found = changed(cmap=text, stats="", quorumtool=alone)
     assert found.links == (LinkView(0, "node2", connected=False),)
 
 
@@ -196,9 +182,8 @@ def test_an_answer_that_is_not_understood_is_kept() -> None:
 
 
 def test_without_a_quorum_provider_the_majority_counts() -> None:
-    sections = sections_317()
     values = recorded("3.1.7-cmapctl").replace("quorum.provider (str) = corosync_votequorum\n", "")
-    found = seen({**sections, "cmap": OutputSection(values, 0), "quorumtool": OutputSection("", 127)})
+    found = changed(cmap=values, quorumtool="")
     assert (found.flags, found.quorate) == (("NoProvider",), True)
 
 
@@ -206,4 +191,4 @@ def test_without_a_quorum_provider_the_majority_counts() -> None:
 def test_any_output_gives_a_view(texts: dict[str, str]) -> None:
     found = seen({name: OutputSection(text, 0) for name, text in texts.items()})
     assert found.reachable
-    assert replace(found).name == "node1"
+    assert found.name == "node1"

@@ -9,7 +9,7 @@ import asyncio
 import os
 import time
 from collections.abc import AsyncIterator, Iterator
-from contextlib import aclosing
+from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 
 import pytest
@@ -96,11 +96,20 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return nodes
 
 
-async def test_a_node_tells_changes_and_latencies_and_leaves_nothing_behind(news: Path, asked: list[str]) -> None:
+@asynccontextmanager
+async def reports() -> AsyncIterator[AsyncIterator[NodeReport]]:
     async with asyncio.timeout(30), aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as happening:
-        report = await anext(happening)
-        while report.stats[LATENCY] != "777":
-            report = await anext(happening)
+        yield happening
+
+
+async def first_with(happening: AsyncIterator[NodeReport], key: str, value: str) -> NodeReport:
+    """The next report in which a statistic has this value."""
+    return await anext(report async for report in happening if report.stats[key] == value)
+
+
+async def test_a_node_tells_changes_and_latencies_and_leaves_nothing_behind(news: Path, asked: list[str]) -> None:
+    async with reports() as happening:
+        await first_with(happening, LATENCY, "777")
         before = len(asked)
         with news.open("w") as pipe:
             pipe.write(NO_CHANGE)
@@ -112,13 +121,10 @@ async def test_a_node_tells_changes_and_latencies_and_leaves_nothing_behind(news
 
 
 async def test_a_node_tells_what_its_links_measure(news: Path, asked: list[str]) -> None:
-    async with asyncio.timeout(30), aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as happening:
-        report = await anext(happening)
-        while report.stats[LATENCY] != "777":
-            report = await anext(happening)
+    async with reports() as happening:
+        await first_with(happening, LATENCY, "777")
         write_statistics(news.parent / "stats", latency=800, pings=140, pongs=130, resent=5)
-        while report.stats[LATENCY] != "800":
-            report = await anext(happening)
+        report = await first_with(happening, LATENCY, "800")
         assert (report.stats[f"{LINK}.loss"], report.stats[RESENT]) == ("25", "5")
 
 
@@ -134,12 +140,10 @@ async def test_a_link_that_the_log_tells_of_is_down_before_the_report_says_it(
     }
     """
     monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{DAEMONS}{logged}{text}"))
-    async with asyncio.timeout(30), aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as happening:
+    async with reports() as happening:
         assert (await anext(happening)).stats[f"{LINK}.connected"] == "1"
         (news.parent / "stats.down").touch()
-        report = await anext(happening)
-        while report.stats[f"{LINK}.connected"] == "1":
-            report = await anext(happening)
+        report = await first_with(happening, f"{LINK}.connected", "0")
         while report.late_token is None:
             report = await anext(happening)
         assert report.late_token[1] == 1.237
@@ -152,8 +156,8 @@ async def test_a_node_that_cannot_tell_is_left_to_be_polled(
 ) -> None:
     monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{DAEMONS}{trouble}\n{text}"))
     monkeypatch.setattr(stream, "_START", 1.0)
-    async with asyncio.timeout(30):
-        assert [report async for report in stream.pushed_reports(LocalShell(NODE), FIRST)] == []
+    async with reports() as happening:
+        assert [report async for report in happening] == []
     assert asked == []
 
 
@@ -163,8 +167,8 @@ async def test_a_node_whose_corosync_tells_no_quorum_is_left_to_be_polled(
 ) -> None:
     write_tool(news, "corosync-quorumtool", answer)
     write_tool(news, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
-    async with asyncio.timeout(15):
-        async for _ in stream.pushed_reports(LocalShell(NODE), FIRST):
+    async with reports() as happening:
+        async for _ in happening:
             assert len(running(f"{news}.cmap")) <= 1
     assert len(asked) < 10
     await wait_until_gone(f"{news}.cmap")
@@ -173,10 +177,7 @@ async def test_a_node_whose_corosync_tells_no_quorum_is_left_to_be_polled(
 async def test_a_daemon_that_ends_again_and_again_leaves_no_tool_behind(news: Path, asked: list[str]) -> None:
     write_tool(news, "corosync-quorumtool", f"sleep 0.5; cat <<END\n{NO_CHANGE}END")
     write_tool(news, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
-    async with (
-        asyncio.timeout(30),
-        aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as happening,
-    ):
+    async with reports() as happening:
         while len(asked) < 4:
             await anext(happening)
             assert len(running(f"{news}.cmap")) <= 1
@@ -187,10 +188,7 @@ async def test_a_node_without_statistics_is_asked_with_each_sample(news: Path, a
     """2.x has none, and a quorum device there is no reason to trust them."""
     write_tool(news, "corosync-qdevice", "exit 0")
     (news.parent / "stats").write_text("")
-    async with (
-        asyncio.timeout(15),
-        aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as happening,
-    ):
+    async with reports() as happening:
         while len(asked) < 4:
             await anext(happening)
 
@@ -203,10 +201,8 @@ class Nodes:
 
     def __init__(self, **states: str) -> None:
         self.states = states
-        self.opened = 0
 
     async def shell(self, name: str) -> Shell:
-        self.opened += 1
         if self.states[name] == "gone":
             raise NodeUnreachableError("no route to host", node=name, stage="connect")
         return ring_shell(name, lambda mark: framed(self._sections(name), mark))
@@ -285,14 +281,10 @@ async def test_what_changes_between_two_watches_is_told() -> None:
         await anext(happening)  # the first ring is compared with none
     nodes.states["node1"] = "stopped"
     async with asyncio.timeout(20), aclosing(watch(nodes, expected, interval=0.05, changes=known)) as happening:
-        assert [item.text async for item in _until_event(happening)] == ["corosync stopped on node1"]
-
-
-async def _until_event(happening: AsyncIterator[Ring | RingEvent]) -> AsyncIterator[RingEvent]:
-    async for item in happening:
-        if isinstance(item, RingEvent):
-            yield item
-            return
+        assert (
+            await anext(item.text async for item in happening if isinstance(item, RingEvent))
+            == "corosync stopped on node1"
+        )
 
 
 async def test_closing_ends_the_tasks() -> None:

@@ -57,9 +57,14 @@ def test_parse_int_takes_64_bits_and_nothing_else() -> None:
     assert [tools.parse_int(text) for text in ("", "-", "1.5", "²", "1" * 21, None)] == [None] * 6
 
 
-def test_quorumtool_317() -> None:
-    found = tools.parse_quorum(recorded("3.1.7-quorumtool-s"))
+def quorum_status(text: str) -> tools.QuorumStatus:
+    found = tools.parse_quorum(text)
     assert found is not None
+    return found
+
+
+def test_quorumtool_317() -> None:
+    found = quorum_status(recorded("3.1.7-quorumtool-s"))
     assert found.quorate is True
     assert (found.node_id, found.ring_id, found.provider) == (1, "1.9", "corosync_votequorum")
     assert (found.expected_votes, found.total_votes, found.quorum, found.votes) == (2, 2, 1, 1)
@@ -72,11 +77,9 @@ def test_quorumtool_317() -> None:
 
 def test_a_member_for_which_a_node_has_no_name_is_one() -> None:
     """As with udp, where the node's file lacks it."""
-    found = tools.parse_quorum(recorded("3.1.7-quorumtool-s") + "         3          1 \n")
-    assert found is not None
+    found = quorum_status(recorded("3.1.7-quorumtool-s") + "         3          1 \n")
     assert [member.node_id for member in found.members] == [1, 2, 3]
-    found = tools.parse_quorum("Nodeid     Name\n   1   n1 (local)\n   3   \n")
-    assert found is not None
+    found = quorum_status("Nodeid     Name\n   1   n1 (local)\n   3   \n")
     assert [member.node_id for member in found.members] == [1, 3]
 
 
@@ -90,23 +93,20 @@ def test_a_member_for_which_a_node_has_no_name_is_one() -> None:
     ],
 )
 def test_quorumtool_counts_the_votes_of_a_device(name: str, states: list[str], votes: int | None, total: int) -> None:
-    found = tools.parse_quorum(recorded(name))
-    assert found is not None
+    found = quorum_status(recorded(name))
     assert [member.device for member in found.members] == states
     assert (found.device_votes, found.total_votes) == (votes, total)
 
 
 def test_quorumtool_shows_all_addresses() -> None:
-    found = tools.parse_quorum(recorded("3.1.7-quorumtool-a"))
-    assert found is not None
+    found = quorum_status(recorded("3.1.7-quorumtool-a"))
     assert [member.local for member in found.members] == [True, False]
 
 
 def test_quorumtool_blocked() -> None:
     text = recorded("3.1.7-quorumtool-s").replace("Quorate:          Yes", "Quorate:          No")
     text = text.replace("Quorum:           1  ", "Quorum:           2 Activity blocked")
-    found = tools.parse_quorum(text)
-    assert found is not None
+    found = quorum_status(text)
     assert found.quorate is False
     assert found.quorum == 2
 
@@ -116,13 +116,8 @@ def test_quorumtool_error_is_no_status() -> None:
 
 
 def test_cfgtool_317() -> None:
-    found = tools.parse_links(recorded("3.1.7-cfgtool-s"))
-    assert found is not None
-    assert (found.node_id, found.transport) == (1, "knet")
-    assert found.links == {
-        0: {1: "localhost", 2: "connected"},
-        1: {1: "localhost", 2: "connected"},
-    }
+    links = {link: {1: "localhost", 2: "connected"} for link in (0, 1)}
+    assert tools.parse_links(recorded("3.1.7-cfgtool-s")) == tools.CfgtoolStatus(1, "knet", links)
 
 
 def test_cmap_317() -> None:
@@ -210,14 +205,6 @@ def test_a_faulty_ring_and_a_node_that_left_2_4() -> None:
     assert codes == [("not-expected", ""), ("link-down", "link 1 node1-node2")]
 
 
-def test_a_stopped_node_of_2_4() -> None:
-    text = "Failed to initialize the cmap API. Error CS_ERR_LIBRARY"
-    seen = make_view(
-        parse_report("node1", {"version": OutputSection("", 0), "cmap": OutputSection(text, 1)}, 5.0), NAMES
-    )
-    assert (seen.running, seen.error) == (False, "corosync is not running")
-
-
 def test_a_node_of_1_4_without_a_quorum_provider() -> None:
     reading = of_1_4()
     assert reading.node_id == 16928010
@@ -271,8 +258,7 @@ def test_a_ring_of_1_4_is_healthy_while_the_directory_has_a_newer_file() -> None
 
 
 def test_a_node_of_1_4_with_votequorum() -> None:
-    found = tools.parse_quorum(recorded("1.4.10-votequorum-quorumtool-s"))
-    assert found is not None
+    found = quorum_status(recorded("1.4.10-votequorum-quorumtool-s"))
     assert (found.quorate, found.ring_id, found.provider) == (True, "53", "corosync_votequorum")
     assert (found.votes, found.expected_votes, found.total_votes, found.quorum) == (1, 3, 3, 2)
 

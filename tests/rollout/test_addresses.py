@@ -6,15 +6,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_address
 
-from corotui.cluster.model import Cluster, Node
 from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.model import Consent, Plan
-from corotui.rollout.plan.planner import make_plan
-from tests.support.rollout.plan_builder import facts, on_node
+from tests.support.rollout.plan_builder import facts, on_node, planned
 
 NAMES = ("node1", "node2")
-CLUSTER = Cluster("db", tuple(Node(name, name) for name in NAMES))
 
 
 def conf(addresses: tuple[str, ...] = ("10.0.0.1", "10.0.0.2"), *, second: bool = False, token: bool = False) -> bytes:
@@ -39,7 +36,7 @@ HOSTS = {"node1": host("node1", "10.0.0.1"), "node2": host("node2", "10.0.0.2")}
 def plan(target: bytes, hosts: Mapping[str, NodeFacts], present: bytes | None = None, *, running: bool = False) -> Plan:
     held = present or target
     nodes = {name: on_node(name, held, held if running else None) for name in NAMES}
-    return make_plan(CLUSTER, target, hosts, nodes)
+    return planned(target, nodes, hosts)
 
 
 def refused(result: Plan) -> list[tuple[str, str | None]]:

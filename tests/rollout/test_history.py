@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -17,8 +18,8 @@ from corotui.rollout.history.journal import Journal, RunState, interrupted_rollo
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.model import Plan, PlanReport
 from tests.support.assertions import assert_never_raises
-from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import plan_for, ring_conf
+from tests.support.rollout.fixtures import Machines
+from tests.support.rollout.plan_builder import CONF, TOKEN, ring_conf
 
 
 def test_a_run_from_its_begin_to_its_end(directory: Directory) -> None:
@@ -34,8 +35,7 @@ def test_a_run_from_its_begin_to_its_end(directory: Directory) -> None:
             ("stage", "node1", "done"),
         ]
         assert journal.entries(run, first[1].id) == first[2:]
-        last = journal.last_run()
-        assert last is not None
+        (last,) = journal.runs(1)
         assert (last.title, last.pid, last.plan, last.is_unfinished) == ("Rollout", os.getpid(), {"a": 1}, True)
         journal.end(run, RunState.DONE)
         assert journal.unfinished_run() is None
@@ -47,6 +47,11 @@ def test_a_run_in_progress_is_not_interrupted(directory: Directory) -> None:
     with directory.lock():
         assert interrupted_rollout(directory) == ""
     assert interrupted_rollout(directory) == "Rollout to 3 nodes"
+
+
+def keep(directory: Directory, conf: bytes) -> tuple[int, bool]:
+    with Journal(directory) as journal:
+        return GenerationStore(directory, journal).add(conf)
 
 
 def test_generations_are_numbered_and_private(directory: Directory) -> None:
@@ -66,8 +71,7 @@ def test_generations_are_numbered_and_private(directory: Directory) -> None:
 
 
 def test_generations_of_a_lost_journal_can_be_restored(directory: Directory) -> None:
-    with Journal(directory) as journal:
-        GenerationStore(directory, journal).add(b"one\n")
+    keep(directory, b"one\n")
     (directory.state_dir / "state.db").unlink()
     with Journal(directory) as journal:
         generations = GenerationStore(directory, journal)
@@ -82,14 +86,11 @@ def test_generations_of_a_lost_journal_can_be_restored(directory: Directory) -> 
 
 def test_no_file_is_overwritten_after_an_older_state_db_was_put_back(directory: Directory) -> None:
     database = directory.state_dir / "state.db"
-    with Journal(directory) as journal:
-        GenerationStore(directory, journal).add(b"one\n")
+    keep(directory, b"one\n")
     older = database.read_bytes()
-    with Journal(directory) as journal:
-        GenerationStore(directory, journal).add(b"two\n")
+    keep(directory, b"two\n")
     database.write_bytes(older)
-    with Journal(directory) as journal:
-        assert GenerationStore(directory, journal).add(b"three\n") == (3, True)
+    assert keep(directory, b"three\n") == (3, True)
     assert (directory.generations_dir / "0002.conf").read_bytes() == b"two\n"
 
 
@@ -117,36 +118,32 @@ def test_a_plan_is_read_by_the_version_before_and_after() -> None:
     assert plan_from_json(kept | {"logfile": ""}, b"").logfiles == ()
 
 
-async def test_a_plan_outlives_its_process(machines: dict[str, Machine], directory: Directory, conf: bytes) -> None:
-    from dataclasses import replace
-
-    plan = replace(await plan_for(machines, directory, conf), key_sha256_after="k")
+async def test_a_plan_outlives_its_process(machines: Machines) -> None:
+    plan = await machines.plan(key_sha256_after="k", publisher="node2")
     kept = json.loads(json.dumps(plan_to_json(plan)))
     bare = tuple(replace(node, diff="") for node in plan.nodes)
-    assert plan_from_json(kept, conf) == replace(
+    assert plan_from_json(kept, CONF) == replace(
         plan, nodes=bare, summary=(), warnings=(), refusals=(), changes=(), report=PlanReport()
     )
 
 
 def test_nodes_and_values() -> None:
     before = ring_conf(extra="    token: 3000\n")
-    assert describe_change(before, ring_conf(4, version=2, extra="    token: 5000\n")) == (
-        "node4 added, token 3000 -> 5000"
-    )
+    assert describe_change(before, ring_conf(4, version=2, extra=TOKEN)) == ("node4 added, token 3000 -> 5000")
     assert describe_change(ring_conf(4), ring_conf(3)) == "node4 removed"
-    assert describe_change(ring_conf(), ring_conf(extra="    token: 5000\n")) == "token set to 5000"
-    assert describe_change(ring_conf(extra="    token: 5000\n"), ring_conf()) == "token not set any more"
+    assert describe_change(CONF, ring_conf(extra=TOKEN)) == "token set to 5000"
+    assert describe_change(ring_conf(extra=TOKEN), CONF) == "token not set any more"
 
 
 def test_what_is_no_change_of_a_value() -> None:
     assert describe_change(None, ring_conf(3)) == "the first one: 3 nodes"
-    assert describe_change(ring_conf(), ring_conf(version=2)) == "nothing but config_version 1 -> 2"
-    assert describe_change(ring_conf(), b"# by hand\n" + ring_conf()) == "comments and layout only"
-    assert describe_change(ring_conf(), ring_conf()) == "the same file"
+    assert describe_change(CONF, ring_conf(version=2)) == "nothing but config_version 1 -> 2"
+    assert describe_change(CONF, b"# by hand\n" + CONF) == "comments and layout only"
+    assert describe_change(CONF, CONF) == "the same file"
 
 
 def test_each_is_compared_with_the_one_before() -> None:
-    assert describe_changes([ring_conf(), ring_conf(4), ring_conf(4, version=2)]) == (
+    assert describe_changes([CONF, ring_conf(4), ring_conf(4, version=2)]) == (
         "the first one: 3 nodes",
         "node4 added",
         "nothing but config_version 1 -> 2",
@@ -155,7 +152,7 @@ def test_each_is_compared_with_the_one_before() -> None:
 
 
 def test_many_changes_are_counted() -> None:
-    assert describe_change(ring_conf(3), ring_conf(12)).endswith("3 more")
+    assert describe_change(ring_conf(3), ring_conf(12)).endswith(" and 3 more")
 
 
 @given(st.binary(max_size=300), st.binary(max_size=300))

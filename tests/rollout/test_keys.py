@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import secrets
 import stat
 from collections.abc import Mapping
@@ -14,10 +13,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
-from corotui.directory import Directory
 from corotui.errors import RefusedError
-from corotui.rollout.execute.transaction import apply
-from corotui.rollout.model import NO_KEY_CHOICE, Consent, KeyAction, KeyChoice, Plan, ServiceAction, StartOrder
+from corotui.rollout.model import NO_KEY_CHOICE, Consent, KeyAction, KeyChoice, Plan, StartOrder
 from corotui.rollout.node.snapshot import (
     KeyFile,
     NodeSnapshot,
@@ -25,38 +22,33 @@ from corotui.rollout.node.snapshot import (
     parse_key_file,
     take_snapshot,
 )
-from corotui.rollout.plan.planner import make_plan
-from corotui.ssh.fanout import Shells
+from corotui.ssh.file_scripts import sha256_of
 from tests.support.assertions import assert_never_raises
 from tests.support.fake_shell import FakeShell, local_processes
+from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import CLUSTER, NAMES, facts, plan_for, ring_conf
+from tests.support.rollout.plan_builder import CONF, NAMES, actions, codes, planned, ring_conf
 
 KEY = KeyFile(256, mtime=1_700_000_000)
 OTHER = KeyFile(256, mtime=1_700_086_400)
 
 
-def conf(keyfile: str = "") -> bytes:
-    text = ring_conf()
-    return text.replace(b"totem {", f"totem {{\n    keyfile: {keyfile}".encode(), 1) if keyfile else text
+def with_keyfile(keyfile: str) -> bytes:
+    return ring_conf(extra=f"    keyfile: {keyfile}\n")
 
 
 def holder(
     path: str = AUTHKEY_PATH, digest: str = "", file: KeyFile | None = None, cmap: Mapping[str, str] | None = None
 ) -> NodeSnapshot:
     running = int(cmap is not None)
-    data = conf(path) if running else None
-    sums = {CONF_PATH: hashlib.sha256(data).hexdigest() if data else "-", path: digest or "-"}
+    data = with_keyfile(path) if running else None
+    sums = {CONF_PATH: sha256_of(data) if data else "-", path: digest or "-"}
     return NodeSnapshot("", sums, file, conf=data, running=running, cmap=cmap or {})
 
 
 def plan(target: bytes, choice: KeyChoice = NO_KEY_CHOICE, /, **snapshots: NodeSnapshot) -> Plan:
     known = {name: replace(snapshots.get(name, holder()), node=name) for name in NAMES}
-    return make_plan(CLUSTER, target, {name: facts(name) for name in NAMES}, known, (), choice)
-
-
-def codes(made: Plan) -> list[str]:
-    return [refusal.code for refusal in made.refusals]
+    return planned(target, known, key_choice=choice)
 
 
 def differing() -> dict[str, NodeSnapshot]:
@@ -68,7 +60,7 @@ def differing() -> dict[str, NodeSnapshot]:
 
 
 def test_a_key_that_was_placed_by_hand_is_not_overwritten_in_silence() -> None:
-    made = plan(conf(), NO_KEY_CHOICE, **differing())
+    made = plan(CONF, **differing())
     assert codes(made) == ["keys-differ"]
     sentence, next_step = made.refusals[0].what, made.refusals[0].next_step
     assert "node1, node3: sha256 aaaaaaaaaaaa, of 2023-11-14 22:13 UTC." in sentence
@@ -81,7 +73,7 @@ def test_a_key_that_was_placed_by_hand_is_not_overwritten_in_silence() -> None:
 
 @pytest.mark.parametrize("source", NAMES)
 def test_the_operator_chooses_whose_key_it_is(source: str) -> None:
-    made = plan(conf(), KeyChoice(source), **differing())
+    made = plan(CONF, KeyChoice(source), **differing())
     assert codes(made) == []
     assert made.key_source == source
     changed = {"node2"} if source != "node2" else {"node1", "node3"}
@@ -97,25 +89,23 @@ def test_the_daemon_that_started_before_its_key_was_placed_reads_it_anew(
 
     old, new = replace(KEY, ctime=50), replace(KEY, ctime=changed)
     made = plan(
-        conf(AUTHKEY_PATH),
+        with_keyfile(AUTHKEY_PATH),
         KeyChoice("node2"),
         node1=running("a", old, 100),
         node2=running("b", new, started),
         node3=running("a", old, 100),
     )
-    actions = {node.name: node.service_action for node in made.nodes}
-    source = ServiceAction.RESTART if restarts else ServiceAction.NONE
-    assert actions == {"node1": ServiceAction.RESTART, "node2": source, "node3": ServiceAction.RESTART}
+    assert actions(made) == ["restart", "restart" if restarts else "none", "restart"]
     assert made.order is StartOrder.TOGETHER
 
 
 def test_a_node_without_a_key_cannot_be_its_source() -> None:
-    made = plan(conf(), KeyChoice("node2"), node1=holder(digest="a", file=KEY))
+    made = plan(CONF, KeyChoice("node2"), node1=holder(digest="a", file=KEY))
     assert [(refusal.node, refusal.consent) for refusal in made.refusals] == [("node2", None)]
 
 
 def test_a_node_that_has_no_key_gets_one_without_a_question() -> None:
-    assert codes(plan(conf(), node1=holder(digest="a", file=KEY))) == []
+    assert codes(plan(CONF, node1=holder(digest="a", file=KEY))) == []
 
 
 HOSTNAME = "/etc/hostname-of-the-site"
@@ -123,35 +113,35 @@ HOSTNAME = "/etc/hostname-of-the-site"
 
 def test_a_file_that_is_no_key_is_neither_read_nor_replaced() -> None:
     files = {name: holder(HOSTNAME, name[-1] * 64, KEY) for name in NAMES}
-    made = plan(conf(HOSTNAME), NO_KEY_CHOICE, **files)
+    made = plan(with_keyfile(HOSTNAME), **files)
     assert codes(made) == ["key-file", "keys-differ"]
     assert "is outside /etc/corosync" in made.refusals[0].what
     assert "111111111111" in made.refusals[0].what
     assert "222222222222" in made.refusals[0].what
     assert f"--accept-key-file {HOSTNAME}" in made.refusals[0].next_step
-    assert codes(plan(conf(HOSTNAME), KeyChoice(accepted_path=HOSTNAME), **files)) == ["keys-differ"]
-    assert codes(plan(conf(HOSTNAME), KeyChoice("node1", HOSTNAME), **files)) == []
-    assert codes(plan(conf(HOSTNAME), KeyChoice("node1", "/etc/other"), **files)) == ["key-file"]
+    assert codes(plan(with_keyfile(HOSTNAME), KeyChoice(accepted_path=HOSTNAME), **files)) == ["keys-differ"]
+    assert codes(plan(with_keyfile(HOSTNAME), KeyChoice("node1", HOSTNAME), **files)) == []
+    assert codes(plan(with_keyfile(HOSTNAME), KeyChoice("node1", "/etc/other"), **files)) == ["key-file"]
 
 
 def test_the_file_that_the_running_daemon_uses_is_a_key() -> None:
     path = "/srv/db.key"
     using = holder(path, "a", KEY, {"totem.keyfile": path})
-    assert codes(plan(conf(path), node1=using, node2=holder(path))) == []
+    assert codes(plan(with_keyfile(path), node1=using, node2=holder(path))) == []
     other = holder(path, "a", KEY, {"totem.keyfile": AUTHKEY_PATH})
-    assert codes(plan(conf(path), node1=other, node2=holder(path))) == ["key-file"]
+    assert codes(plan(with_keyfile(path), node1=other, node2=holder(path))) == ["key-file"]
 
 
 @pytest.mark.parametrize("path", ["authkey", "/etc/corosync/", CONF_PATH])
 def test_a_path_at_which_no_key_can_be(path: str) -> None:
-    made = plan(conf(path))
+    made = plan(with_keyfile(path))
     assert (codes(made), made.refusals[0].consent) == (["key-path"], None)
 
 
 def test_a_link_is_not_replaced_by_a_key_with_any_consent() -> None:
     link = replace(OTHER, mode=stat.S_IFLNK | 0o777)
     made = plan(
-        conf(),
+        CONF,
         KeyChoice("node1", AUTHKEY_PATH),
         node1=holder(digest="a", file=KEY),
         node2=holder(digest="b", file=link),
@@ -201,7 +191,7 @@ async def test_the_snapshot_of_a_key_and_of_missing_directories(tmp_path: Path) 
     assert found.key is not None
     assert (found.key.size, stat.S_IMODE(found.key.mode)) == (200, 0o640)
     assert found.missing_directories == (str(folder / "a"), str(folder / "a" / "b"))
-    assert found.sha256_of(str(key)) == hashlib.sha256(key.read_bytes()).hexdigest()
+    assert found.sha256_of(str(key)) == sha256_of(key.read_bytes())
 
 
 def give(machine: Machine, key: bytes) -> None:
@@ -209,24 +199,20 @@ def give(machine: Machine, key: bytes) -> None:
     (machine.etc / "authkey").chmod(0o400)
 
 
-async def test_a_source_key_that_changed_since_the_plan_is_not_sent(
-    machines: dict[str, Machine], directory: Directory, conf: bytes
-) -> None:
+async def test_a_source_key_that_changed_since_the_plan_is_not_sent(machines: Machines) -> None:
     give(machines["node1"], secrets.token_bytes(256))
-    made = await plan_for(machines, directory, conf)
+    made = await machines.plan()
     give(machines["node1"], secrets.token_bytes(256))
     with pytest.raises(RefusedError, match="changed by somebody else since"):
-        await apply(made, Shells(machines), directory)
+        await machines.apply(made)
     assert not (machines["node2"].etc / "authkey").exists()
 
 
 @pytest.mark.parametrize(("before", "after"), [(0o600, 0o600), (0o640, 0o640), (0o644, 0o644), (0o666, 0o644)])
-async def test_the_configuration_gets_no_wider_mode(
-    machines: dict[str, Machine], directory: Directory, conf: bytes, before: int, after: int
-) -> None:
+async def test_the_configuration_gets_no_wider_mode(machines: Machines, before: int, after: int) -> None:
     path = machines["node2"].etc / "corosync.conf"
     path.write_text("totem {\n}\n")
     path.chmod(before)
-    await apply(await plan_for(machines, directory, conf), Shells(machines), directory)
-    assert path.read_bytes() == conf
+    await machines.apply()
+    assert path.read_bytes() == CONF
     assert stat.S_IMODE(path.stat().st_mode) == after

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cluster.events import Event, Note, ProgressState, StepChanged
+from corotui.cluster.events import Event, Note, StepChanged
 from corotui.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import LockedError, RefusedError, WorkError
@@ -22,20 +22,17 @@ from corotui.rollout.model import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import LEASE, ClusterLock, hold_command, lock_nodes
 from corotui.ssh.remote_script import with_functions
+from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import plan_for
+from tests.support.rollout.plan_builder import CONF, RELOADED, plan_for
 
-Machines = dict[str, Machine]
 HOLDER = LockHolder("sigrid@ops1", "/srv/db", 4711, 1_700_000_000.0, "commit")
 
 
 @pytest.fixture
 def other(directory: Directory, tmp_path: Path) -> Directory:
     """A second cluster directory of the same nodes, in another order."""
-    made = Directory.create(tmp_path / "other", "db")
-    for node in reversed(directory.read_cluster().nodes):
-        made.add_node(node)
-    return made
+    return Directory.create(tmp_path / "other", "db", directory.read_cluster().nodes[::-1])
 
 
 def has_lock(machine: Machine, token: str) -> bool:
@@ -192,56 +189,43 @@ async def test_a_node_without_what_a_lock_needs_is_named(machines: Machines) -> 
             pytest.fail("it is locked through a symbolic link")
 
 
-async def test_apply_is_refused_while_another_directory_has_the_nodes(
-    machines: Machines, directory: Directory, other: Directory, conf: bytes
-) -> None:
-    before = {name: machine.files() for name, machine in machines.items()}
-    plan = await plan_for(machines, other, conf)
+async def test_apply_is_refused_while_another_directory_has_the_nodes(machines: Machines, other: Directory) -> None:
+    before = machines.files()
+    plan = await plan_for(machines, other, CONF)
     async with lock_nodes(Shells(machines), HOLDER):
         with pytest.raises(LockedError, match="sigrid@ops1"):
             await apply(plan, Shells(machines), other)
-    assert {name: machine.files() for name, machine in machines.items()} == before
+    assert machines.files() == before
     assert interrupted_rollout(other) == ""
     assert (await apply(plan, Shells(machines), other)).status is RolloutStatus.DONE
-    stale = await plan_for(machines, directory, conf.replace(b"config_version: 1", b"config_version: 2"))
-    await apply(await plan_for(machines, other, conf + b"# of the other\n"), Shells(machines), other)
+    stale = await machines.plan(RELOADED)
+    await apply(await plan_for(machines, other, CONF + b"# of the other\n"), Shells(machines), other)
     with pytest.raises(ExceptionGroup) as caught:
-        await apply(stale, Shells(machines), directory)
+        await machines.apply(stale)
     assert all(isinstance(error, RefusedError) for error in caught.value.exceptions)
     assert len(caught.value.exceptions) == 3
     assert "was changed by somebody else since the plan was made" in str(caught.value.exceptions[0])
 
 
-async def test_a_file_that_changes_between_staging_and_commit_stops_it(
-    machines: Machines, directory: Directory, conf: bytes
-) -> None:
-    def edit(event: Event) -> None:
-        if isinstance(event, StepChanged) and (event.step, event.state) == ("test", ProgressState.DONE):
-            (machines["node2"].etc / "authkey").write_bytes(b"x" * 128)
-
+async def test_a_file_that_changes_between_staging_and_commit_stops_it(machines: Machines) -> None:
+    edit = at(lambda: (machines["node2"].etc / "authkey").write_bytes(b"x" * 128), "test", state="done")
     with pytest.raises(RefusedError, match="node2: /etc/corosync/authkey was changed by somebody else"):
-        await apply(await plan_for(machines, directory, conf), Shells(machines), directory, edit)
+        await machines.apply(CONF, edit)
     assert not (machines["node1"].etc / "corosync.conf").exists()
-    assert interrupted_rollout(directory) == ""
+    assert not machines.interrupted
 
 
-async def test_a_lock_lost_after_the_commit_is_taken_again(
-    machines: Machines, directory: Directory, conf: bytes
-) -> None:
+async def test_a_lock_lost_after_the_commit_is_taken_again(machines: Machines) -> None:
     notes: list[str] = []
 
     def kill(event: Event) -> None:
         if isinstance(event, Note):
             notes.append(f"{event.node}: {event.text}")
-        if isinstance(event, StepChanged) and (event.step, event.state, event.node) == (
-            "commit",
-            ProgressState.DONE,
-            None,
-        ):
+        if isinstance(event, StepChanged) and (event.step, event.state, event.node) == ("commit", "done", None):
             kill_holder(machines["node2"])
             machines["node1"].slow = 1.5
 
-    outcome = await apply(await plan_for(machines, directory, conf), Shells(machines), directory, kill)
+    outcome = await machines.apply(CONF, kill)
     assert outcome.status is RolloutStatus.DONE
     assert "node2: The lock on the node was lost; it is taken again." in notes
-    assert {(machine.etc / "corosync.conf").read_bytes() for machine in machines.values()} == {conf}
+    assert machines.confs == {CONF}

@@ -10,12 +10,11 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.events import Event, StepChanged
-from corotui.cluster.model import Cluster, Node, Ssh
+from corotui.cluster.model import Node, Ssh
 from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.gather import PROXMOX
-from corotui.rollout.execute.transaction import apply, recover
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
@@ -27,27 +26,43 @@ from corotui.rollout.members import (
     node_from_json,
     node_to_json,
 )
-from corotui.rollout.model import Consent, Plan, RolloutStatus, ServiceAction
+from corotui.rollout.model import Consent, Plan, RolloutStatus
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.members import MemberJudgement
-from corotui.rollout.plan.planner import make_plan, plan_rollout
+from corotui.rollout.plan.planner import plan_rollout
 from corotui.ssh.fanout import NodeResults, Shells
-from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import NAMES, facts, on_node, ring_conf, with_device
+from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.plan_builder import (
+    CLUSTER,
+    CONF,
+    NAMES,
+    RELOADED,
+    actions,
+    codes,
+    everywhere,
+    facts,
+    inputs_of,
+    on_node,
+    planned,
+    ring_conf,
+    with_device,
+)
+from tests.support.rollout.voting_ring import kill
 
 NODES = {name: Node(name, name) for name in NAMES}
-Machines = dict[str, Machine]
 
 
-def snapshot(name: str, data: bytes, joined: tuple[int, ...] = (1, 2, 3)) -> NodeSnapshot:
+def snapshot(name: str, data: bytes = CONF, joined: tuple[int, ...] = (1, 2, 3)) -> NodeSnapshot:
     """A node that runs with `data` and sees these members."""
     return on_node(name, data, data, joined)
 
 
 def record(name: str, state: MemberState = MemberState.MEMBER) -> MemberRecord:
     return MemberRecord(NODES[name], NAMES.index(name) + 1, state, 1.0)
+
+
+THIRD_LEAVES = MemberRequest(former=(record("node3"),))
 
 
 def judged(
@@ -60,24 +75,17 @@ def judged(
     version: str = "3.1.7",
     managers: tuple[str, ...] = (),
 ) -> Plan:
-    cluster = Cluster("db", tuple(NODES[name] for name in names))
-    snapshots = snapshots or {name: snapshot(name, ring_conf(), joined) for name in names}
+    snapshots = snapshots or {name: snapshot(name, CONF, joined) for name in names}
     release = version.partition("-")[0]
     known = {
         name: replace(facts(name, version=release), managers=managers, packages={"corosync": version}) for name in names
     }
-    plan = make_plan(cluster, target, known, snapshots)
-    inputs = PlanInputs(cluster, plan.conf, known, snapshots)
-    return MemberJudgement(inputs, request, NodeResults(dict(answers or {}))).complete(plan)
-
-
-def codes(plan: Plan) -> list[str]:
-    return [refusal.code for refusal in plan.refusals]
+    plan = planned(target, snapshots, known)
+    return MemberJudgement(inputs_of(plan.conf, snapshots, known), request, NodeResults(answers or {})).complete(plan)
 
 
 def test_a_former_member_that_runs_leaves_first() -> None:
-    request = MemberRequest(former=(record("node3"),))
-    plan = judged(ring_conf(2), request, {"node3": snapshot("node3", ring_conf())})
+    plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": snapshot("node3")})
     assert plan.members.leaving_names == ("node3",)
     assert not plan.refusals
     assert "node3 removed: a reload. Its corosync must be stopped by then." in plan.report.settings
@@ -87,14 +95,15 @@ def test_a_former_member_that_runs_leaves_first() -> None:
     assert "then 2 of 2 (1 needed)" in plan.summary[1]
     assert plan.report.price == "quorum kept: 2 of 3"
     assert (plan.report.steps[0].nodes, plan.report.steps[0].command) == (("node3",), "systemctl stop corosync")
-    assert {node.service_action for node in plan.nodes} == {ServiceAction.RELOAD}
+    assert set(actions(plan)) == {"reload"}
     kept = plan_from_json(plan_to_json(plan), plan.conf)
     assert kept.members == plan.members
 
 
 def test_a_former_member_that_cannot_be_asked_is_refused() -> None:
-    request = MemberRequest(former=(record("node3"),))
-    plan = judged(ring_conf(2), request, {"node3": NodeUnreachableError("no route", node="node3", stage="connect")})
+    plan = judged(
+        ring_conf(2), THIRD_LEAVES, {"node3": NodeUnreachableError("no route", node="node3", stage="connect")}
+    )
     assert codes(plan) == ["leaving-unreached"]
     assert "member remove node3 --dead" in plan.refusals[0].next_step
 
@@ -108,18 +117,17 @@ def test_a_node_that_was_only_listed_must_be_reached_if_the_ring_runs_with_it() 
 
 
 def test_a_former_member_that_is_parked_or_of_another_cluster_is_gone() -> None:
-    request = MemberRequest(former=(record("node3"),))
     parked = NodeSnapshot("node3", service=Service(active="inactive", enabled="disabled"))
-    other = replace(snapshot("node3", ring_conf().replace(b"cluster_name: db", b"cluster_name: web")))
+    other = replace(snapshot("node3", CONF.replace(b"cluster_name: db", b"cluster_name: web")))
     for answer in (parked, other):
-        plan = judged(ring_conf(2), request, {"node3": answer}, (1, 2))
+        plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": answer}, (1, 2))
         assert plan.members.gone == ("node3",)
         assert not plan.members.leaving
         assert not plan.refusals
 
 
 def test_a_former_member_that_the_file_still_names_is_left_alone() -> None:
-    plan = judged(ring_conf(), MemberRequest(former=(record("node3"),)), {"node3": snapshot("node3", ring_conf())})
+    plan = judged(CONF, THIRD_LEAVES, {"node3": snapshot("node3")})
     assert not plan.members.leaving
     assert not plan.members.gone
 
@@ -134,7 +142,7 @@ def test_a_node_that_only_corosync_conf_lost_is_refused() -> None:
     assert "leaving-half" in codes(plan)
 
 
-UDPU = re.sub(rb"\n +crypto_.*", b"", ring_conf()).replace(b"transport: knet", b"transport: udpu")
+UDPU = re.sub(rb"\n +crypto_.*", b"", CONF).replace(b"transport: knet", b"transport: udpu")
 UNNUMBERED = re.sub(rb"\n +nodeid: \d", b"", UDPU)
 MADE = {name: 0x0A000000 + number for number, name in enumerate(NAMES, 1)}
 """The numbers that corosync makes of the addresses where the file has none."""
@@ -149,12 +157,12 @@ def unnumbered(name: str, *joined: str, named: bool = True) -> NodeSnapshot:
 
 
 @pytest.mark.parametrize("named", [True, False])
-@pytest.mark.parametrize("target", [ring_conf(), UDPU])
+@pytest.mark.parametrize("target", [CONF, UDPU])
 def test_a_node_that_gets_another_number_stays_the_same(target: bytes, *, named: bool) -> None:
     running = {name: unnumbered(name, named=named) for name in NAMES}
     plan = judged(target, MemberRequest(), names=NAMES, snapshots=running)
     assert codes(plan) == []
-    assert {node.service_action for node in plan.nodes} == {ServiceAction.RESTART}
+    assert set(actions(plan)) == {"restart"}
 
 
 def test_a_dead_node_must_not_run() -> None:
@@ -184,7 +192,7 @@ def test_a_node_that_waits_for_a_dead_one_gets_quorum_by_consent_only() -> None:
 
 def test_stopping_two_of_three_at_once_needs_consent() -> None:
     request = MemberRequest(former=(record("node2"), record("node3")))
-    answers = {name: snapshot(name, ring_conf()) for name in ("node2", "node3")}
+    answers = {name: snapshot(name) for name in ("node2", "node3")}
     plan = judged(ring_conf(1), request, answers, names=("node1",))
     assert [(refusal.code, refusal.consent) for refusal in plan.refusals] == [("quorum-lost", "quorum")]
     assert "Quorum is lost meanwhile" in " ".join(plan.summary)
@@ -206,20 +214,19 @@ def test_a_quorum_device_counts_only_while_it_votes(cast: int, said: str, refuse
 
 
 def test_pacemaker_on_a_leaving_node_needs_consent() -> None:
-    answer = replace(snapshot("node3", ring_conf()), pacemaker=PacemakerState(running=True, resources=("db",)))
-    plan = judged(ring_conf(2), MemberRequest(former=(record("node3"),)), {"node3": answer})
+    answer = replace(snapshot("node3"), pacemaker=PacemakerState(running=True, resources=("db",)))
+    plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": answer})
     assert [(refusal.code, refusal.consent) for refusal in plan.refusals] == [("pacemaker", "pacemaker")]
 
 
 def test_a_change_goes_on_without_a_node_that_is_down_and_not_without_one_that_runs() -> None:
-    changed = ring_conf(version=2)
-    plan = judged(changed, MemberRequest(absent=("node3",)), joined=(1, 2))
+    plan = judged(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2))
     assert not plan.refusals
     assert "They keep quorum: 2 of 3 votes (2 needed)" in plan.summary[0]
     assert "its config_version 1 is below 2" in plan.summary[1]
     ring = plan.expected_ring
     assert (ring.nodes, ring.total_votes, ring.expected_votes, ring.absent) == (NAMES[:2], 2, 3, ("node3",))
-    assert codes(judged(changed, MemberRequest(absent=("node3",)))) == ["absent-runs"]
+    assert codes(judged(RELOADED, MemberRequest(absent=("node3",)))) == ["absent-runs"]
 
 
 @pytest.mark.parametrize(
@@ -234,47 +241,39 @@ def test_a_change_goes_on_without_a_node_that_is_down_and_not_without_one_that_r
 def test_a_node_of_proxmox_that_misses_a_change_may_hang_the_others(
     managers: tuple[str, ...], version: str, warned: bool
 ) -> None:
-    changed = ring_conf(version=2)
-    plan = judged(changed, MemberRequest(absent=("node3",)), joined=(1, 2), version=version, managers=managers)
+    plan = judged(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2), version=version, managers=managers)
     assert not plan.refusals
     assert any("/etc/pve may hang on all nodes" in warning for warning in plan.warnings) is warned
 
 
 def test_a_change_does_not_go_on_without_quorum() -> None:
-    changed = ring_conf(version=2)
-    plan = judged(changed, MemberRequest(absent=("node2", "node3")), joined=(1,), names=("node1",))
+    plan = judged(RELOADED, MemberRequest(absent=("node2", "node3")), joined=(1,), names=("node1",))
     assert "absent-quorum" in codes(plan)
 
 
 def test_a_node_outside_the_ring_of_the_others_joins_by_a_start_never_by_a_reload() -> None:
     """Its corosync runs with the old file, alone: a reload that is sent from node1 does not reach it."""
-    cluster = Cluster("db", tuple(NODES.values()))
-    target = ring_conf(version=5)
-    snapshots = {name: snapshot(name, ring_conf(2), (1, 2)) for name in NAMES[:2]}
-    snapshots["node3"] = snapshot("node3", ring_conf(), (3,))
-    plan = make_plan(cluster, target, {name: facts(name) for name in NAMES}, snapshots)
-    actions = {node.name: node.service_action for node in plan.nodes}
-    assert actions == {"node1": ServiceAction.RELOAD, "node2": ServiceAction.RELOAD, "node3": ServiceAction.RESTART}
+    snapshots = everywhere(ring_conf(2), names=NAMES[:2]) | {"node3": snapshot("node3", CONF, (3,))}
+    plan = planned(ring_conf(version=5), snapshots)
+    assert actions(plan) == ["reload", "reload", "restart"]
     assert not plan.node("node3").was_in_ring
 
 
-async def leaving_plan(machines: Machines, directory: Directory, target: bytes = ring_conf(2)) -> Plan:
+async def leaving_plan(machines: Machines, target: bytes = ring_conf(2)) -> Plan:
     """A plan by which node3 leaves the ring that runs on all machines."""
-    directory.write_cluster(directory.read_cluster().with_replaced("node3"))
     known = {name: facts(name) for name in NAMES[:2]}
-    request = MemberRequest(former=(record("node3"),))
-    return await plan_rollout(Shells(dict(machines)), directory.read_cluster(), target, known, members=request)
+    return await plan_rollout(Shells(machines), CLUSTER.with_replaced("node3"), target, known, members=THIRD_LEAVES)
 
 
-async def test_resources_move_where_a_node_leaves_while_others_restart(formed: Machines, directory: Directory) -> None:
+async def test_resources_move_where_a_node_leaves_while_others_restart(formed: Machines) -> None:
     """In maintenance mode the node that leaves would keep its own."""
     said = (Path(__file__).parents[1] / "fixtures" / "pacemaker" / "healthy.xml").read_text()
     for name, machine in formed.items():
-        (machine.root / "bin" / "crm_mon").write_text(f"#!/bin/sh\ncat <<'END'\n{said}\nEND\n")
-        (machine.root / "bin" / "crm_node").write_text(f"#!/bin/sh\necho {name}\n")
+        machine.install("crm_mon", f"cat <<'END'\n{said}\nEND\n")
+        machine.install("crm_node", f"echo {name}\n")
         await machine.start_pacemaker()
-    plan = await leaving_plan(formed, directory, ring_conf(2, version=2, extra="    link_mode: rr\n"))
-    assert {node.service_action for node in plan.nodes} == {ServiceAction.RESTART}
+    plan = await leaving_plan(formed, ring_conf(2, version=2, extra="    link_mode: rr\n"))
+    assert set(actions(plan)) == {"restart"}
     assert not plan.kept_resources
     assert [(refusal.node, refusal.consent) for refusal in plan.refusals] == [
         ("node1", Consent.PACEMAKER),
@@ -282,19 +281,14 @@ async def test_resources_move_where_a_node_leaves_while_others_restart(formed: M
     ]
 
 
-async def test_the_leaving_node_is_stopped_before_the_others_reload(formed: Machines, directory: Directory) -> None:
-    plan = await leaving_plan(formed, directory)
-    steps: list[tuple[str, str | None]] = []
-
-    def note(event: Event) -> None:
-        if isinstance(event, StepChanged) and event.state.value == "running" and event.node:
-            steps.append((event.step, event.node))
-
+async def test_the_leaving_node_is_stopped_before_the_others_reload(formed: Machines) -> None:
+    plan = await leaving_plan(formed)
+    events: list[Event] = []
     gone = formed["node3"]
-    outcome = await apply(plan, Shells(dict(formed)), directory, note)
+    outcome = await formed.apply(plan, events.append)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert "node3 left" in outcome.what
-    order = [step for step, _ in steps]
+    order = [event.step for event in events if isinstance(event, StepChanged) and event.state == "running"]
     assert order.index("commit") < order.index("leave") < order.index("start")
     assert not gone.running
     assert not (gone.root / "enabled").exists()
@@ -304,48 +298,38 @@ async def test_the_leaving_node_is_stopped_before_the_others_reload(formed: Mach
     assert next(mode for name, mode in names.items() if name.startswith("authkey")) == 0
 
 
-async def test_a_node_that_does_not_stop_leaves_all_as_it_was(formed: Machines, directory: Directory) -> None:
-    before = {name: machine.files() for name, machine in formed.items()}
-    plan = await leaving_plan(formed, directory)
+async def test_a_node_that_does_not_stop_leaves_all_as_it_was(formed: Machines) -> None:
+    before = formed.files()
+    plan = await leaving_plan(formed)
     gone = formed["node3"]
-    (gone.root / "bin" / "systemctl").write_text("#!/bin/sh\n[ $1 = disable ] && exit 1\nexit 0\n")
+    gone.install("systemctl", "[ $1 = disable ] && exit 1\nexit 0\n")
     (gone.root / "proc" / "7" / "comm").write_text("other\n")
     with pytest.raises(WorkError) as failure:
-        await apply(plan, Shells(dict(formed)), directory)
+        await formed.apply(plan)
     assert failure.value.node == "node3"
     assert "as they were before" in (failure.value.changed or "")
-    assert {name: machine.files() for name, machine in formed.items()} == before
-    assert not any((formed[name].root / "systemctl.log").read_text() for name in NAMES[:2])
+    assert formed.files() == before
+    assert not any(formed[name].log for name in NAMES[:2])
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_recover_ends_a_run_that_was_killed_while_a_node_left(
-    undo: bool, formed: Machines, directory: Directory
-) -> None:
+async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, formed: Machines) -> None:
     await formed["node3"].start_pacemaker()
-    plan = await leaving_plan(formed, directory)
+    plan = await leaving_plan(formed)
 
-    class Killed(BaseException):
-        """The process ends here."""
-
-    def die(event: Event) -> None:
-        if isinstance(event, StepChanged) and (event.step, event.state.value, event.node) == ("leave", "done", "node3"):
-            raise Killed
-
-    with pytest.raises(BaseException) as end:
-        await apply(plan, Shells(dict(formed)), directory, die, consents={Consent.PACEMAKER})
-    assert end.value is not None
+    with pytest.raises(BaseExceptionGroup):
+        await formed.apply(plan, at(kill, "leave", state="done", node="node3"), consents={Consent.PACEMAKER})
     assert not formed["node3"].runs_pacemaker
-    outcome = await recover(Shells(dict(formed)), directory, undo=undo)
+    outcome = await formed.recover(undo=undo)
     gone = formed["node3"]
     if undo:
         assert outcome.status is RolloutStatus.UNDONE
         assert gone.running
         assert gone.runs_pacemaker
-        assert "start corosync-qdevice" in (gone.root / "systemctl.log").read_text()
+        assert "start corosync-qdevice" in gone.log
         assert (gone.root / "enabled").exists()
         assert {path.name: path.stat().st_mode & 0o777 for path in gone.etc.iterdir()}["authkey"] == 0o400
-        assert (gone.etc / "corosync.conf").read_bytes() == ring_conf()
+        assert gone.conf == CONF
     else:
         assert outcome.status is RolloutStatus.DONE
         assert not gone.running

@@ -20,16 +20,16 @@ from corotui.facts.daemons import Service
 from corotui.facts.model import Corosync, NodeFacts
 from corotui.rollout.model import NodePlan, ServiceAction
 from corotui.rollout.node import service
-from corotui.rollout.node.snapshot import NodeSnapshot, parse_snapshot
+from corotui.rollout.node.snapshot import SCRIPT, NodeSnapshot, parse_snapshot
+from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.planner import make_plan
-from corotui.ssh.remote_script import split_sections
+from corotui.ssh.file_scripts import sha256_of
+from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_proc import fake_proc, fake_process
 from tests.support.fake_shell import FakeShell, Reply, Request, local_processes
 from tests.support.ring_outputs import recorded
-from tests.support.rollout.plan_builder import sha256
+from tests.support.rollout.plan_builder import NAMES, planned
 
-MARK = "corotui-0123456789abcdef"
-NAMES = ("node1", "node2", "node3")
 CONF = generate_conf(
     RingSpec(
         "db",
@@ -54,19 +54,17 @@ def facts(name: str, version: str = "1.4.10", *, running: int = 0) -> NodeFacts:
 def snapshot(name: str, **sections: str) -> NodeSnapshot:
     """A node with the configuration above whose script printed these sections."""
     printed = {
-        "sums": f"sum {CONF_PATH} {sha256(CONF)}\nsum {AUTHKEY_PATH} -",
+        "sums": f"sum {CONF_PATH} {sha256_of(CONF)}\nsum {AUTHKEY_PATH} -",
         "service": "LoadState=loaded\nActiveState=active\nUnitFileState=enabled",
         "processes": "corosync 7",
         **sections,
     }
-    text = "".join(f"{MARK} begin {key}\n{value}\n{MARK} end {key} 0\n" for key, value in printed.items())
-    return replace(parse_snapshot(name, split_sections(text.encode(), MARK)), conf=CONF)
+    return replace(parse_snapshot(name, {key: OutputSection(text, 0) for key, text in printed.items()}), conf=CONF)
 
 
 def starts(snapshots: dict[str, NodeSnapshot]) -> dict[str, tuple[ServiceAction, bool]]:
-    cluster = Cluster("db", tuple(Node(name, name) for name in snapshots))
     known = {name: facts(name, running=each.running) for name, each in snapshots.items()}
-    plan = make_plan(cluster, CONF, known, snapshots, (sha256(CONF),))
+    plan = planned(CONF, snapshots, known)
     assert not plan.refusals
     return {node.name: (node.service_action, node.enable) for node in plan.nodes}
 
@@ -95,8 +93,6 @@ def test_a_stopped_service_is_started_and_enabled() -> None:
 
 
 def test_the_snapshot_script_is_sh() -> None:
-    from corotui.rollout.node.snapshot import SCRIPT
-
     assert subprocess.run(["sh", "-n"], input=SCRIPT.script.text, text=True, check=False).returncode == 0
     assert "ask corosync-objctl -a" in SCRIPT.script.text
 
@@ -145,7 +141,9 @@ def test_a_file_is_checked_for_the_release_that_a_build_installs() -> None:
     bare = {name: facts(name, "") for name in NAMES}
     snapshots = {name: NodeSnapshot(name) for name in NAMES}
     coming = Cluster("db", nodes, Install(InstallMethod.SOURCE, archives=(own,)))
-    assert not make_plan(coming, CONF, bare, snapshots).refusals
-    assert make_plan(Cluster("db", nodes), CONF, bare, snapshots).refusals, "3.1.7 takes no file without a nodelist"
+    assert not make_plan(PlanInputs(coming, CONF, bare, snapshots)).refusals
+    assert make_plan(PlanInputs(Cluster("db", nodes), CONF, bare, snapshots)).refusals, (
+        "3.1.7 takes no file without a nodelist"
+    )
     named = replace(coming, install=Install(InstallMethod.SOURCE, "1.4.10"))
-    assert not make_plan(named, CONF, bare, snapshots).refusals, "though no generation has its checksum"
+    assert not make_plan(PlanInputs(named, CONF, bare, snapshots)).refusals, "though no generation has its checksum"

@@ -8,11 +8,12 @@ from corotui.cluster.commands import ServiceManager
 from corotui.errors import WorkError
 from corotui.rollout.model import NodePlan, ServiceAction, StartOrder
 from corotui.rollout.node import service
-from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker, stop_sentences
+from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker
 from corotui.rollout.plan.refusals import refuse_pacemaker
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Handler, Reply, Request
-from tests.support.rollout.machines import Machine
+from tests.support.rollout.fixtures import Machines
+from tests.support.rollout.plan_builder import NAMES
 
 STATUS = """<pacemaker-result api-version="2.25"><summary><current_dc present="true"/></summary><nodes/><resources>
   <resource id="db" resource_agent="systemd:db" role="Started" managed="true"><node name="node1" id="1"/></resource>
@@ -41,23 +42,25 @@ def test_the_resources_of_the_node_itself_are_named_with_what_becomes_of_them() 
     assert "down for 3.5 s" in state.sentence()
     assert "db, vip are down until it runs again" in state.sentence(all_stop=True)
     kept = parse_pacemaker(sections(status=STATUS.replace('managed="true"', 'managed="false"')))
-    assert "db, vip are not touched" in kept.sentence(all_stop=True)
+    assert not list(refuse_pacemaker({"node1": kept}, ["node1"], StartOrder.TOGETHER)), "they are not touched"
 
 
-def test_all_resources_are_down_only_where_all_nodes_stop_together() -> None:
-    states = dict.fromkeys(("node1", "node2"), PacemakerState(running=True, resources=("db",)))
-    states["node3"] = PacemakerState()
-    assert "is down" in stop_sentences(states, ("node1", "node2"), together=True)["node1"]
-    assert "moves" in stop_sentences(states, ("node1",), together=True)["node1"]
-    assert "moves" in stop_sentences(states, ("node1", "node2"), together=False)["node1"]
-
-
-def test_resources_do_not_move_to_a_node_that_stops_as_well() -> None:
-    states = dict.fromkeys(("node1", "node2"), PacemakerState(running=True, resources=("db",)))
-    states["node3"] = PacemakerState(running=True)
-    refusals = {each.node: each.what for each in refuse_pacemaker(states, [*states], StartOrder.TOGETHER)}
-    assert refusals.keys() == {"node1", "node2"}
-    assert "db is down until it runs again" in refusals["node1"]
+@pytest.mark.parametrize(
+    ("third_runs", "stopped", "order", "said"),
+    [
+        (False, NAMES[:2], StartOrder.TOGETHER, "db is down until it runs again"),
+        (True, NAMES, StartOrder.TOGETHER, "db is down until it runs again"),
+        (False, NAMES[:1], StartOrder.TOGETHER, "moves"),
+        (False, NAMES[:2], StartOrder.ROLLING, "moves"),
+    ],
+)
+def test_all_resources_are_down_only_where_all_nodes_stop_together(
+    third_runs: bool, stopped: tuple[str, ...], order: StartOrder, said: str
+) -> None:
+    states = dict.fromkeys(NAMES[:2], PacemakerState(running=True, resources=("db",)))
+    refusals = list(refuse_pacemaker(states | {"node3": PacemakerState(running=third_runs)}, stopped, order))
+    assert tuple(each.node for each in refusals) == stopped[:2]
+    assert said in refusals[0].what
 
 
 def test_a_node_without_pacemaker_has_none() -> None:
@@ -100,16 +103,16 @@ async def test_pacemaker_stops_before_corosync_and_starts_after_it(action: Servi
     ],
 )
 async def test_a_node_in_standby_is_back(
-    machines: dict[str, Machine], monkeypatch: pytest.MonkeyPatch, said: str, is_back: bool
+    machines: Machines, monkeypatch: pytest.MonkeyPatch, said: str, is_back: bool
 ) -> None:
     """That is how its resources were moved away before."""
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
-    (machines["node1"].root / "bin" / "crm_mon").write_text(f"#!/bin/sh\necho '{said}'\n")
+    machines["node1"].install("crm_mon", f"echo '{said}'\n")
     if is_back:
-        await start_pacemaker("node1", ServiceManager.SYSTEMD, machines["node1"])
+        await start_pacemaker(ServiceManager.SYSTEMD, machines["node1"])
     else:
         with pytest.raises(WorkError, match="does not have the node back"):
-            await start_pacemaker("node1", ServiceManager.SYSTEMD, machines["node1"])
+            await start_pacemaker(ServiceManager.SYSTEMD, machines["node1"])
 
 
 async def test_corosync_is_not_stopped_under_a_pacemaker_that_stays() -> None:

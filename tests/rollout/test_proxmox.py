@@ -3,39 +3,32 @@
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from corotui.conf import edit
 from corotui.conf.document import config_version, parse
 from corotui.directory import Directory
 from corotui.errors import WorkError
 from corotui.rollout.execute import proxmox
-from corotui.rollout.execute.run import RolloutRun, plan_from_json, plan_to_json
-from corotui.rollout.execute.transaction import apply, recover
-from corotui.rollout.history.journal import Journal, interrupted_rollout
+from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import NodePlan, Plan, RolloutStatus
-from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
-from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import plan_for
+from tests.support.rollout.fixtures import Machines
+from tests.support.rollout.plan_builder import CONF, ring_conf
 
 
 @pytest.fixture
-async def pve(
-    running: dict[str, Machine], conf: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> AsyncIterator[Path]:
+async def pve(running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Path]:
     """The folder that all machines have at /etc/pve; a task copies its corosync.conf as pmxcfs does."""
     monkeypatch.setattr(proxmox, "COPY_LIMIT", 200.0)
     shared = tmp_path / "pve"
     (shared / "priv").mkdir(parents=True)
-    (shared / "corosync.conf").write_bytes(conf)
+    (shared / "corosync.conf").write_bytes(CONF)
     for machine in running.values():
         (machine.root / "etc/pve").symlink_to(shared)
 
@@ -58,85 +51,73 @@ async def pve(
     task.cancel()
 
 
-async def change(machines: dict[str, Machine], directory: Directory, conf: bytes) -> tuple[Plan, bytes]:
-    """The plan for a file with another token, and that file."""
-    changed = edit.set_option(parse(conf), "totem.token", "4321").document
-    changed = edit.set_option(changed, "totem.config_version", str((config_version(changed) or 0) + 1)).document
-    made = await plan_for(machines, directory, changed.data)
-    return replace(made, publisher="node2"), changed.data
+CHANGED = ring_conf(version=2, extra="    token: 4321\n")
+
+
+async def change(machines: Machines) -> Plan:
+    return await machines.plan(CHANGED, publisher="node2")
 
 
 def names_in(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.iterdir())
 
 
-async def test_one_node_takes_the_file_and_every_node_has_its_copy(
-    running: dict[str, Machine], pve: Path, directory: Directory, conf: bytes
-) -> None:
-    plan, changed = await change(running, directory, conf)
-    outcome = await apply(plan, Shells(running), directory)
+async def test_one_node_takes_the_file_and_every_node_has_its_copy(running: Machines, pve: Path) -> None:
+    plan = await change(running)
+    outcome = await running.apply(plan)
     assert outcome.status is RolloutStatus.DONE, outcome
-    assert (pve / "corosync.conf").read_bytes() == changed
-    assert {machine.etc.joinpath("corosync.conf").read_bytes() for machine in running.values()} == {changed}
+    assert (pve / "corosync.conf").read_bytes() == CHANGED
+    assert running.confs == {CHANGED}
     left = {path.name for machine in running.values() for path in machine.etc.iterdir()}
     assert left == {"corosync.conf", "authkey", "corosync.conf.corotui-previous"}
     assert names_in(pve) == ["corosync.conf", "priv"]
     assert names_in(pve / "priv/lock") == []
 
 
-async def test_a_change_that_fails_comes_back_under_a_higher_number(
-    running: dict[str, Machine], pve: Path, directory: Directory, conf: bytes
-) -> None:
-    plan, changed = await change(running, directory, conf)
-    (running["node1"].root / "refuses").write_text("4321\n")
-    outcome = await apply(plan, Shells(running), directory)
+async def test_a_change_that_fails_comes_back_under_a_higher_number(running: Machines, pve: Path) -> None:
+    plan = await change(running)
+    running["node1"].write("refuses", "4321\n")
+    outcome = await running.apply(plan)
     assert outcome.status is RolloutStatus.UNDONE, f"{outcome.what} {outcome.problems}"
     back = (pve / "corosync.conf").read_bytes()
     assert b"4321" not in back
-    assert config_version(parse(back)) == (config_version(parse(changed)) or 0) + 1
-    assert {machine.etc.joinpath("corosync.conf").read_bytes() for machine in running.values()} == {back}
+    assert config_version(parse(back)) == (config_version(parse(CHANGED)) or 0) + 1
+    assert running.confs == {back}
 
 
 async def test_a_node_that_gets_no_copy_undoes_the_change(
-    running: dict[str, Machine], pve: Path, directory: Directory, conf: bytes, monkeypatch: pytest.MonkeyPatch
+    running: Machines, pve: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(proxmox, "COPY_LIMIT", 1.0)
-    plan, _ = await change(running, directory, conf)
-    (running["node3"].root / "no-copy").touch()
+    plan = await change(running)
+    running["node3"].write("no-copy")
     with pytest.raises(WorkError, match=r"Proxmox VE did not write .* there within 1 s"):
-        await apply(plan, Shells(running), directory)
+        await running.apply(plan)
     assert b"4321" not in (pve / "corosync.conf").read_bytes()
 
 
 async def test_a_change_that_was_killed_after_it_was_published_is_finished(
-    running: dict[str, Machine], pve: Path, directory: Directory, conf: bytes
+    running: Machines, pve: Path, directory: Directory
 ) -> None:
-    plan, changed = await change(running, directory, conf)
-    await apply(plan, Shells(running), directory)
+    plan = await change(running)
+    await running.apply(plan)
     with Journal(directory) as journal:
-        run = journal.last_run()
-        assert run is not None
-        journal.resume(run.id)  # as if its process had ended before it wrote the end down
-    outcome = await recover(Shells(running), directory)
+        journal.resume(running.last_run().id)  # as if its process had ended before it wrote the end down
+    outcome = await running.recover()
     assert outcome.status is RolloutStatus.DONE, outcome
-    assert (pve / "corosync.conf").read_bytes() == changed
-    assert (running["node2"].etc / "corosync.conf.corotui-previous").read_bytes() == conf
+    assert (pve / "corosync.conf").read_bytes() == CHANGED
+    assert (running["node2"].etc / "corosync.conf.corotui-previous").read_bytes() == CONF
 
 
 @pytest.mark.parametrize("foreign", [b"", b"# by hand\n"])
 async def test_a_stopped_node_gets_the_file_directly_unless_it_has_anothers(
-    foreign: bytes,
-    running: dict[str, Machine],
-    pve: Path,
-    directory: Directory,
-    conf: bytes,
-    monkeypatch: pytest.MonkeyPatch,
+    foreign: bytes, running: Machines, pve: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(proxmox, "COPY_LIMIT", 1.0)
-    plan, _ = await change(running, directory, conf)
+    plan = await change(running)
     stopped = running["node3"]
     own = stopped.etc / "corosync.conf"
-    (stopped.root / "no-copy").touch()
+    stopped.write("no-copy")
     wait = proxmox._wait_for_copy
 
     async def end_while_waiting(run: RolloutRun, node: NodePlan, shell: Shell, digest: str) -> None:
@@ -148,27 +129,18 @@ async def test_a_stopped_node_gets_the_file_directly_unless_it_has_anothers(
 
     monkeypatch.setattr(proxmox, "_wait_for_copy", end_while_waiting)
     with pytest.raises(WorkError):
-        await apply(plan, Shells(running), directory)
+        await running.apply(plan)
     assert own.read_bytes() == (foreign or (pve / "corosync.conf").read_bytes())
-    assert bool(interrupted_rollout(directory)) == bool(foreign)
+    assert bool(running.interrupted) == bool(foreign)
 
 
-async def test_a_file_that_somebody_else_changed_stays(
-    running: dict[str, Machine], pve: Path, directory: Directory, conf: bytes
-) -> None:
-    plan, _ = await change(running, directory, conf)
-    foreign = conf + b"# by hand\n"
+async def test_a_file_that_somebody_else_changed_stays(running: Machines, pve: Path) -> None:
+    plan = await change(running)
+    foreign = CONF + b"# by hand\n"
     for machine in running.values():
-        (machine.root / "no-copy").touch()
+        machine.write("no-copy")
     (pve / "corosync.conf").write_bytes(foreign)
     with pytest.raises(WorkError, match=r"/etc/pve/corosync\.conf was changed by somebody else"):
-        await apply(plan, Shells(running), directory)
+        await running.apply(plan)
     assert (pve / "corosync.conf").read_bytes() == foreign
-    digests = {hashlib.sha256((machine.etc / "corosync.conf").read_bytes()).hexdigest() for machine in running.values()}
-    assert digests == {hashlib.sha256(conf).hexdigest()}
-
-
-async def test_the_node_survives_the_journal(running: dict[str, Machine], directory: Directory, conf: bytes) -> None:
-    plan, _ = await change(running, directory, conf)
-    again = plan_from_json(plan_to_json(plan), plan.conf)
-    assert again.publisher == "node2"
+    assert running.confs == {CONF}

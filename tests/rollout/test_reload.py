@@ -10,31 +10,29 @@ import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarise
-from corotui.directory import Directory
 from corotui.errors import WorkError
 from corotui.rollout.execute import daemons as daemons_reload
 from corotui.rollout.execute.daemons import wait_until_applied
 from corotui.rollout.execute.run import RolloutRun
-from corotui.rollout.execute.transaction import apply
 from corotui.rollout.model import RolloutStatus
 from corotui.rollout.node import service
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
-from corotui.ssh.fanout import Shells
+from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import plan_for
+from tests.support.rollout.plan_builder import CONF
 
 
 async def test_a_daemon_that_does_not_say_what_it_holds_has_taken_over_nothing(
-    machines: dict[str, Machine], directory: Directory, conf: bytes, monkeypatch: pytest.MonkeyPatch
+    machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    plan = await plan_for(machines, directory, conf)
-    tool = machines["node1"].root / "bin" / "corosync-cmapctl"
-    tool.write_text("#!/bin/sh\necho 'Failed to initialize the cmap API. Error CS_ERR_TRY_AGAIN' >&2\nexit 1\n")
-    tool.chmod(0o755)
+    plan = await machines.plan()
+    machines["node1"].install(
+        "corosync-cmapctl", "echo 'Failed to initialize the cmap API. Error CS_ERR_TRY_AGAIN' >&2\nexit 1\n"
+    )
     monkeypatch.setattr(daemons_reload.service, "RELOAD_LIMIT", 0.0)
     run = cast("RolloutRun", SimpleNamespace(reports={}))
     with pytest.raises(WorkError, match="has not taken over the new file"):
-        await wait_until_applied(run, plan.nodes[0], machines["node1"], conf)
+        await wait_until_applied(run, plan.nodes[0], machines["node1"], CONF)
 
 
 @pytest.mark.parametrize(
@@ -48,17 +46,15 @@ async def test_a_daemon_that_does_not_say_what_it_holds_has_taken_over_nothing(
         (b"", b"logging {\n debug: on\n}\n", ("logging.debug",)),
     ],
 )
-def test_a_daemon_that_has_not_read_a_change(
-    conf: bytes, before: bytes, after: bytes, lacking: tuple[str, ...]
-) -> None:
-    held = {"runtime.config.totem.token": "1000", **summarise(conf + before, DEFAULT_RELEASE).cmap}
-    assert unapplied_settings(conf + after, held, DEFAULT_RELEASE) == lacking
-    assert unapplied_settings(conf + after, {}, DEFAULT_RELEASE) == ()
+def test_a_daemon_that_has_not_read_a_change(before: bytes, after: bytes, lacking: tuple[str, ...]) -> None:
+    held = {"runtime.config.totem.token": "1000", **summarise(CONF + before, DEFAULT_RELEASE).cmap}
+    assert unapplied_settings(CONF + after, held, DEFAULT_RELEASE) == lacking
+    assert unapplied_settings(CONF + after, {}, DEFAULT_RELEASE) == ()
 
 
-def test_a_daemon_that_has_not_read_a_nodelist(conf: bytes) -> None:
-    without = conf.replace(b"node {\n        name: node3", b"unused {\n        name: node3")
-    for old, new, lacking in ((without, conf, "node node3 added"), (conf, without, "node node3 removed")):
+def test_a_daemon_that_has_not_read_a_nodelist() -> None:
+    without = CONF.replace(b"node {\n        name: node3", b"unused {\n        name: node3")
+    for old, new, lacking in ((without, CONF, "node node3 added"), (CONF, without, "node node3 removed")):
         assert unapplied_settings(new, summarise(old, DEFAULT_RELEASE).cmap, DEFAULT_RELEASE) == (lacking,)
 
 
@@ -97,37 +93,35 @@ def test_pings_by_an_earlier_token_are_noticed(changed: dict[str, str], outdated
 
 @pytest.mark.parametrize(("first", "reloads"), [("1500", 2), ("5000", 1)])
 async def test_a_reload_is_repeated_while_pings_keep_to_the_earlier_token(
-    formed: dict[str, Machine], directory: Directory, conf: bytes, first: str, reloads: int
+    formed: Machines, first: str, reloads: int
 ) -> None:
     """As 3.1.0 to 3.1.10 do after a change of the token."""
-    new = conf.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
-    plan = await plan_for(formed, directory, new)
+    new = CONF.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
+    plan = await formed.plan(new)
     held = {**RUNNING, **summarise(new, DEFAULT_RELEASE).cmap}
     values = "\n".join(f"{key} (str) = {value}" for key, value in held.items() if "ping_timeout" not in key)
-    root = formed["node1"].root
-    program = root / "bin" / "corosync-cmapctl"
-    program.write_text(
-        f"""#!/bin/sh
+    formed["node1"].install(
+        "corosync-cmapctl",
+        f"""
 [ "$(grep -c 'cfgtool -R' "$ROOT/systemctl.log")" -gt 1 ] && pings=5000 || pings={first}
 cat <<END
 {values}
 runtime.config.totem.interface.0.knet_ping_timeout (u32) = $pings
 END
-"""
+""",
     )
-    program.chmod(0o755)
-    outcome = await apply(plan, Shells(formed), directory)
+    outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.DONE
-    assert (root / "systemctl.log").read_text().count("cfgtool -R") == reloads
+    assert formed["node1"].log.count("cfgtool -R") == reloads
 
 
 def answer_reloads(machine: Machine, *answers: str) -> None:
     """Has `corosync-cfgtool -R` run one of these lines each time, the last one again and again."""
     lines = " ".join(f"{number}) {line} ;;" for number, line in enumerate(answers[:-1], 1))
-    program = machine.root / "bin" / "corosync-cfgtool"
-    program.write_text(
-        '#!/bin/sh\necho "cfgtool $*" >> "$ROOT/systemctl.log"\n'
-        f"case $(grep -c 'cfgtool -R' \"$ROOT/systemctl.log\") in {lines} *) {answers[-1]} ;; esac\n"
+    machine.install(
+        "corosync-cfgtool",
+        'echo "cfgtool $*" >> "$ROOT/systemctl.log"\n'
+        f"case $(grep -c 'cfgtool -R' \"$ROOT/systemctl.log\") in {lines} *) {answers[-1]} ;; esac\n",
     )
 
 
@@ -139,10 +133,10 @@ UNUSED = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(2
 echo 'Errors in applying config, corosync.conf might not match the running system' >&2; exit 1"""
 
 
-async def test_a_busy_daemon_that_returns_0_is_asked_again(formed: dict[str, Machine]) -> None:
+async def test_a_busy_daemon_that_returns_0_is_asked_again(formed: Machines) -> None:
     answer_reloads(formed["node1"], BUSY, BUSY, "echo Done")
     await service.reload(formed["node1"])
-    assert (formed["node1"].root / "systemctl.log").read_text().count("cfgtool -R") == 3
+    assert formed["node1"].log.count("cfgtool -R") == 3
 
 
 @pytest.mark.parametrize(
@@ -154,21 +148,16 @@ async def test_a_busy_daemon_that_returns_0_is_asked_again(formed: dict[str, Mac
     ],
 )
 async def test_a_refused_reload_is_undone_and_says_why(
-    machines: dict[str, Machine],
-    directory: Directory,
-    conf: bytes,
-    monkeypatch: pytest.MonkeyPatch,
-    answer: str,
-    reason: str,
+    formed: Machines, monkeypatch: pytest.MonkeyPatch, answer: str, reason: str
 ) -> None:
     monkeypatch.setattr(service, "_BUSY_LIMIT", 0.0)
-    await apply(await plan_for(machines, directory, conf), Shells(machines), directory)
-    (machines["node1"].root / "journal").write_text(
-        "  [CFG   ] Unable to reload config file: parser error: /etc/corosync/corosync.conf:6: Invalid hash type.\n"
+    formed["node1"].write(
+        "journal",
+        "  [CFG   ] Unable to reload config file: parser error: /etc/corosync/corosync.conf:6: Invalid hash type.\n",
     )
-    answer_reloads(machines["node1"], answer, "echo Done")
-    new = conf.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
-    outcome = await apply(await plan_for(machines, directory, new), Shells(machines), directory)
+    answer_reloads(formed["node1"], answer, "echo Done")
+    new = CONF.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
+    outcome = await formed.apply(new)
     assert outcome.status is RolloutStatus.UNDONE
     assert re.search(reason, outcome.problems["node1"])
-    assert all((machine.etc / "corosync.conf").read_bytes() == conf for machine in machines.values())
+    assert formed.confs == {CONF}

@@ -2,31 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.model import Cluster, Node
 from corotui.conf.constants import AUTHKEY_PATH
-from corotui.rollout.model import Plan
-from corotui.rollout.node.snapshot import NodeSnapshot, parse_snapshot
-from corotui.rollout.plan.planner import make_plan
+from corotui.rollout.node.snapshot import parse_snapshot
 from corotui.rollout.plan.report import diff
+from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.remote_script import OutputSection
 from tests.support.ring_outputs import recorded
-from tests.support.rollout.plan_builder import NAMES, facts, on_node, ring_conf, sha256, with_device
-
-
-def plan(target: bytes, nodes: Mapping[str, NodeSnapshot], known: tuple[bytes, ...] = ()) -> Plan:
-    cluster = Cluster("db", tuple(Node(name, name) for name in nodes))
-    return make_plan(cluster, target, {name: facts(name) for name in nodes}, nodes, tuple(map(sha256, known)))
-
-
-def ring(data: bytes, names: tuple[str, ...] = NAMES) -> dict[str, NodeSnapshot]:
-    members = tuple(range(1, len(names) + 1))
-    return {name: on_node(name, data, data, members=members) for name in names}
-
+from tests.support.rollout.plan_builder import (
+    CONF,
+    NAMES,
+    RELOADED,
+    TOKEN,
+    everywhere,
+    facts,
+    on_node,
+    planned,
+    ring_conf,
+    with_device,
+)
 
 RESTART = "system {\n    sched_rr: no\n}\n"
 
@@ -34,37 +31,40 @@ RESTART = "system {\n    sched_rr: no\n}\n"
 @pytest.mark.parametrize(
     ("target", "price"),
     [
-        (ring_conf(version=2, extra="    token: 5000\n"), "quorum kept: 3 of 3"),
+        (ring_conf(version=2, extra=TOKEN), "quorum kept: 3 of 3"),
         (ring_conf(version=2, after=RESTART), "quorum kept: 2 of 3"),
         (ring_conf(version=2, extra="    link_mode: rr\n"), "no quorum for about 3 to 7 s"),
         (ring_conf(after="# by hand\n"), "none: no daemon that runs is touched"),
-        (ring_conf(), ""),
+        (CONF, ""),
     ],
 )
 def test_the_price_in_quorum(target: bytes, price: str) -> None:
-    result = plan(target, ring(ring_conf()))
+    result = planned(target, everywhere())
     assert result.report.price == price
     assert result.to_json()["price"] == price
     assert bool(result.report.way_back) is bool(price)
 
 
 def test_a_node_that_is_down_counts_in_the_price() -> None:
-    nodes = ring(ring_conf()) | {"node3": on_node("node3", ring_conf())}
-    result = plan(ring_conf(version=2, after=RESTART), nodes)
+    nodes = everywhere() | {"node3": on_node("node3", CONF)}
+    result = planned(ring_conf(version=2, after=RESTART), nodes)
     assert result.report.price.startswith("no quorum for about ")
     assert result.report.price.endswith(" s, 2 times")
 
 
 def test_two_nodes_with_two_node_keep_quorum() -> None:
     names = NAMES[:2]
-    assert plan(ring_conf(2, version=2, after=RESTART), ring(ring_conf(2), names)).report.price == "quorum kept: 1 of 2"
+    assert (
+        planned(ring_conf(2, version=2, after=RESTART), everywhere(ring_conf(2), names=names)).report.price
+        == "quorum kept: 1 of 2"
+    )
 
 
 @pytest.mark.parametrize(("cast", "price"), [(1, "quorum kept: 2 of 3"), (0, "no quorum for about 3 s, 2 times")])
 def test_a_quorum_device_that_votes_counts_in_the_price(cast: int, price: str) -> None:
     present = with_device(ring_conf(2))
-    nodes = {name: replace(node, device_votes=cast) for name, node in ring(present, NAMES[:2]).items()}
-    assert plan(with_device(ring_conf(2, version=2, after=RESTART)), nodes).report.price == price
+    nodes = everywhere(present, names=NAMES[:2], device_votes=cast)
+    assert planned(with_device(ring_conf(2, version=2, after=RESTART)), nodes).report.price == price
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_a_snapshot_has_the_votes_that_a_device_casts(answer: str, votes: int) -
 
 
 def test_a_first_start_costs_nothing() -> None:
-    result = plan(ring_conf(), {name: on_node(name, ring_conf(version=1, extra="# other\n")) for name in NAMES})
+    result = planned(CONF, {name: on_node(name, ring_conf(version=1, extra="# other\n")) for name in NAMES})
     assert result.report.price == "none: no ring runs yet"
     assert result.report.way_back == "a step that fails is undone on all nodes."
 
@@ -89,22 +89,19 @@ def test_a_first_start_costs_nothing() -> None:
     ],
 )
 def test_the_way_back_is_a_verb_that_does_it(before: int, after: int, way_back: str) -> None:
-    nodes = ring(ring_conf(before), NAMES[:before])
+    nodes = everywhere(ring_conf(before), names=NAMES[:before])
     if after > before:
         nodes |= {name: on_node(name, ring_conf(1)) for name in NAMES[before:after]}
-    result = plan(ring_conf(after, version=2, extra="    token: 5000\n"), nodes)
+    result = planned(ring_conf(after, version=2, extra=TOKEN), nodes)
     assert result.report.way_back == f"a step that fails is undone on all nodes; afterwards {way_back}"
 
 
-ONE, TWO = "ring0_addr: 10.0.0.1", "ring0_addr: 10.0.0.2"
-
-
 def test_a_ring_never_has_more_votes_than_the_new_file_gives() -> None:
-    assert plan(ring_conf(2, version=2), ring(ring_conf())).report.price == "quorum kept: 2 of 2"
+    assert planned(ring_conf(2, version=2), everywhere()).report.price == "quorum kept: 2 of 2"
 
 
 def test_what_each_setting_takes_is_said() -> None:
-    result = plan(ring_conf(version=2, extra="    token: 5000\n    link_mode: rr\n", after=RESTART), ring(ring_conf()))
+    result = planned(ring_conf(version=2, extra="    token: 5000\n    link_mode: rr\n", after=RESTART), everywhere())
     assert [sentence.partition(". ")[0].rstrip(".") + "." for sentence in result.report.settings] == [
         "totem.link_mode takes a stop of all nodes at once.",
         "system.sched_rr takes a restart of one node after the other.",
@@ -114,16 +111,14 @@ def test_what_each_setting_takes_is_said() -> None:
 
 
 def test_different_releases_of_a_series_are_said() -> None:
-    cluster = Cluster("db", tuple(Node(name, name) for name in NAMES))
-    known = {name: facts(name, version="3.1.9" if name == "node3" else "3.1.7") for name in NAMES}
-    found = make_plan(cluster, ring_conf(), known, ring(ring_conf())).report.found
+    found = planned(CONF, everywhere(), {"node3": facts("node3", version="3.1.9")}).report.found
     assert found == (
         "The nodes have different releases of corosync, so nothing is reloaded: 3.1.7 on node1, node2; 3.1.9 on node3.",
     )
 
 
 def test_steps_are_ordered_and_complete() -> None:
-    result = plan(ring_conf(after=RESTART), ring(ring_conf()))
+    result = planned(ring_conf(after=RESTART), everywhere())
     steps = result.report.steps
     assert [(step.nodes, step.command) for step in steps] == [
         (("this directory",), "config_version: 2 in corosync.conf"),
@@ -135,13 +130,13 @@ def test_steps_are_ordered_and_complete() -> None:
     ]
     assert {step.risk for step in steps[3:]} == {"quorum kept: 2 of 3"}
     assert all(step.undo for step in steps)
-    reload = plan(ring_conf(extra="    token: 5000\n"), ring(ring_conf())).report.steps[-1]
+    reload = planned(ring_conf(extra=TOKEN), everywhere()).report.steps[-1]
     assert (reload.nodes, reload.command) == (("node1",), "corosync-cfgtool -R")
 
 
 def test_a_hand_edit_is_named_with_its_time_and_what_it_changes() -> None:
-    edited = on_node("node2", ring_conf(extra="    token: 9000\n"), ring_conf(), conf_mtime=1_795_549_800)
-    result = plan(ring_conf(), ring(ring_conf()) | {"node2": edited}, known=(ring_conf(),))
+    edited = on_node("node2", ring_conf(extra="    token: 9000\n"), CONF, conf_mtime=1_795_549_800)
+    result = planned(CONF, everywhere() | {"node2": edited}, known_digests=(sha256_of(CONF),))
     assert result.report.found == (
         "corosync.conf on node2 was edited by hand at 2026-11-24 19:50:00 UTC: token set to 9000.",
         "corosync on node2 has not read its file: token set to 9000.",
@@ -149,20 +144,20 @@ def test_a_hand_edit_is_named_with_its_time_and_what_it_changes() -> None:
 
 
 def test_what_was_never_rolled_out_from_here_is_no_hand_edit() -> None:
-    assert plan(ring_conf(version=2, extra="    token: 9000\n"), ring(ring_conf())).report.found == ()
+    assert planned(ring_conf(version=2, extra="    token: 9000\n"), everywhere()).report.found == ()
 
 
 def test_a_divided_ring_is_said() -> None:
-    nodes = {name: on_node(name, ring_conf(), ring_conf(), members=(1, 2)) for name in NAMES[:2]}
-    nodes["node3"] = on_node("node3", ring_conf(), ring_conf(), members=(3,))
-    assert plan(ring_conf(), nodes).report.found == (
+    nodes = everywhere(names=NAMES[:2])
+    nodes["node3"] = on_node("node3", CONF, CONF, members=(3,))
+    assert planned(CONF, nodes).report.found == (
         "The ring is divided: node1, node2 see node1, node2; node3 sees node3.",
     )
 
 
 def test_a_lost_file_is_said() -> None:
-    lost = replace(on_node("node2", ring_conf(), ring_conf()), conf=None, sums={AUTHKEY_PATH: "k"})
-    found = plan(ring_conf(), ring(ring_conf()) | {"node2": lost}).report.found
+    lost = replace(on_node("node2", CONF, CONF), conf=None, sums={AUTHKEY_PATH: "k"})
+    found = planned(CONF, everywhere() | {"node2": lost}).report.found
     assert found == ("node2 has no corosync.conf, and its corosync runs.",)
 
 
@@ -170,15 +165,14 @@ def test_each_setting_that_would_be_lost_is_named_however_many_there_are() -> No
     lost = {"token": 9000, "consensus": 12000, "join": 60, "merge": 210, "downcheck": 1100, "fail_recv_const": 2400}
     lost |= {"seqno_unchanged_const": 31, "max_messages": 18, "miss_count_const": 6, "hold": 190}
     tuned = ring_conf(extra="".join(f"    {key}: {value}\n" for key, value in lost.items()))
-    nodes = {name: on_node(name, tuned, tuned) for name in NAMES}
-    text = " ".join(plan(ring_conf(version=2), nodes).summary)
+    text = " ".join(planned(RELOADED, everywhere(tuned)).summary)
     assert [key for key, value in lost.items() if f"{key}: {value}" not in text] == []
 
 
 def test_a_setting_is_named_that_only_one_daemon_has_read() -> None:
     edited = ring_conf(extra="    token: 9000\n")
-    nodes = {name: on_node(name, edited, edited if name == "node3" else ring_conf()) for name in NAMES}
-    assert "totem.token: 9000 becomes not set." in plan(ring_conf(version=2, extra="    join: 60\n"), nodes).summary
+    nodes = {name: on_node(name, edited, edited if name == "node3" else CONF) for name in NAMES}
+    assert "totem.token: 9000 becomes not set." in planned(ring_conf(version=2, extra="    join: 60\n"), nodes).summary
 
 
 def test_a_short_file_is_compared_line_by_line() -> None:

@@ -14,8 +14,7 @@ from corotui.ring.membership import forecast_stop
 from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
 from corotui.rollout.execute.daemons import find_lacking, refuse_stop
 from corotui.rollout.model import Plan
-
-NAMES = ("node1", "node2", "node3")
+from tests.support.rollout.plan_builder import NAMES
 
 
 def view(name: str, names: Sequence[str] = NAMES, /, **changes: Any) -> NodeView:  # Any: the fields of NodeView

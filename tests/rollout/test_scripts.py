@@ -24,14 +24,14 @@ from corotui.ssh.file_scripts import (
     ROLL_BACK,
     SUMS,
     UNSTAGE,
-    candidate_path,
+    sha256_of,
     staged_path,
 )
 from corotui.ssh.remote_script import RemoteScript
 
 ID = "0a1b"  # of the rollout
 STAGED_SUFFIX = staged_path("", ID)
-TEST_SUFFIX = candidate_path("", ID)
+TEST_SUFFIX = f".corotui-test-{ID}"
 FREE = (ID, NO_LOCK)
 
 
@@ -52,7 +52,7 @@ def sh(script: RemoteScript, *arguments: str | Path) -> subprocess.CompletedProc
 
 
 def sha(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()
+    return sha256_of(text.encode())
 
 
 def beside(target: Path, suffix: str) -> Path:
@@ -65,22 +65,15 @@ def put(path: Path, text: str) -> str:
     return sha(text)
 
 
-def test_commit_keeps_what_was_there(target: Path) -> None:
+def test_commit_keeps_what_was_there_also_when_it_runs_again(target: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "new")
     put(beside(target, TEST_SUFFIX), "tried")
-    assert sh(COMMIT, *FREE, target, "any", sha("new")).returncode == 0
-    assert target.read_text() == "new"
-    assert beside(target, PREVIOUS_SUFFIX).read_text() == "old"
-    assert not beside(target, TEST_SUFFIX).exists()
-
-
-def test_commit_again_changes_nothing(target: Path) -> None:
-    put(target, "old")
-    put(beside(target, STAGED_SUFFIX), "new")
-    sh(COMMIT, *FREE, target, "any", sha("new"))
-    assert sh(COMMIT, *FREE, target, "any", sha("new")).returncode == 0
-    assert (target.read_text(), beside(target, PREVIOUS_SUFFIX).read_text()) == ("new", "old")
+    for _ in range(2):
+        assert sh(COMMIT, *FREE, target, "any", sha("new")).returncode == 0
+        assert target.read_text() == "new"
+        assert beside(target, PREVIOUS_SUFFIX).read_text() == "old"
+        assert not beside(target, TEST_SUFFIX).exists()
 
 
 def test_put_back_restores_and_removes(target: Path, tmp_path: Path) -> None:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Mapping
 from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.events import Event, ProgressState, Purpose, StepChanged
+from corotui.cluster.commands import ServiceVerb
+from corotui.cluster.events import Purpose
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarise
 from corotui.directory import Directory
@@ -17,89 +17,79 @@ from corotui.facts.gather import PROXMOX
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.execute.transaction import apply, recover
-from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import (
     Consent,
     KeyAction,
     Outcome,
     Plan,
     RolloutStatus,
-    ServiceAction,
     ServiceRequest,
     StartOrder,
 )
 from corotui.rollout.plan.planner import make_service_plan, plan_key_rotation, plan_service_change, take_situation
 from corotui.ssh.fanout import Shells
-from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import facts
-from tests.support.rollout.voting_ring import KilledError, commands
-
-ALL = ("node1", "node2", "node3")
+from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, actions, facts
+from tests.support.rollout.voting_ring import KilledError, commands, kill
 
 
-async def plan(machines: Mapping[str, Machine], directory: Directory, request: ServiceRequest) -> Plan:
-    known = {name: facts(name) for name in machines}
-    return await plan_service_change(
-        Shells(dict(machines)), directory.read_cluster(), directory.read_conf(), known, request
-    )
+async def plan(machines: Machines, verb: ServiceVerb, *nodes: str, order: StartOrder | None = None) -> Plan:
+    return await plan_service_change(Shells(machines), CLUSTER, CONF, FACTS, ServiceRequest(verb, nodes, order))
 
 
-async def do(machines: dict[str, Machine], directory: Directory, made: Plan, *consents: Consent) -> Outcome:
-    return await apply(made, Shells(machines), directory, consents=consents)
+async def do(machines: Machines, verb: ServiceVerb, *nodes: str) -> Outcome:
+    return await machines.apply(await plan(machines, verb, *nodes))
 
 
-async def test_three_nodes_are_restarted_one_by_one(running: dict[str, Machine], directory: Directory) -> None:
-    made = await plan(running, directory, ServiceRequest("restart"))
+async def test_three_nodes_are_restarted_one_by_one(running: Machines) -> None:
+    made = await plan(running, "restart")
     assert made.order is StartOrder.ROLLING
     assert made.keeps_quorum
     assert made.summary[0] == (
         "corosync is restarted on node1, node2, node3, one after another; quorum kept: 2 of 3 votes, 2 needed."
     )
     assert not made.refusals
-    outcome = await do(running, directory, made)
+    outcome = await running.apply(made)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert [commands(machine) for machine in running.values()] == [["restart corosync"]] * 3
 
 
-async def test_no_file_and_no_generation_comes_of_it(running: dict[str, Machine], directory: Directory) -> None:
-    before = {name: machine.files() for name, machine in running.items()}
+async def test_no_file_and_no_generation_comes_of_it(running: Machines, directory: Directory) -> None:
+    before = running.files()
     kept = sorted(path.name for path in directory.generations_dir.iterdir())
-    await do(running, directory, await plan(running, directory, ServiceRequest("restart", ("node2",))))
-    assert {name: machine.files() for name, machine in running.items()} == before
+    await do(running, "restart", "node2")
+    assert running.files() == before
     assert sorted(path.name for path in directory.generations_dir.iterdir()) == kept
 
 
-async def test_only_the_named_node_is_stopped_and_started(running: dict[str, Machine], directory: Directory) -> None:
-    made = await plan(running, directory, ServiceRequest("stop", ("node3",)))
+async def test_only_the_named_node_is_stopped_and_started(running: Machines) -> None:
+    made = await plan(running, "stop", "node3")
     assert made.summary[0] == "corosync is stopped on node3; quorum kept: 2 of 3 votes, 2 needed."
-    outcome = await do(running, directory, made)
+    outcome = await running.apply(made)
     assert "One ring of 2 nodes, quorate" in outcome.what
     assert [machine.running for machine in running.values()] == [True, True, False]
-    again = await plan(running, directory, ServiceRequest("start"))
+    again = await plan(running, "start")
     assert again.service_change is not None
     assert again.service_change.nodes == ("node3",)
-    assert (await do(running, directory, again)).status is RolloutStatus.DONE
+    assert (await running.apply(again)).status is RolloutStatus.DONE
     assert [commands(machine) for machine in running.values()] == [[], [], ["stop corosync", "start corosync"]]
 
 
-async def test_a_node_comes_back_only_with_what_the_ring_hears(
-    running: dict[str, Machine], directory: Directory
-) -> None:
+async def test_a_node_comes_back_only_with_what_the_ring_hears(running: Machines) -> None:
     """It was away for an upgrade of its system."""
-    await do(running, directory, await plan(running, directory, ServiceRequest("stop", ("node3",))))
+    await do(running, "stop", "node3")
     key = running["node3"].etc / "authkey"
     key.chmod(0o600)
     key.write_bytes(b"k" * 256)
-    made = await plan(running, directory, ServiceRequest("start"))
+    made = await plan(running, "start")
     assert [(refusal.code, refusal.node) for refusal in made.refusals] == [("keys-differ", "node3")]
 
 
 async def test_a_started_ring_is_judged_once_its_votes_are_counted(
-    running: dict[str, Machine], directory: Directory, monkeypatch: pytest.MonkeyPatch
+    running: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await do(running, directory, await plan(running, directory, ServiceRequest("stop", ("node3",))))
-    made = await plan(running, directory, ServiceRequest("start"))
+    await do(running, "stop", "node3")
+    made = await plan(running, "start")
     query, forming = ring_query.query_ring, [2, 2]
 
     async def query_ring(shells: Shells, expected: ExpectedRing, *, purpose: Purpose = Purpose.WORK) -> Ring:
@@ -107,22 +97,19 @@ async def test_a_started_ring_is_judged_once_its_votes_are_counted(
         return replace(current, healthy=False) if len(current.members) == 3 and forming and forming.pop() else current
 
     monkeypatch.setattr(ring_query, "query_ring", query_ring)
-    outcome = await do(running, directory, made)
+    outcome = await running.apply(made)
     assert outcome.status is RolloutStatus.DONE
     assert outcome.healthy
 
 
-async def test_no_node_restarts_alone_with_what_all_must_agree_on(
-    running: dict[str, Machine], directory: Directory
-) -> None:
+async def test_no_node_restarts_alone_with_what_all_must_agree_on(running: Machines) -> None:
     """Somebody has edited the file on all nodes, and no daemon has read it."""
-    known = {name: facts(name) for name in running}
-    situation = await take_situation(Shells(dict(running)), directory.read_cluster(), directory.read_conf(), known, ALL)
+    situation = await take_situation(Shells(running), CLUSTER, CONF, FACTS)
     held = summarise(situation.inputs.conf, DEFAULT_RELEASE).cmap
     edited = situation.inputs.conf.replace(b"aes256", b"aes128")
     snapshots = {name: replace(each, conf=edited, cmap=held) for name, each in situation.inputs.snapshots.items()}
     edited_situation = replace(situation, inputs=replace(situation.inputs, snapshots=snapshots))
-    for nodes in (ALL, ("node2",)):
+    for nodes in (NAMES, ("node2",)):
         made = make_service_plan(edited_situation, nodes, ServiceRequest("restart", order=StartOrder.ROLLING))
         assert [(refusal.code, refusal.node) for refusal in made.refusals] == [
             ("unread-changes", name) for name in nodes
@@ -135,7 +122,7 @@ async def test_no_node_restarts_alone_with_what_all_must_agree_on(
     moved_situation = replace(situation, inputs=replace(situation.inputs, snapshots=snapshots))
     made = make_service_plan(moved_situation, ("node2",), ServiceRequest("restart"))
     assert "10.0.0.2 -> 10.0.9.2" in made.refusals[0].sentence
-    together = make_service_plan(edited_situation, ALL, ServiceRequest("restart", order=StartOrder.TOGETHER))
+    together = make_service_plan(edited_situation, NAMES, ServiceRequest("restart", order=StartOrder.TOGETHER))
     assert [refusal.consent for refusal in together.refusals] == [Consent.QUORUM]
 
 
@@ -147,78 +134,60 @@ async def test_no_node_restarts_alone_with_what_all_must_agree_on(
         (ServiceRequest("restart", order=StartOrder.TOGETHER), "no quorum for about"),
     ],
 )
-async def test_lost_quorum_is_said_and_needs_consent(
-    running: dict[str, Machine], directory: Directory, request_: ServiceRequest, said: str
-) -> None:
-    made = await plan(running, directory, request_)
+async def test_lost_quorum_is_said_and_needs_consent(running: Machines, request_: ServiceRequest, said: str) -> None:
+    made = await plan(running, request_.verb, *request_.nodes, order=request_.order)
     assert said in made.summary[0]
     assert [refusal.consent for refusal in made.refusals] == [Consent.QUORUM]
     with pytest.raises(RefusedError, match="loses quorum"):
-        await do(running, directory, made)
+        await running.apply(made)
     assert all(not commands(machine) for machine in running.values())
-    assert (await do(running, directory, made, Consent.QUORUM)).status is RolloutStatus.DONE
+    assert (await running.apply(made, consents={Consent.QUORUM})).status is RolloutStatus.DONE
 
 
-async def test_a_node_that_misses_a_change_is_not_started_on_its_old_file(
-    running: dict[str, Machine], directory: Directory
-) -> None:
+async def test_a_node_that_misses_a_change_is_not_started_on_its_old_file(running: Machines) -> None:
     """Its corosync would end at once; the wait for it took 40 s."""
-    await do(running, directory, await plan(running, directory, ServiceRequest("stop", ("node3",))))
+    await do(running, "stop", "node3")
     for name in ("node1", "node2"):
         conf = running[name].etc / "corosync.conf"
         conf.write_bytes(conf.read_bytes().replace(b"config_version: 1", b"config_version: 2"))
-    directory.write_conf((running["node1"].etc / "corosync.conf").read_bytes())
-    made = await plan(running, directory, ServiceRequest("start"))
+    made = await plan(running, "start")
     assert [(refusal.node, refusal.code) for refusal in made.refusals] == [("node3", "config-version")]
     assert "has the config_version 1, and the ring runs on 2" in made.refusals[0].what
     assert made.refusals[0].next_step.startswith("`corotui apply`")
     known = {name: replace(facts(name), managers=(PROXMOX,)) for name in running}
-    situation = await take_situation(Shells(dict(running)), directory.read_cluster(), directory.read_conf(), known, ALL)
-    made = make_service_plan(situation, ALL, ServiceRequest("start"))
+    situation = await take_situation(Shells(running), CLUSTER, CONF, known)
+    made = make_service_plan(situation, NAMES, ServiceRequest("start"))
     assert "Copy /etc/corosync/corosync.conf of node1 to node3" in made.refusals[0].next_step
 
 
-async def test_a_quorum_that_came_back_is_not_ended_by_an_older_plan(
-    running: dict[str, Machine], directory: Directory
-) -> None:
+async def test_a_quorum_that_came_back_is_not_ended_by_an_older_plan(running: Machines) -> None:
     """Without quorum nothing was asked, as nothing could be lost."""
-    await do(running, directory, await plan(running, directory, ServiceRequest("stop", ("node3",))))
+    await do(running, "stop", "node3")
     (running["node2"].root / "running").rename(running["node2"].root / "kept")
-    made = await plan(running, directory, ServiceRequest("restart", ("node1",)))
+    made = await plan(running, "restart", "node1")
     assert made.refusals == ()
     (running["node2"].root / "kept").rename(running["node2"].root / "running")
-    outcome = await do(running, directory, made)
+    outcome = await running.apply(made)
     assert "quorum lost" in outcome.problems["node1"]
 
 
-async def test_a_node_that_does_not_come_back_ends_the_rolling_restart(
-    running: dict[str, Machine], directory: Directory
-) -> None:
-    (running["node2"].root / "no-start").touch()
-    outcome = await do(running, directory, await plan(running, directory, ServiceRequest("restart")))
+async def test_a_node_that_does_not_come_back_ends_the_rolling_restart(running: Machines) -> None:
+    running["node2"].write("no-start")
+    outcome = await do(running, "restart")
     assert outcome.status is RolloutStatus.FAILED
     assert outcome.what == "Restart of node1, node2, node3 ended at node2. Done before: node1."
     assert commands(running["node3"]) == []
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_recover_goes_on_where_a_rolling_restart_was_interrupted(
-    running: dict[str, Machine], directory: Directory, undo: bool
-) -> None:
-    def die(event: Event) -> None:
-        if isinstance(event, StepChanged) and (event.step, event.state, event.node) == (
-            "start",
-            ProgressState.DONE,
-            "node1",
-        ):
-            raise KilledError
-
-    made = await plan(running, directory, ServiceRequest("restart"))
+async def test_recover_goes_on_where_a_rolling_restart_was_interrupted(running: Machines, undo: bool) -> None:
+    die = at(kill, "start", state="done", node="node1")
+    made = await plan(running, "restart")
     with pytest.raises(BaseExceptionGroup):
-        await apply(made, Shells(running), directory, die)
+        await running.apply(made, die)
     with pytest.raises(RefusedError, match="Restart of node1, node2, node3"):
-        await do(running, directory, made)
-    outcome = await recover(Shells(running), directory, undo=undo)
+        await running.apply(made)
+    outcome = await running.recover(undo=undo)
     assert all(machine.running for machine in running.values())
     if not undo:
         assert outcome.status is RolloutStatus.DONE
@@ -228,129 +197,107 @@ async def test_recover_goes_on_where_a_rolling_restart_was_interrupted(
         assert commands(running["node2"]) == []
 
 
-async def test_undo_of_a_stop_starts_the_nodes_again(running: dict[str, Machine], directory: Directory) -> None:
-    def die(event: Event) -> None:
-        if isinstance(event, StepChanged) and (event.step, event.state, event.node) == (
-            "start",
-            ProgressState.DONE,
-            "node3",
-        ):
-            raise KilledError
-
-    made = await plan(running, directory, ServiceRequest("stop", ("node3",)))
+async def test_undo_of_a_stop_starts_the_nodes_again(running: Machines) -> None:
+    die = at(kill, "start", state="done", node="node3")
+    made = await plan(running, "stop", "node3")
     with pytest.raises((KilledError, BaseExceptionGroup)):
-        await apply(made, Shells(running), directory, die)
+        await running.apply(made, die)
     assert not running["node3"].running
-    await recover(Shells(running), directory, undo=True)
+    await running.recover(undo=True)
     assert running["node3"].running
 
 
-async def test_an_unknown_name_is_a_usage_error(running: dict[str, Machine], directory: Directory) -> None:
+async def test_an_unknown_name_is_a_usage_error(running: Machines) -> None:
     with pytest.raises(UsageError, match="no node node9"):
-        await plan(running, directory, ServiceRequest("restart", ("node9",)))
+        await plan(running, "restart", "node9")
 
 
-async def test_a_silent_node_only_matters_if_it_is_in_the_ring_or_named(
-    running: dict[str, Machine], directory: Directory
-) -> None:
-    await do(running, directory, await plan(running, directory, ServiceRequest("stop", ("node3",))))
+async def test_a_silent_node_only_matters_if_it_is_in_the_ring_or_named(running: Machines) -> None:
+    await do(running, "stop", "node3")
     known = {name: facts(name) for name in ("node1", "node2")}
     silent = NodeUnreachableError("no answer", node="node3", stage="connect")
     shells = Shells({**running, "node3": silent})
-    cluster, conf = directory.read_cluster(), directory.read_conf()
-    made = await plan_service_change(shells, cluster, conf, known, ServiceRequest("restart", ("node1",)))
+    made = await plan_service_change(shells, CLUSTER, CONF, known, ServiceRequest("restart", ("node1",)))
     assert [node.name for node in made.nodes] == ["node1", "node2"]
     with pytest.raises(NodeUnreachableError, match="no answer"):
-        await plan_service_change(shells, cluster, conf, known, ServiceRequest("start", ("node3",)))
+        await plan_service_change(shells, CLUSTER, CONF, known, ServiceRequest("start", ("node3",)))
 
 
-async def rotation(machines: Mapping[str, Machine], directory: Directory) -> Plan:
-    known = {name: facts(name) for name in machines}
-    return await plan_key_rotation(Shells(dict(machines)), directory.read_cluster(), directory.read_conf(), known)
+async def rotation(machines: Machines) -> Plan:
+    return await plan_key_rotation(Shells(machines), CLUSTER, CONF, FACTS)
 
 
-def keys(machines: Mapping[str, Machine]) -> set[bytes]:
+def keys(machines: Machines) -> set[bytes]:
     return {(machine.etc / "authkey").read_bytes() for machine in machines.values()}
 
 
-async def test_all_nodes_get_one_new_key_and_are_restarted_together(
-    running: dict[str, Machine], directory: Directory
-) -> None:
+async def test_all_nodes_get_one_new_key_and_are_restarted_together(running: Machines, directory: Directory) -> None:
     before = keys(running)
-    (running["node1"].root / "journal").write_text(
+    running["node1"].write(
+        "journal",
         "1766100000.250000 node1 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...\n"
-        "1766100019.500000 node1 corosync[7]:   [QUORUM] This node is within the primary component and will provide.\n"
+        "1766100019.500000 node1 corosync[7]:   [QUORUM] This node is within the primary component and will provide.\n",
     )
-    made = await rotation(running, directory)
+    made = await rotation(running)
     assert made.summary[0] == "A new key is made on node1."
     assert "all at once; no quorum for about" in made.summary[-1]
     assert [node.key_action for node in made.nodes] == [KeyAction.CREATE, KeyAction.COPY, KeyAction.COPY]
-    assert {node.service_action for node in made.nodes} == {ServiceAction.RESTART}
-    outcome = await apply(made, Shells(running), directory, consents={Consent.QUORUM})
+    assert set(actions(made)) == {"restart"}
+    outcome = await running.apply(made, consents={Consent.QUORUM})
     assert outcome.status is RolloutStatus.DONE, outcome
     assert outcome.price.startswith("no quorum for about 20 s; the plan said: no quorum for about")
     after = keys(running)
     assert len(after) == 1
     assert after != before
-    with Journal(directory) as journal:
-        last = journal.last_run()
-    assert last is not None
-    assert last.title == "Key rotation on 3 nodes"
+    assert running.last_run().title == "Key rotation on 3 nodes"
     assert len(list(directory.generations_dir.iterdir())) == 1, "no configuration came of it"
 
 
-async def test_it_needs_a_consent_and_changes_nothing_without(
-    running: dict[str, Machine], directory: Directory
-) -> None:
-    before = {name: machine.files() for name, machine in running.items()}
-    made = await rotation(running, directory)
+async def test_it_needs_a_consent_and_changes_nothing_without(running: Machines) -> None:
+    before = running.files()
+    made = await rotation(running)
     with pytest.raises(RefusedError, match="loses quorum"):
-        await apply(made, Shells(running), directory)
-    assert {name: machine.files() for name, machine in running.items()} == before
+        await running.apply(made)
+    assert running.files() == before
 
 
-async def test_the_old_key_comes_back_if_a_node_does_not_start_with_the_new_one(
-    running: dict[str, Machine], directory: Directory
-) -> None:
-    before = {name: machine.files() for name, machine in running.items()}
-    made = await rotation(running, directory)
-    (running["node3"].root / "no-start").touch()
-    outcome = await apply(made, Shells(running), directory, consents={Consent.QUORUM})
+async def test_the_old_key_comes_back_if_a_node_does_not_start_with_the_new_one(running: Machines) -> None:
+    before = running.files()
+    made = await rotation(running)
+    running["node3"].write("no-start")
+    outcome = await running.apply(made, consents={Consent.QUORUM})
     assert outcome.status is not RolloutStatus.DONE
-    assert {name: machine.files() for name, machine in running.items()} == before
+    assert running.files() == before
 
 
-async def test_a_ring_without_encryption_has_no_key_to_rotate(
-    running: dict[str, Machine], directory: Directory, conf: bytes
-) -> None:
-    plain = b"\n".join(line for line in conf.split(b"\n") if b"crypto_" not in line)
-    directory.write_conf(plain)
+async def test_a_ring_without_encryption_has_no_key_to_rotate(running: Machines) -> None:
+    plain = b"\n".join(line for line in CONF.split(b"\n") if b"crypto_" not in line)
     for machine in running.values():
         (machine.etc / "corosync.conf").write_bytes(plain)
-    made = await rotation(running, directory)
+    made = await rotation(running)
     assert made.refusals[0].code == "no-key"
     assert made.refusals[0].consent is None
 
 
 @pytest.mark.parametrize("stopped", [["node3"], ["node1", "node2", "node3"]])
 async def test_no_daemon_is_restarted_while_corosync_is_stopped_somewhere(
-    running: dict[str, Machine], directory: Directory, stopped: list[str]
+    running: Machines, stopped: list[str]
 ) -> None:
     """The ring could not be whole with the new key: all daemons would be restarted twice, for nothing."""
     for name in stopped:
         shutil.rmtree(running[name].root / "proc")
         (running[name].root / "running").unlink()
-    made = await rotation(running, directory)
+    made = await rotation(running)
     refusal = next(each for each in made.refusals if each.code == "not-running")
     assert refusal.what.startswith(f"corosync does not run on {', '.join(stopped)}, so the new key")
     assert refusal.next_step == "Start it (`corotui start`) first."
     with pytest.raises(RefusedError, match="does not run"):
-        await apply(made, Shells(running), directory, consents={Consent.QUORUM})
+        await running.apply(made, consents={Consent.QUORUM})
 
 
-async def test_every_node_has_to_answer(running: dict[str, Machine], directory: Directory) -> None:
+async def test_every_node_has_to_answer(running: Machines) -> None:
     silent = NodeUnreachableError("no answer", node="node3", stage="connect")
     shells = Shells({**running, "node3": silent})
     known = {name: facts(name) for name in ("node1", "node2")}
     with pytest.raises(NodeUnreachableError, match="no answer"):
-        await plan_key_rotation(shells, directory.read_cluster(), directory.read_conf(), known)
+        await plan_key_rotation(shells, CLUSTER, CONF, known)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
 from corotui.errors import WorkError
 from corotui.rollout.node.snapshot import take_snapshot
-from tests.support.fake_shell import FakeShell, Reply, Request
+from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 
 NAMES = ("sums", "missing", "key", "conf", "conf-stat", "processes", "service")
 
@@ -18,9 +16,7 @@ def answering(hung: str = "", conf: bytes = b"") -> FakeShell:
     bodies = dict.fromkeys(NAMES, "") | {"conf": conf.decode()}
 
     def answer(request: Request) -> Reply:
-        found = re.search(rb"corotui-[0-9a-f]{16}", request.stdin or b"")
-        assert found
-        mark = found[0].decode()
+        mark = mark_of(request.stdin)
         if hung:
             bodies[hung] = f"\n{mark} hung tool 5\n"
         return Reply(

@@ -11,13 +11,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node
-from corotui.directory import Directory
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts, Os
 from corotui.rollout.execute.run import plan_from_json, plan_to_json
-from corotui.rollout.execute.transaction import apply, recover
 from corotui.rollout.model import Plan, RolloutStatus
 from corotui.rollout.plan.planner import (
     choose_version,
@@ -41,8 +38,8 @@ from corotui.ssh.local import LocalShell
 from corotui.ssh.shell import Shell
 from tests.support.fake_shell import FakeShell, always
 from tests.support.next_release import FOLDER
-from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import facts
+from tests.support.rollout.fixtures import Machines, at
+from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
 from tests.support.rollout.voting_ring import KilledError, commands
 
 OLD, NEW = "3.1.7-1+deb12u2", "3.1.8-1"
@@ -180,32 +177,20 @@ def test_the_upstream_number_is_read(version: str, number: str) -> None:
     assert upstream_version(version) == number
 
 
-def debian(name: str) -> NodeFacts:
-    known = facts(name)
-    return NodeFacts(
-        node=name,
-        taken_at=1.0,
-        root=True,
-        os=Os(id="debian", package_tool="apt"),
-        service_manager=known.service_manager,
-        corosync=known.corosync,
-    )
+DEBIAN = {name: replace(each, os=Os(id="debian", package_tool="apt")) for name, each in FACTS.items()}
 
 
-async def plan(machines: dict[str, Machine], directory: Directory, *, target: str = NEW) -> Plan:
-    known = {name: debian(name) for name in machines}
-    situation = await take_situation(
-        Shells(dict(machines)), directory.read_cluster(), directory.read_conf(), known, list(machines)
-    )
+async def plan(machines: Machines, *, target: str = NEW) -> Plan:
+    situation = await take_situation(Shells(machines), CLUSTER, CONF, DEBIAN)
     return make_upgrade_plan(situation, {name: node(OLD, target) for name in machines}, target)
 
 
-async def test_series_that_do_not_talk_are_refused(running: dict[str, Machine], directory: Directory) -> None:
-    made = await plan(running, directory, target="2.4.6-1")
+async def test_series_that_do_not_talk_are_refused(running: Machines) -> None:
+    made = await plan(running, target="2.4.6-1")
     assert made.refusals[0].code == "series-apart"
     assert made.refusals[0].consent is None
     with pytest.raises(RefusedError, match=r"does not talk to 2\.4\.6-1"):
-        await apply(made, Shells(running), directory)
+        await running.apply(made)
 
 
 @pytest.fixture
@@ -225,23 +210,16 @@ def swapped(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     async def forget_kept(swap: PackageSwap, shell: Shell) -> None:
         done.append(f"{shell.node} forget")
 
-    for name, function in (
-        ("prepare", prepare),
-        ("install", install),
-        ("bring_back", bring_back),
-        ("forget_kept", forget_kept),
-    ):
-        monkeypatch.setattr(PackageSwap, name, function)
+    for function in (prepare, install, bring_back, forget_kept):
+        monkeypatch.setattr(PackageSwap, function.__name__, function)
     return done
 
 
-async def test_all_are_prepared_before_the_first_is_stopped(
-    running: dict[str, Machine], directory: Directory, swapped: list[str]
-) -> None:
-    made = await plan(running, directory)
+async def test_all_are_prepared_before_the_first_is_stopped(running: Machines, swapped: list[str]) -> None:
+    made = await plan(running)
     assert made.summary[0] == f"node1, node2, node3: corosync {OLD} becomes {NEW}, with corosync."
     assert "quorum kept: 2 of 3 votes" in made.summary[1]
-    outcome = await apply(made, Shells(running), directory)
+    outcome = await running.apply(made)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert sorted(swapped[:3]) == ["node1 prepare", "node2 prepare", "node3 prepare"]
     assert swapped[3:6] == [f"node1 {NEW}", f"node2 {NEW}", f"node3 {NEW}"]
@@ -249,22 +227,22 @@ async def test_all_are_prepared_before_the_first_is_stopped(
 
 
 async def test_a_node_that_cannot_be_prepared_leaves_all_as_they_are(
-    running: dict[str, Machine], directory: Directory, swapped: list[str], monkeypatch: pytest.MonkeyPatch
+    running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def prepare(swap: PackageSwap, shell: Shell) -> None:
         if shell.node == "node2":
             raise WorkError("the package manager would not install it", node="node2")
 
     monkeypatch.setattr(PackageSwap, "prepare", prepare)
-    made = await plan(running, directory)
+    made = await plan(running)
     with pytest.raises(WorkError, match="would not install it"):
-        await apply(made, Shells(running), directory)
+        await running.apply(made)
     assert sorted(swapped) == ["node1 forget", "node2 forget", "node3 forget"]
     assert all(not commands(machine) for machine in running.values())
 
 
 async def test_the_first_node_gets_its_old_package_again_if_it_does_not_start(
-    running: dict[str, Machine], directory: Directory, swapped: list[str], monkeypatch: pytest.MonkeyPatch
+    running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hindrance = running["node1"].root / "no-start"
 
@@ -277,7 +255,7 @@ async def test_the_first_node_gets_its_old_package_again_if_it_does_not_start(
 
     monkeypatch.setattr(PackageSwap, "install", install)
     monkeypatch.setattr(PackageSwap, "bring_back", bring_back)
-    outcome = await apply(await plan(running, directory), Shells(running), directory)
+    outcome = await running.apply(await plan(running))
     assert outcome.status is RolloutStatus.FAILED
     assert f"it has corosync {OLD} again and is in the ring" in outcome.problems["node1"]
     assert "node1 back" in swapped
@@ -286,7 +264,7 @@ async def test_the_first_node_gets_its_old_package_again_if_it_does_not_start(
 
 
 async def test_a_node_keeps_its_new_package_where_another_one_fails_meanwhile(
-    running: dict[str, Machine], directory: Directory, swapped: list[str], monkeypatch: pytest.MonkeyPatch
+    running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """node2 comes back and is needed: with its stop for the earlier package node1 would be alone."""
     original = PackageSwap.install
@@ -297,8 +275,8 @@ async def test_a_node_keeps_its_new_package_where_another_one_fails_meanwhile(
             (await running["node3"].run("systemctl stop corosync")).expect()
 
     monkeypatch.setattr(PackageSwap, "install", install)
-    made = replace(await plan(running, directory), ring_limit=0.5)
-    outcome = await apply(made, Shells(running), directory)
+    made = replace(await plan(running), ring_limit=0.5)
+    outcome = await running.apply(made)
     assert outcome.status is RolloutStatus.FAILED
     assert commands(running["node2"]) == ["stop corosync", "start corosync"]
     assert f"node2 {OLD}" not in swapped
@@ -308,11 +286,7 @@ async def test_a_node_keeps_its_new_package_where_another_one_fails_meanwhile(
 
 @pytest.mark.parametrize("undo", [False, True])
 async def test_recover_goes_on_with_an_upgrade_or_takes_it_back(
-    running: dict[str, Machine],
-    directory: Directory,
-    swapped: list[str],
-    undo: bool,
-    monkeypatch: pytest.MonkeyPatch,
+    running: Machines, swapped: list[str], undo: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     original = PackageSwap.install
 
@@ -323,33 +297,28 @@ async def test_recover_goes_on_with_an_upgrade_or_takes_it_back(
 
     monkeypatch.setattr(PackageSwap, "install", install)
     with pytest.raises((KilledError, BaseExceptionGroup)):
-        await apply(await plan(running, directory), Shells(running), directory)
+        await running.apply(await plan(running))
     assert not running["node2"].running
     monkeypatch.setattr(PackageSwap, "install", original)
     swapped.clear()
-    await recover(Shells(running), directory, undo=undo)
+    await running.recover(undo=undo)
     assert all(machine.running for machine in running.values())
     wanted = [f"node2 {NEW}", f"node3 {NEW}"] if not undo else [f"node2 {OLD}", f"node1 {OLD}"]
     assert [line for line in swapped if line.endswith((NEW, OLD))] == wanted
     assert sorted(swapped[-3:]) == ["node1 forget", "node2 forget", "node3 forget"]
 
 
-async def test_the_undo_of_an_upgrade_keeps_quorum(
-    running: dict[str, Machine], directory: Directory, swapped: list[str]
-) -> None:
+async def test_the_undo_of_an_upgrade_keeps_quorum(running: Machines, swapped: list[str]) -> None:
     """node2 does not come back with its earlier package, so that node1 must not be stopped for its own."""
     stop = StopRequest()
 
-    def at_second(event: Event) -> None:
-        if isinstance(event, StepChanged) and (event.step, event.node) == ("start", "node2"):
-            stop.request()
-
-    made = replace(await plan(running, directory), ring_limit=1.0)
-    outcome = await apply(made, Shells(running), directory, at_second, stop=stop)
+    at_second = at(stop.request, "start", node="node2")
+    made = replace(await plan(running), ring_limit=1.0)
+    outcome = await running.apply(made, at_second, stop=stop)
     assert outcome.next_step.endswith("`corotui recover --undo` goes back.")
-    (running["node2"].root / "no-start").touch()
+    running["node2"].write("no-start")
     with pytest.raises(ExceptionGroup) as caught:
-        await recover(Shells(running), directory, undo=True)
+        await running.recover(undo=True)
     said = {error.node: error.what for error in caught.value.exceptions if isinstance(error, WorkError)}
     assert said["node1"].startswith("corosync is not stopped there now: quorum lost: 1 of 2 votes")
     assert running["node1"].running
@@ -371,13 +340,8 @@ async def test_a_tool_that_cannot_put_packages_back_is_refused() -> None:
         await query_versions(suse, FakeShell(always(b""), "a"))
 
 
-async def test_packages_that_were_built_take_the_place_of_the_distributions(
-    running: dict[str, Machine], directory: Directory
-) -> None:
-    known = {name: debian(name) for name in running}
-    situation = await take_situation(
-        Shells(dict(running)), directory.read_cluster(), directory.read_conf(), known, list(running)
-    )
+async def test_packages_that_were_built_take_the_place_of_the_distributions(running: Machines) -> None:
+    situation = await take_situation(Shells(running), CLUSTER, CONF, DEBIAN)
     package = Package("corosync", "corotui-corosync", "3.1.9-0corotui1", "k", "c.deb", "0" * 64, 9, "k")
     there = {"corosync": InstalledPackage("corosync", OLD), "libcfg7": InstalledPackage("corosync", OLD)}
     installed = dict.fromkeys(running, there)

@@ -16,18 +16,19 @@ from hypothesis import strategies as st
 
 from corotui.cluster.commands import command
 from corotui.errors import AuthenticationError, NodeUnreachableError
-from corotui.ssh.commands import Command, CommandShell, display_text, kill_command, split_lines, wrap
+from corotui.ssh.commands import Command, CommandShell, Process, display_text, kill_command, split_lines, wrap
 from corotui.ssh.prompts import CachedPrompts, NonInteractive, Secret, SudoAnswer
 from tests.support.ssh.scripted_operator import Operator, text
 
 
-class Machine:
+class Machine(Process):
     """A process that says what a test gives, and keeps what is written to it. "BEGUN" and "PROMPT" are the sentinels.
 
     After each password it says the next of `answers`. It ends when all is said, unless it `hangs`.
     """
 
     def __init__(self, line: str, says: bytes, answers: Sequence[bytes], *, hangs: bool) -> None:
+        super().__init__(None, "out", "err")
         token = re.findall(r"corotui-[0-9a-f]{16}", line)[0].encode()
         self._marks = {b"BEGUN": token + b"-begun 4711 4700\n", b"PROMPT": token + b"-password"}
         self._output = token + b"-begun\nout"
@@ -44,10 +45,9 @@ class Machine:
             if piece:
                 self._pieces.put_nowait(piece)
 
-    async def read_err(self) -> bytes:
-        return b"" if self._pieces.empty() and not self._hangs else await self._pieces.get()
-
-    async def read_out(self) -> bytes:
+    async def read(self, stream: str) -> bytes:
+        if stream == self.stderr:
+            return b"" if self._pieces.empty() and not self._hangs else await self._pieces.get()
         output, self._output = self._output, b""
         return output
 

@@ -37,6 +37,11 @@ def prompts_for(operator: Operator, nodes: int, user: str = "eva") -> CachedProm
     return prompts
 
 
+async def sudo(prompts: CachedPrompts, node: str, wrong: Secret | None = None) -> str | None:
+    """The password that sudo gets for eva on a node."""
+    return text(await prompts.sudo_password(node, "eva", wrong=wrong))
+
+
 async def test_one_question_at_a_time() -> None:
     operator = Operator(passwords=["x"] * 5, sudo_passwords=["y"], passphrases=["z"])
     prompts = prompts_for(operator, 5)
@@ -64,35 +69,34 @@ async def test_an_accepted_host_key_is_asked_once_and_a_refused_one_again() -> N
 async def test_a_password_goes_to_no_node_that_the_question_did_not_name() -> None:
     operator = Operator(sudo_passwords=["one", "late"])
     prompts = prompts_for(operator, 2)
-    assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "one"
+    assert await sudo(prompts, "n1") == "one"
     prompts.register_sudo("n3", "eva")
-    assert text(await prompts.sudo_password("n2", "eva", wrong=None)) == "one"
-    assert text(await prompts.sudo_password("n3", "eva", wrong=None)) == "late"
+    assert await sudo(prompts, "n2") == "one"
+    assert await sudo(prompts, "n3") == "late"
     assert operator.asked == [("sudo", "n1", "eva", "n2"), ("sudo", "n3", "eva")]
 
 
 async def test_a_password_that_is_meant_for_one_node_stays_there() -> None:
     operator = Operator(sudo_passwords=["one", "two", "three"], shares_sudo=False)
     prompts = prompts_for(operator, 3)
-    assert [text(await prompts.sudo_password(f"n{n}", "eva", wrong=None)) for n in (1, 2, 3)] == ["one", "two", "three"]
-    assert [text(await prompts.sudo_password(f"n{n}", "eva", wrong=None)) for n in (1, 2, 3)] == ["one", "two", "three"]
+    assert [await sudo(prompts, node) for node in ("n1", "n2", "n3") * 2] == ["one", "two", "three"] * 2
     assert operator.asked == [("sudo", "n1", "eva", "n2", "n3"), ("sudo", "n2", "eva", "n3"), ("sudo", "n3", "eva")]
 
 
 async def test_another_machine_of_the_same_name_gets_no_earlier_password() -> None:
     prompts = prompts_for(Operator(sudo_passwords=["one", "two"]), 1)
-    assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "one"
+    assert await sudo(prompts, "n1") == "one"
     prompts.forget_sudo("n1")
     assert await prompts.sudo_password("n1", "eva", wrong=None, may_prompt=False) is None
-    assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "two"
+    assert await sudo(prompts, "n1") == "two"
 
 
 async def test_this_machine_shares_no_password_with_the_nodes() -> None:
     operator = Operator(sudo_passwords=["of this machine", "of the nodes"])
     prompts = prompts_for(operator, 2)
-    assert text(await prompts.sudo_password("here", "eva", wrong=None)) == "of this machine"
-    assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "of the nodes"
-    assert text(await prompts.sudo_password("here", "eva", wrong=None)) == "of this machine"
+    assert await sudo(prompts, "here") == "of this machine"
+    assert await sudo(prompts, "n1") == "of the nodes"
+    assert await sudo(prompts, "here") == "of this machine"
     assert operator.asked == [("sudo", "here", "eva"), ("sudo", "n1", "eva", "n2")]
 
 
@@ -103,9 +107,9 @@ async def test_nodes_with_other_sudo_passwords_do_not_disturb_each_other() -> No
     assert one is not None
     prompts.sudo_accepted("n1", "eva", one)
     assert await prompts.sudo_password("n2", "eva", wrong=None) is one
-    assert text(await prompts.sudo_password("n2", "eva", wrong=one)) == "two"
-    assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "one"
-    assert text(await prompts.sudo_password("n2", "eva", wrong=None)) == "two"
+    assert await sudo(prompts, "n2", one) == "two"
+    assert await sudo(prompts, "n1") == "one"
+    assert await sudo(prompts, "n2") == "two"
     assert operator.asked == [("sudo", "n1", "eva", "n2"), ("sudo", "n2", "eva")]
 
 
@@ -232,7 +236,7 @@ async def test_nodes_are_registered_when_their_user_is_known(tmp_path: Path) -> 
     }.items():
         with pytest.raises(NodeUnreachableError):
             await connector.connect(Node(name, "127.0.0.1", options), None, ignore_event, lambda _: None)
-    await prompts.sudo_password("n1", "eva", wrong=None)
+    await sudo(prompts, "n1")
     assert operator.asked == [("sudo", "n1", "eva", "n2")]
 
 
@@ -240,4 +244,4 @@ async def test_a_no_is_no_answer_and_is_asked_again() -> None:
     operator = Operator(sudo_passwords=[None, "yes"])
     prompts = CachedPrompts(operator)
     assert await prompts.sudo_password("n1", "eva", wrong=None) is None
-    assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "yes"
+    assert await sudo(prompts, "n1") == "yes"

@@ -62,8 +62,6 @@ class LintContext:
     """The file as that release's map of keys."""
     environment: Environment
     """What is known of the machines."""
-    sections: tuple[Section, ...]
-    """All sections, the root included, in the order of the file."""
     options: tuple[PlacedOption, ...]
     """All options, in the order of their sections."""
     nodes: tuple[ConfNode, ...]
@@ -87,23 +85,21 @@ class LintContext:
 
     def sections_at(self, path: str) -> list[Section]:
         """Sections of that path."""
-        return [section for section in self.sections if section.path == path]
+        return self.document.sections(path)
 
 
 def build_context(document: Document, release: Version, environment: Environment) -> LintContext:
     """Computes the context of a file."""
     cmap, nodes = document.cmap(release), conf_nodes(document)
-    sections = tuple(document.root.walk())
     links = conf_links(cmap, release)
     return LintContext(
         document=document,
         release=release,
         cmap=cmap,
         environment=environment,
-        sections=sections,
         options=tuple(
             PlacedOption(section, line, child_path(section.path, line.key))
-            for section in sections
+            for section in document.root.walk()
             for line in section.options
         ),
         nodes=nodes,

@@ -24,9 +24,9 @@ _FREE = ("logging.logging_daemon", "resources", "uidgid", "totem.interface.membe
 
 def lint_names(context: LintContext) -> Iterator[Diagnostic]:
     """Options and sections that no release reads, or only other releases, and options that are set twice."""
-    release = context.release
-    ignored = {section.path for section in context.sections if not options.is_section_known(section.path, release)}
-    for section in context.sections:
+    release, sections = context.release, list(context.document.root.walk())
+    ignored = {section.path for section in sections if not options.is_section_known(section.path, release)}
+    for section in sections:
         is_top = section.path.rpartition(".")[0] not in ignored
         if section.path in ignored and is_top and not section.path.startswith(_FREE[:2]) and not section.head.problem:
             yield _section(context, section)

@@ -233,20 +233,10 @@ def similar_names(name: str) -> tuple[str, ...]:
     return tuple(difflib.get_close_matches(name.lower().rpartition(".")[2], names, 3, 0.7))
 
 
+@lru_cache(maxsize=4096)
 def is_section_known(path: str, release: Version) -> bool:
     """Whether that release reads anything in a section of that path or below it."""
-    return path in _known_sections(release)
-
-
-@cache
-def _known_sections(release: Version) -> frozenset[str]:
-    out = {""}
-    for option in ALL:
-        path = option.section if option.is_known(release) else ""
-        while path:
-            out.add(path)
-            path = path.rpartition(".")[0]
-    return frozenset(out)
+    return not path or any(f"{option.section}.".startswith(f"{path}.") and option.is_known(release) for option in ALL)
 
 
 def explain(option: Option, release: Version) -> tuple[str, ...]:

@@ -6,11 +6,12 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from ipaddress import ip_address
 from itertools import count
 
+from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import DEFAULT_RELEASE, QNETD_PORT
 from corotui.conf.effects import new_ring_port
+from corotui.conf.host import parse_address
 from corotui.conf.summary import ConfSummary
 from corotui.facts.interface_stack import default_interface, stack_of
 from corotui.facts.model import IpAddress, NodeFacts
@@ -217,7 +218,7 @@ def configured_qnetd(conf: ConfSummary) -> QnetdServer | None:
     port = conf.cmap.get("quorum.device.net.port", "")
     if conf.cmap.get("quorum.device.model") != "net" or not re.fullmatch(r"[\w.:-]{1,253}", host):
         return None
-    return QnetdServer(host, int(port) if re.fullmatch(r"[0-9]{1,5}", port) else QNETD_PORT)
+    return QnetdServer(host, parse_integer(port, "u16") or QNETD_PORT)
 
 
 def node_of(name: str, addresses: Mapping[int, str], facts: Mapping[str, NodeFacts]) -> str:
@@ -238,14 +239,11 @@ def _resolve(written: str, node: str, facts: Mapping[str, NodeFacts]) -> IpAddre
     """The address that a written one means to the node itself, which is what corosync binds to."""
     answers = facts[node].resolves.get(written, ())
     own = _addresses(facts[node])
-    return _literal(written) or next((answer for answer in answers if answer in own), None) or next(iter(answers), None)
-
-
-def _literal(text: str) -> IpAddress | None:
-    try:
-        return ip_address(text)
-    except ValueError:
-        return None
+    return (
+        parse_address(written)
+        or next((answer for answer in answers if answer in own), None)
+        or next(iter(answers), None)
+    )
 
 
 def _addresses(facts: NodeFacts) -> set[IpAddress]:
@@ -264,7 +262,7 @@ def _endpoint(node: str, ip: IpAddress, facts: NodeFacts) -> Endpoint:
 
 def _bound_networks(conf: ConfSummary, proposals: Sequence[LinkProposal]) -> Iterator[tuple[int, LinkProposal]]:
     for link in conf.ports:
-        bound = _literal(conf.cmap.get(f"totem.interface.{link}.bindnetaddr", ""))
+        bound = parse_address(conf.cmap.get(f"totem.interface.{link}.bindnetaddr", ""))
         for proposal in proposals:
             if bound is not None and bound in proposal.network:
                 yield link, proposal

@@ -27,10 +27,11 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import permutations
 from typing import NamedTuple
 
 from corotui.cluster.events import EventSink, ProgressState, StepChanged, ignore_event
-from corotui.cluster.text import lines_of, one_line
+from corotui.cluster.text import one_line
 from corotui.errors import CommandError, CorotuiError, WorkError
 from corotui.network.model import Endpoint
 from corotui.network.probing.observations import (
@@ -356,10 +357,8 @@ def _ends(paths: Sequence[ProbePath], answers: dict[str, NodeAnswer]) -> Iterato
 def _pairs(paths: Sequence[ProbePath], answers: dict[str, NodeAnswer]) -> Iterator[PairObservation]:
     for number, path in enumerate(paths):
         present = [at for at, end in enumerate(path.ends) if answers[end.node].end(number)[0] is EndState.BOUND]
-        for one in present:
-            for other in present:
-                if one != other:
-                    yield _pair(path, number, one, other, answers)
+        for one, other in permutations(present, 2):
+            yield _pair(path, number, one, other, answers)
 
 
 def _pair(path: ProbePath, number: int, one: int, other: int, answers: dict[str, NodeAnswer]) -> PairObservation:
@@ -445,10 +444,5 @@ async def try_full_size(shell: Shell, trials: Sequence[SizeTrial]) -> Mapping[st
     Raises what `Shell.run` raises.
     """
     words = [word for trial in trials for word in (trial.address, str(trial.port), str(trial.size))]
-    answers = (line.split(" ") for line in lines_of((await _SCRIPT.run(shell, *words)).text))
-    known = {trial.address for trial in trials}
-    return {
-        answer[0]: answer[1] == "all"
-        for answer in answers
-        if len(answer) == 2 and answer[0] in known and answer[1] in ("all", "small")
-    }
+    answers = dict(re.findall(r"(?m)^(\S+) (all|small)$", (await _SCRIPT.run(shell, *words)).text))
+    return {trial.address: answers[trial.address] == "all" for trial in trials if trial.address in answers}

@@ -30,11 +30,12 @@ from corotui.ring.history.store import (
     history_path,
     ring_of,
     unrecorded,
+    unseen,
 )
 from corotui.ring.membership import merge_views
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_of
 from corotui.ssh.shell import Shell
 
 LONGEST = 7 * 24 * 3600
@@ -65,15 +66,10 @@ async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[Log
         age = min(LONGEST, int(time.time() - since) + 1)
         sections = await _SCRIPT.run(shell, str(1000 * age), purpose=Purpose.POLL)
         journal = sections.get("journal", MISSING_SECTION)
-        ahead = seconds_ahead(sections.get("clock", MISSING_SECTION).text)
+        ahead = seconds_ahead(text_of(sections, "clock"))
         return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_whole else None
 
-    results = await on_nodes(shells, ask)
-    return {
-        node: lines
-        for node, lines in results.by_node.items()
-        if not isinstance(lines, CorotuiError) and lines is not None
-    }
+    return {node: lines for node, lines in (await on_nodes(shells, ask)).ok.items() if lines is not None}
 
 
 def seconds_ahead(said: str) -> float:
@@ -115,28 +111,23 @@ def replay(
     views = {view.name: replace(view, reachable=view.name in journals, hung=False) for view in before.nodes}
     seen = {view.node_id: view.name for view in before.nodes if view.node_id is not None}
     names = {**expected.names, **seen}
-    news = (line for each in journals.values() for line in each if _is_news(views.get(line.node), line))
-    lines = sorted(news, key=lambda line: line.at)
+    logged = (line for each in journals.values() for line in each if line.node in views)
+    lines = sorted((line for line in logged if views[line.node].taken_at < line.at < until), key=lambda line: line.at)
     tracker = ChangeTracker()
     ring = merge_views(tuple(views.values()), expected)
     tracker.update(ring, 0.0)
     events: list[RingEvent] = []
-    for group in _groups([line for line in lines if line.at < until][-_MOST_LINES:]):
+    for group in _groups(lines[-_MOST_LINES:]):
         for line in group:
             views[line.node] = _after(views[line.node], line.text, names)
         ring = merge_views(tuple(views.values()), expected)
         events += tracker.update(ring, group[0].at)
     return tuple(
-        replace(event, detail=", ".join(filter(None, (event.detail, FROM_JOURNALS))))
+        unseen(event, FROM_JOURNALS)
         for event in events
         # A node without a journal counts as unreachable here, which does not mean that it was.
         if event.node in journals or _UNREACHABLE not in event.text
     ), ring
-
-
-def _is_news(view: NodeView | None, line: LoggedLine) -> bool:
-    """Whether a line was written after the answer of its node from which `view` was made."""
-    return view is not None and line.at > view.taken_at
 
 
 def _groups(lines: Iterable[LoggedLine]) -> Iterator[list[LoggedLine]]:

@@ -14,7 +14,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from itertools import pairwise
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Final
 
 from corotui.cluster.events import EventSink, ignore_event
@@ -165,9 +164,9 @@ def changes_in_gap(before: Ring, after: Ring, at: float) -> tuple[RingEvent, ...
     return tuple(map(unseen, tracker.update(after, at)))
 
 
-def unseen(event: RingEvent) -> RingEvent:
-    """Returns the event with the mark UNSEEN."""
-    return replace(event, detail=", ".join(filter(None, (event.detail, UNSEEN))))
+def unseen(event: RingEvent, mark: str = UNSEEN) -> RingEvent:
+    """Returns the event with a mark which says that no watch saw it."""
+    return replace(event, detail=", ".join(filter(None, (event.detail, mark))))
 
 
 def gaps(watched: Sequence[Watched], since: float, now: float) -> Iterator[Gap]:
@@ -251,9 +250,7 @@ class RingHistory:
     def __enter__(self) -> RingHistory:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def close(self) -> None:
@@ -299,7 +296,7 @@ class RingHistory:
     def _insert_events(self, events: Iterable[RingEvent]) -> None:
         self._database.executemany(
             "INSERT INTO event (at, severity, node, text, detail) VALUES (?, ?, ?, ?, ?)",
-            [(event.at, event.severity.value, event.node, event.text, event.detail) for event in events],
+            [(event.at, event.severity, event.node, event.text, event.detail) for event in events],
         )
 
     def keep_small(self, now: float) -> None:
@@ -361,18 +358,6 @@ class RingHistory:
         query = "SELECT max(at) FROM event WHERE at < ?" if back else "SELECT min(at) FROM event WHERE at > ?"
         found: float | None = self._database.execute(query, (at,)).fetchone()[0]
         return found
-
-    def gravest_changes(self, since: float, step: float, count: int) -> dict[int, Severity]:
-        """Returns the gravest severity of each interval that has events, by its number from 0."""
-        order = (Severity.INFO, Severity.WARNING, Severity.ERROR)
-        words = " ".join(order)
-        rows = self._database.execute(
-            "SELECT CAST((at - ?) / ? AS INTEGER), max(instr(?, severity)) FROM event"
-            " WHERE at >= ? AND at < ? GROUP BY 1",
-            (since, step, words, since, since + step * count),
-        )
-        by_place = {words.index(severity) + 1: severity for severity in order}
-        return {cell: by_place[place] for cell, place in rows if place in by_place}
 
     def watched(self, since: float, until: float) -> tuple[Watched, ...]:
         """Returns the watched times between two moments, oldest first, with one more before and one after these."""
@@ -512,7 +497,8 @@ def time_line(history: RingHistory, at: float, now: float) -> TimeLine:
     watched = history.watched(began, began + _SPAN)
     unseen = list(gaps(watched, 0, now))
     first = watched[0].began if watched else now
-    gravest = history.gravest_changes(began, step, CELLS)
+    gravest_last = sorted(history.events(began, began + _SPAN), key=lambda event: -event.severity.rank)
+    gravest = {int((event.at - began) / step): event.severity for event in gravest_last}
 
     def mark(cell: int) -> Severity | None:
         middle = began + (cell + 0.5) * step

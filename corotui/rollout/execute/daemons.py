@@ -7,7 +7,6 @@ What happens on one node is in `node/service.py`.
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
@@ -29,7 +28,7 @@ from corotui.rollout.model import STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
 from corotui.ssh import file_scripts
-from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
+from corotui.ssh.fanout import NodeResults, Shells, StopRequest, attempts, on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
@@ -231,7 +230,10 @@ async def wait_for_ring(
             problem = problems.get(view.name, "")
             if reported.get(view.name) != problem:
                 reported[view.name] = problem
-                report(_node_step(view, problem))
+                ring = f"ring {view.ring_id}, " if view.ring_id else ""  # 1.4 without a quorum provider reports none
+                state = ProgressState.WAITING if problem else ProgressState.DONE
+                detail = problem or f"{ring}{len(view.members)} members"
+                report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
         is_whole = current.healthy or (is_part and not problems)
         is_end = is_whole or stop.requested or time.monotonic() >= deadline
         state = ProgressState.DONE if is_whole else ProgressState.FAILED if is_end else ProgressState.WAITING
@@ -257,12 +259,6 @@ async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool
     return current
 
 
-def _node_step(view: NodeView, problem: str) -> StepChanged:
-    ring = f"ring {view.ring_id}, " if view.ring_id else ""  # 1.4 without a quorum provider reports none
-    state = ProgressState.WAITING if problem else ProgressState.DONE
-    return StepChanged(step=RING, state=state, node=view.name, detail=problem or f"{ring}{len(view.members)} members")
-
-
 _PAUSE = 0.5  # seconds between two looks at a daemon's values
 
 
@@ -286,10 +282,10 @@ async def start_daemons(run: RolloutRun) -> NodeResults[str]:
 
 async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     if reloads := [node for node in nodes if node.service_action is ServiceAction.RELOAD]:
-        results = await _reload(run, START, reloads, reloads, partial(_confirm_reload, run))
+        results = await _reload(run, START, [node.name for node in reloads], reloads, partial(_confirm_reload, run))
         if results.failed:
             return results
-    finished = await _still_finished(run, nodes)
+    finished = await _still_finished(run)
     left = [node for node in nodes if node.name not in finished or node.service_action is ServiceAction.STOP]
     rolling = [node for node in left if node in run.plan.rolling_nodes]
     at_once = [node for node in left if node not in rolling and node not in reloads]
@@ -363,12 +359,12 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
     return done
 
 
-async def _still_finished(run: RolloutRun, nodes: Iterable[NodePlan]) -> frozenset[str]:
+async def _still_finished(run: RolloutRun) -> frozenset[str]:
     """Returns the nodes that an interrupted attempt finished, and whose corosync runs on the new values now.
 
     They are not stopped again, since they may have formed a ring.
     """
-    finished = run.finished_nodes(START) & {node.name for node in nodes}
+    finished = run.finished_nodes(START)
     if not finished:
         return finished
     return finished & {view.name for view in (await ask_ring(run)).nodes if _runs_on_new_values(run, view)}
@@ -394,7 +390,7 @@ def _runs_on_new_values(run: RolloutRun, view: NodeView) -> bool:
 
 
 async def _reload(
-    run: RolloutRun, step: str, asked: Sequence[NodePlan], nodes: Sequence[NodePlan], confirm: NodeOperation
+    run: RolloutRun, step: str, asked: Sequence[str], nodes: Sequence[NodePlan], confirm: NodeOperation
 ) -> NodeResults[str]:
     """Reloads the ring by `corosync-cfgtool -R` on one of the nodes `asked`, then has all `nodes` confirm it.
 
@@ -402,7 +398,7 @@ async def _reload(
     """
     run.report_step(step, ProgressState.RUNNING, [node.name for node in nodes], limit=service.RELOAD_LIMIT)
     if error := await _reload_on_one(run, asked):
-        name = error.node or asked[0].name
+        name = error.node or asked[0]
         run.report_step(step, ProgressState.FAILED, [name], error.what)
         return NodeResults({name: error})
     results = await run.run_part_on_nodes(step, nodes, confirm, limit=service.RELOAD_LIMIT)
@@ -412,12 +408,12 @@ async def _reload(
     return results
 
 
-async def _reload_on_one(run: RolloutRun, nodes: Sequence[NodePlan]) -> CorotuiError | None:
+async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError | None:
     """Has the first node that can be reached reload the whole ring. Returns None, or why that failed."""
     failure: CorotuiError | None = None
-    for node in nodes:
+    for name in names:
         try:
-            await service.reload(await run.shell(node.name))
+            await service.reload(await run.shell(name))
         except NodeUnreachableError as error:
             failure = error
         except CorotuiError as error:
@@ -438,8 +434,7 @@ async def wait_until_applied(run: RolloutRun, node: NodePlan, shell: Shell, conf
 
     Raises WorkError with the settings that it has not taken over, or with its reason for refusing the file.
     """
-    deadline = time.monotonic() + service.RELOAD_LIMIT
-    while True:
+    async for _ in attempts(service.RELOAD_LIMIT, _PAUSE):
         report = await ring_query.fetch_report(shell)
         if reason := report.cmap.get("config.reload_error_message"):
             raise WorkError(f"corosync refuses its new configuration ({reason})", node=node.name, changed="")
@@ -449,14 +444,12 @@ async def wait_until_applied(run: RolloutRun, node: NodePlan, shell: Shell, conf
         if not settings:
             run.has_outdated_pings |= has_outdated_pings(report.cmap)
             return
-        if time.monotonic() > deadline:
-            raise WorkError(
-                f"corosync has not taken over {', '.join(settings[:5])} by the reload",
-                node=node.name,
-                changed="",
-                next_step="Restart corosync there.",
-            )
-        await asyncio.sleep(_PAUSE)
+    raise WorkError(
+        f"corosync has not taken over {', '.join(settings[:5])} by the reload",
+        node=node.name,
+        changed="",
+        next_step="Restart corosync there.",
+    )
 
 
 async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResults[str]:
@@ -476,7 +469,7 @@ async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResu
     results = dict((await _restore_at_once(run, [node for node in nodes if node not in in_ring])).by_node)
     if in_ring:
         current = await ask_ring(run)
-        asked = [plan.node(view.name) for view in current.nodes if view.answers and view.name in current.members]
+        asked = [view.name for view in current.nodes if view.answers and view.name in current.members]
         if not plan.rolling_nodes:
             back = await _reload_earlier(run, in_ring, asked)
         elif await _keeps_later_version(run, asked):
@@ -524,7 +517,7 @@ async def _restore_and_rejoin(
     return await _restart_and_rejoin(run, joined or current, node, shell)
 
 
-async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], asked: Sequence[NodePlan]) -> NodeResults[str]:
+async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], asked: Sequence[str]) -> NodeResults[str]:
     """Reloads the earlier files by one of the nodes `asked`, and waits until each daemon holds their values.
 
     A daemon that has ended or is out of the ring restarts: it does not hear of the reload. That happens after a change
@@ -533,7 +526,7 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], asked: Seq
 
     async def confirm(node: NodePlan, shell: Shell) -> str:
         state = await snapshot.take_snapshot(shell, key_path=run.plan.key_path)
-        if not state.running or node.name not in [each.name for each in asked]:
+        if not state.running or node.name not in asked:
             return await service.change(node, shell)
         await wait_until_applied(run, node, shell, state.conf or b"")
         await service.set_boot(node, shell)
@@ -542,7 +535,7 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], asked: Seq
     return await _reload(run, UNDO, asked, list(map(run.plan.undoing, nodes)), confirm)
 
 
-async def _keeps_later_version(run: RolloutRun, asked: Sequence[NodePlan]) -> bool:
+async def _keeps_later_version(run: RolloutRun, asked: Sequence[str]) -> bool:
     """Whether a daemon still holds a higher config_version than its file has, even after a reload.
 
     Then a node that starts with the earlier file ends at once, with "Received config version (2) is different than my
@@ -555,7 +548,7 @@ async def _keeps_later_version(run: RolloutRun, asked: Sequence[NodePlan]) -> bo
         held = state.cmap.get("totem.config_version", "") if state.running else ""
         return held.isdecimal() and int(held) > (config_version(parse(state.conf or b"")) or 0)
 
-    return any((await on_each([node.name for node in run.plan.nodes], keeps)).ok.values())
+    return any((await on_each(run.plan.names, keeps)).ok.values())
 
 
 async def prepare_packages(run: RolloutRun) -> NodeResults[str]:
@@ -575,10 +568,9 @@ async def prepare_packages(run: RolloutRun) -> NodeResults[str]:
 
 async def forget_packages(run: RolloutRun, names: Collection[str]) -> None:
     """Removes the packages that were kept for an undo, on the named nodes that answer."""
+    swaps = {node.name: node.packages for node in run.plan.nodes if node.packages is not None and node.name in names}
 
-    async def forget(node: NodePlan, shell: Shell) -> None:
-        if node.packages is not None:
-            await node.packages.forget_kept(shell)
+    async def forget(name: str) -> None:
+        await swaps[name].forget_kept(await run.shell(name))
 
-    nodes = [node for node in run.plan.nodes if node.packages is not None and node.name in names]
-    await run.run_on_nodes_quietly(nodes, forget)
+    await on_each(swaps, forget)

@@ -13,9 +13,9 @@ from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.messages.start_reasons import causal_lines, is_taken_over
 from corotui.rollout.execute.proxmox import publish, publish_earlier
-from corotui.rollout.execute.run import ConfigTest, RolloutRun
+from corotui.rollout.execute.run import RolloutRun, read_sums
 from corotui.rollout.history.journal import COMMIT, STAGE, TEST
-from corotui.rollout.model import STARTS, ConfAction, KeyAction, NodePlan, ServiceAction
+from corotui.rollout.model import ABSENT, STARTS, KeyAction, NodePlan, ServiceAction
 from corotui.rollout.node import service
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults
@@ -98,46 +98,45 @@ corosync prints is on stderr. A test that fails runs again with logging to stder
 hides the reason."""
 
 
-async def stage_conf(shell: Shell, node: NodePlan, conf: bytes, key_path: str, file_id: str) -> ConfigTest | None:
+async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell) -> str | RefusedError:
     """Stages the configuration on a node if its plan says so, and has corosync test it, with the staged key if any.
 
-    Returns None where this corosync has no test. Raises what `Shell.run` raises,
-    and CommandError if the file could not be written.
+    Returns a remark on the test, or the refusal with corosync's own messages. Raises what `Shell.run` raises, and
+    CommandError if the file could not be written.
     """
-    is_written = node.conf_action is ConfAction.WRITE
-    gets_key = node.key_action in (KeyAction.CREATE, KeyAction.COPY)
     owner, how = node.conf_owner, ""
     if node.release is not None and node.release.has_config_test:
         how = "variable" if node.release.major == 2 else "option"
     try:
         result = await _STAGE.run(
             shell,
-            file_id,
+            run.file_id,
             CONF_PATH,
-            f"{owner.uid}:{owner.gid}" if is_written else "",
+            f"{owner.uid}:{owner.gid}" if node.gets_conf else "",
             f"{owner.mode:04o}",
-            file_scripts.staged_path(key_path, file_id) if gets_key else "",
+            run.staged_path(run.plan.key_path) if node.gets_key else "",
             how,
             node.program,
             str(_TEST_LIMIT),
             timeout=file_scripts.TIMEOUT + 2 * _TEST_LIMIT,
-            data=base64.encodebytes(conf) if is_written else b"",
+            data=base64.encodebytes(run.plan.conf) if node.gets_conf else b"",
         )
     except CommandTimeoutError as error:
         if error.command != node.program:
             raise
         raise CommandTimeoutError(node=shell.node, command=f"{node.program} -t", seconds=error.seconds) from None
     code = re.search(r"^test ([0-9]{1,3})$", result.expect().text, re.MULTILINE)
-    output, _, logged = result.error_text.partition(f"{_AGAIN}\n")
-    return None if code is None else ConfigTest(int(code[1]), output, logged)
-
-
-def parse_leftovers(output: str) -> tuple[str, ...]:
-    """Parses lines "left PATH": the files that were removed."""
-    return tuple(line.partition(" ")[2] for line in lines_of(output) if line.startswith("left "))
-
-
-_NEW_KEY = (KeyAction.CREATE, KeyAction.COPY)
+    if code is None:
+        return f"corosync {node.version} has no test"
+    if code[1] == "0":
+        return ""
+    with_real_name = re.sub(rf"\.corotui-(new|test)-{run.file_id}", "", result.error_text)
+    said, _, logged = with_real_name.partition(f"{_AGAIN}\n")
+    lines = causal_lines(lines_of(said)) or causal_lines(lines_of(logged))
+    why = "; ".join(excerpt(line.strip(), 400) for line in lines) or "it gave no reason"
+    return RefusedError(
+        f"corosync refuses the configuration there (`corosync -t` returned {code[1]}): {why}", node=node.name
+    )
 
 
 _TEST_LIMIT = 60
@@ -154,7 +153,7 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
     async def prepare(node: NodePlan, shell: Shell) -> str:
         directories = () if node.is_noop else node.missing_directories
         result = await PREPARE.run(shell, run.file_id, CONF_PATH, plan.key_path, "in", *directories)
-        if left := ", ".join(parse_leftovers(result.expect().text)):
+        if left := ", ".join(re.findall(r"(?m)^left (.*)", result.expect().text)):
             run.note(f"Removed what an interrupted rollout left there: {left}.", node.name)
         return ""
 
@@ -166,16 +165,17 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
             path = run.staged_path(path)
         secret = await file_scripts.fetch_key(shell, path)
         run.plan = replace(plan, key_sha256_after=file_scripts.sha256_of(secret))
+        run.journal.update_plan(run.run_id, run.to_json())
         return "the key"
 
     async def stage_node(node: NodePlan, shell: Shell) -> str:
         if node.key_action is KeyAction.COPY:
-            await file_scripts.stage_key(shell, plan.key_path, run.file_id, secret)
-        run.tests[node.name] = await stage_conf(shell, node, plan.conf, plan.key_path, run.file_id)
+            await shell.put(run.staged_path(plan.key_path), secret, mode=0o400)
+        run.tests[node.name] = await _stage_conf(run, node, shell)
         return ""
 
     results = await run.run_part_on_nodes(STAGE, plan.nodes, prepare)
-    if not results.failed and any(node.key_action in _NEW_KEY for node in plan.nodes):
+    if not results.failed and any(node.gets_key for node in plan.nodes):
         results = await run.run_part_on_nodes(STAGE, [plan.node(plan.key_source)], obtain_key)
     if results.failed:
         run.report_step(STAGE, ProgressState.FAILED)
@@ -194,14 +194,12 @@ async def unstage(run: RolloutRun) -> None:
 
     Before the commit, this also removes the directories that were made. After it, a daemon may need them.
     """
-    plan = run.plan
 
-    async def unstage_node(node: NodePlan, shell: Shell) -> str:
-        made = () if run.commit_began else plan.made_paths(node)
-        await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, plan.key_path, "in", *made, timeout=15)
-        return ""
+    async def unstage_node(node: NodePlan, shell: Shell) -> None:
+        made = () if run.commit_began else run.plan.made_paths(node)
+        await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, run.plan.key_path, "in", *made, timeout=15)
 
-    await run.run_on_nodes_quietly(plan.nodes, unstage_node)
+    await run.run_on_nodes_quietly(run.plan.nodes, unstage_node)
 
 
 async def run_config_test(run: RolloutRun) -> NodeResults[str]:
@@ -212,25 +210,28 @@ async def run_config_test(run: RolloutRun) -> NodeResults[str]:
 
     async def judge(node: NodePlan, _: Shell) -> str:
         test = run.tests[node.name]
-        if test is None:
-            return f"corosync {node.version} has no test"
-        if test.exit_code == 0:
-            return ""
-        why = "; ".join(_reasons(test, run.file_id)) or "it gave no reason"
-        raise RefusedError(
-            f"corosync refuses the configuration there (`corosync -t` returned {test.exit_code}): {why}", node=node.name
-        )
+        if isinstance(test, RefusedError):
+            raise test
+        return test
 
     return await run.run_on_nodes(TEST, _tested_nodes(run), judge)
 
 
-def _reasons(test: ConfigTest, file_id: str) -> tuple[str, ...]:
-    """Returns the lines with corosync's reasons, with the real name of the file."""
-    said, logged = test.output, test.logged
-    for suffix in (file_scripts.candidate_path("", file_id), file_scripts.staged_path("", file_id)):
-        said, logged = said.replace(suffix, ""), logged.replace(suffix, "")
-    lines = causal_lines(lines_of(said)) or causal_lines(lines_of(logged))
-    return tuple(excerpt(line.strip(), 400) for line in lines)
+async def check_unchanged(run: RolloutRun) -> NodeResults[str]:
+    """Returns a RefusedError for each node where a file has changed since the plan was made."""
+
+    async def check(node: NodePlan, shell: Shell) -> str:
+        now = await read_sums(shell, CONF_PATH, run.plan.key_path)
+        for file in run.plan.files(node):
+            if now.get(file.path, ABSENT) != file.before:
+                raise RefusedError(
+                    f"{file.path} was changed by somebody else since the plan was made",
+                    node=node.name,
+                    next_step="Look again with `corotui plan`, then apply again.",
+                )
+        return ""
+
+    return await run.run_on_nodes_quietly(run.plan.nodes, check)
 
 
 async def commit(run: RolloutRun) -> NodeResults[str]:
@@ -273,12 +274,10 @@ async def restore_files(run: RolloutRun) -> NodeResults[str]:
 
 async def remove_previous_keys(run: RolloutRun) -> None:
     """Removes the old keys that the commit kept. A node where that fails keeps its old key."""
-
-    async def remove_from_node(node: NodePlan, shell: Shell) -> str:
-        await file_scripts.DROP_PREVIOUS.run(shell, run.file_id, run.plan.key_path, timeout=15)
-        return ""
-
-    await run.run_on_nodes_quietly([node for node in run.plan.nodes if node.key_action in _NEW_KEY], remove_from_node)
+    await run.run_on_nodes_quietly(
+        [node for node in run.plan.nodes if node.gets_key],
+        lambda _, shell: file_scripts.DROP_PREVIOUS.run(shell, run.file_id, run.plan.key_path, timeout=15),
+    )
 
 
 async def untaken_reloads(run: RolloutRun) -> NodeResults[str]:

@@ -6,23 +6,19 @@ or written, unless its own has a higher config_version; the node that wrote it r
 
 from __future__ import annotations
 
-import asyncio
-import hashlib
-import time
-
 from corotui.cluster.commands import command
 from corotui.cluster.events import ProgressState
 from corotui.conf import edit
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, WorkError
-from corotui.rollout.execute.run import RolloutRun, read_sums
+from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.journal import COMMIT, UNDO
-from corotui.rollout.model import ABSENT, NodePlan
+from corotui.rollout.model import NodePlan
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.rollout.plan.refusals import PVE_CONF
 from corotui.ssh import file_scripts
-from corotui.ssh.fanout import NodeResults
+from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.file_scripts import PREAMBLE
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
@@ -103,12 +99,11 @@ async def publish_earlier(run: RolloutRun) -> NodeResults[str]:
     it gets the same bytes directly, as pvecm(1) has it done by hand. If no node takes the file, every changed node has
     an error.
     """
-    publisher = run.plan.node(run.plan.publisher)
     # The file that comes back is neither the earlier nor the new one, so `recover` has to know of the undo.
     run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
     try:
-        restored = await _earlier_file(run, publisher)
-        digest = hashlib.sha256(restored).hexdigest()
+        restored = await _earlier_file(run)
+        digest = file_scripts.sha256_of(restored)
         await _publish_anywhere(run, restored, digest)
     except CorotuiError as error:
         # No node has its earlier file back, so no daemon may restart: it would read the present file.
@@ -116,7 +111,7 @@ async def publish_earlier(run: RolloutRun) -> NodeResults[str]:
         return NodeResults({node.name: WorkError(what, node=node.name, changed="") for node in run.changed_nodes})
 
     async def bring_back(node: NodePlan, shell: Shell) -> str:
-        present = (await read_sums(run.plan, shell)).get(CONF_PATH)
+        present = await read_sum(shell, CONF_PATH)
         is_running = (await take_snapshot(shell, key_path=run.plan.key_path)).running > 0
         if present != digest and not is_running:
             if present not in (run.plan.conf_sha256, node.conf_sha256_before):
@@ -132,38 +127,32 @@ async def publish_earlier(run: RolloutRun) -> NodeResults[str]:
 
 async def _publish_anywhere(run: RolloutRun, restored: bytes, digest: str) -> None:
     """Replaces the file on the first node that takes it, the publisher before the others. Raises why none did."""
-    publisher, failure = run.plan.node(run.plan.publisher), None
-    for node in sorted(run.plan.nodes, key=lambda node: node is not publisher):
+    for name in dict.fromkeys((run.plan.publisher, *run.plan.names)):
         try:
-            shell = await run.shell(node.name)
-            if await _sum_of_pve_conf(run, shell) != digest:
+            shell = await run.shell(name)
+            if await read_sum(shell, PVE_CONF) != digest:
                 await shell.put(run.staged_path(CONF_PATH), restored, mode=0o600)
                 await _publish(run, shell, run.plan.conf_sha256, digest)
         except CorotuiError as error:
             failure = error
         else:
             return
-    assert failure is not None
     raise failure
 
 
-async def _earlier_file(run: RolloutRun, publisher: NodePlan) -> bytes:
+async def _earlier_file(run: RolloutRun) -> bytes:
     """Returns what /etc/pve/corosync.conf has to be again: the file itself if it was not replaced."""
+    publisher = run.plan.node(run.plan.publisher)
     before, shell = publisher.conf_sha256_before, await run.shell(publisher.name)
-    is_replaced = await _sum_of_pve_conf(run, shell) != before
+    is_replaced = await read_sum(shell, PVE_CONF) != before
     path = f"{CONF_PATH}{file_scripts.PREVIOUS_SUFFIX}" if is_replaced else PVE_CONF
     earlier = (await shell.run(command("cat", path), privileged=True, limit=16 << 20)).expect().stdout
-    if hashlib.sha256(earlier).hexdigest() != before:
+    if file_scripts.sha256_of(earlier) != before:
         raise WorkError(f"the earlier {PVE_CONF} is not kept there any more", node=publisher.name, changed="")
     if not is_replaced:
         return earlier
     number = (config_version(parse(run.plan.conf)) or 0) + 1
     return edit.set_option(parse(earlier), "totem.config_version", str(number)).document.data
-
-
-async def _sum_of_pve_conf(run: RolloutRun, shell: Shell) -> str:
-    result = await file_scripts.SUMS.run(shell, run.file_id, PVE_CONF)
-    return file_scripts.parse_sums(result.expect().text).get(PVE_CONF, ABSENT)
 
 
 async def _publish(run: RolloutRun, shell: Shell, before: str, after: str, *, keep_beside: str = "") -> None:
@@ -180,14 +169,13 @@ async def _publish(run: RolloutRun, shell: Shell, before: str, after: str, *, ke
 
 async def _wait_for_copy(run: RolloutRun, node: NodePlan, shell: Shell, digest: str) -> None:
     """Raises WorkError if pmxcfs does not write the file on a node in time."""
-    deadline = time.monotonic() + COPY_LIMIT
-    while (await read_sums(run.plan, shell)).get(CONF_PATH) != digest:
-        if time.monotonic() > deadline:
-            raise WorkError(
-                f"Proxmox VE did not write {CONF_PATH} there within {COPY_LIMIT:g} s",
-                node=node.name,
-                changed="",
-                next_step="`systemctl status pve-cluster` there says why.",
-            )
-        await asyncio.sleep(_PAUSE)
-    await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, timeout=15)
+    async for _ in attempts(COPY_LIMIT, _PAUSE):
+        if await read_sum(shell, CONF_PATH) == digest:
+            await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, timeout=15)
+            return
+    raise WorkError(
+        f"Proxmox VE did not write {CONF_PATH} there within {COPY_LIMIT:g} s",
+        node=node.name,
+        changed="",
+        next_step="`systemctl status pve-cluster` there says why.",
+    )

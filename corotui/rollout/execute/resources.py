@@ -7,8 +7,6 @@ be fenced. So the journal records that a rollout set the mode, and the mode ends
 
 from __future__ import annotations
 
-import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -20,7 +18,7 @@ from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, S
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import RESOURCES
 from corotui.rollout.model import Outcome, RolloutStatus
-from corotui.ssh.fanout import NodeResults, on_each
+from corotui.ssh.fanout import NodeResults, attempts, on_each
 from corotui.ssh.remote_script import RemoteScript
 
 BACK_LIMIT = 150.0
@@ -29,19 +27,23 @@ _CALM_LIMIT = 30.0
 _PAUSE = 1.0
 
 
+def _with_pacemaker(run: RolloutRun) -> list[str]:
+    return [node.name for node in run.plan.nodes if node.pacemaker]
+
+
 async def detach_resources(run: RolloutRun) -> NodeResults[str]:
     """Has Pacemaker leave all resources alone, if the plan says so. Returns an error if Pacemaker is busy with them."""
     if not run.plan.kept_resources or run.is_detached:
         return NodeResults()
-    state = await _ask_until(run, lambda now: now.can_detach, _CALM_LIMIT)
+    state = await _ask_until(run, lambda now: now.can_detach)
     if state is None or not state.can_detach:
         said = "does not answer" if state is None else f"is not calm ({state.summary})"
         what = f"Pacemaker {said}, so that its resources could not run on"
-        return NodeResults({run.plan.nodes[0].name: WorkError(what, changed="")})
+        return NodeResults({run.plan.names[0]: WorkError(what, changed="")})
     shell = run.shells.shell(state.asked)
     run.report_step(RESOURCES, ProgressState.RUNNING, detail="Pacemaker leaves them alone")
     (await shell.run(MAINTENANCE_ON, privileged=True, timeout=60)).expect()
-    await _ask_until(run, lambda now: not any(each.managed for each in now.services), _CALM_LIMIT)
+    await _ask_until(run, lambda now: not any(each.managed for each in now.services))
     return NodeResults()
 
 
@@ -52,7 +54,7 @@ async def forget_nodes(run: RolloutRun) -> None:
     the node is offline. A failure is only reported: the ring itself is as it should be.
     """
     names = (*run.plan.members.leaving_names, *run.plan.members.dead)
-    staying = [node.name for node in run.plan.nodes if node.pacemaker and node.name in run.shells.ok]
+    staying = [name for name in _with_pacemaker(run) if name in run.shells.ok]
     if not names or not staying:
         return
     result = await _FORGET.run(run.shells.shell(staying[0]), *names)
@@ -78,9 +80,13 @@ done
 
 
 async def with_resources(run: RolloutRun, work: Awaitable[Outcome]) -> Outcome:
-    """Does the work, and has Pacemaker watch the resources again afterwards, however it ends."""
+    """Does the work, and has Pacemaker watch the resources again afterwards, however it ends.
+
+    Work that raises before its end is recorded stays open for `recover`.
+    """
     try:
-        outcome = await work
+        with run.journal.left_open_on_error(run.run_id):
+            outcome = await work
     except (CorotuiError, ExceptionGroup):
         await _attach(run)
         raise
@@ -95,16 +101,14 @@ async def _attach(run: RolloutRun) -> str:
     """Ends maintenance mode once every node is back in Pacemaker. Returns why the mode does not end yet, or ""."""
     if not run.is_detached:
         return ""
-    deadline, missing = time.monotonic() + BACK_LIMIT, await _missing_nodes(run)
-    while missing and time.monotonic() < deadline:
-        await asyncio.sleep(_PAUSE)
-        missing = await _missing_nodes(run)
-    if missing:
+    async for _ in attempts(BACK_LIMIT, _PAUSE):
+        if not (missing := await _missing_nodes(run)):
+            break
+    else:
         why = f"{joined(missing)} not back"
         run.report_step(RESOURCES, ProgressState.FAILED, detail=why)
         return f"Pacemaker stays in maintenance mode ({why}): resources run on, and nobody watches them."
-    node = next(node for node in run.plan.nodes if node.pacemaker)
-    (await run.shells.shell(node.name).run(MAINTENANCE_OFF, privileged=True, timeout=60)).expect()
+    (await run.shells.shell(_with_pacemaker(run)[0]).run(MAINTENANCE_OFF, privileged=True, timeout=60)).expect()
     run.report_step(RESOURCES, ProgressState.DONE, detail="watched again")
     if run.ends_as is not None:
         run.end(run.ends_as)
@@ -116,22 +120,22 @@ async def _missing_nodes(run: RolloutRun) -> list[str]:
 
     When a node is lost, the others call it online until they have noticed.
     """
-    names = [node.name for node in run.plan.nodes if node.pacemaker]
+    names = _with_pacemaker(run)
     answers = (await on_each(names, lambda name: ask_pacemaker(run.shells.shell(name)))).ok
     known = {name: state for name, state in answers.items() if state and state.quorate}
     offline = [node.name for state in known.values() for node in state.members if not node.online]
     return list(dict.fromkeys([*(name for name in names if name not in known), *offline]))
 
 
-async def _ask_until(run: RolloutRun, is_over: Callable[[Pacemaker], bool], limit: float) -> Pacemaker | None:
+async def _ask_until(run: RolloutRun, is_over: Callable[[Pacemaker], bool]) -> Pacemaker | None:
     """Asks a node where Pacemaker runs again and again; returns the last answer, None for none."""
-    deadline, last = time.monotonic() + limit, None
-    while True:
-        for name in (node.name for node in run.plan.nodes if node.pacemaker):
+    last = None
+    async for _ in attempts(_CALM_LIMIT, _PAUSE):
+        for name in _with_pacemaker(run):
             with suppress(CorotuiError):
                 last = await ask_pacemaker(run.shells.shell(name)) or last
                 if last is not None and last.standing is Standing.KNOWN:
                     break
-        if (last is not None and is_over(last)) or time.monotonic() > deadline:
-            return last
-        await asyncio.sleep(_PAUSE)
+        if last is not None and is_over(last):
+            break
+    return last

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
@@ -10,13 +9,24 @@ from typing import TypeVar
 
 from corotui.cluster.events import EventSink, Note, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import Finding
-from corotui.conf.constants import CONF_PATH
-from corotui.errors import CorotuiError, FileError
+from corotui.errors import CorotuiError, FileError, RefusedError
 from corotui.rollout.history.generations import GenerationStore
-from corotui.rollout.history.journal import COMMIT, LEAVE, RESOURCES, START, STEPS, Journal, RunRecord, RunState
+from corotui.rollout.history.journal import (
+    COMMIT,
+    LEAVE,
+    RESOURCES,
+    RING,
+    STAGE,
+    START,
+    STEPS,
+    TEST,
+    Journal,
+    RunRecord,
+    RunState,
+)
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.members import LeavingNode
-from corotui.rollout.model import NodePlan, Plan
+from corotui.rollout.model import ABSENT, NodePlan, Plan
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.lock import ClusterLock
@@ -33,18 +43,6 @@ NodeOperation = Callable[[NodePlan, Shell], Awaitable[str]]
 """What a step does on one node; returns a detail to show, or ""."""
 Diagnose = Callable[[Shells], Awaitable[Sequence[Finding]]]
 """Asks the doctor what is wrong with the ring, best first."""
-
-
-@dataclass(frozen=True, slots=True)
-class ConfigTest:
-    """What `corosync -t` said on a node."""
-
-    exit_code: int
-    """0 if it accepts the configuration."""
-    output: str
-    """What it printed."""
-    logged: str = ""
-    """What it printed when it was run again with logging to stderr; "" if it was not."""
 
 
 @dataclass
@@ -69,9 +67,13 @@ class JournaledRun:
         limit: float | None = None,
     ) -> None:
         """Journals and reports that a step changed its state: on nodes, or as a whole if none are given."""
+        self._on_step(step, state)
         self.journal.add_entries(self.run_id, step, state, nodes or ("",), detail)
         for name in nodes or (None,):
             self.report(StepChanged(step=step, state=state, node=name, detail=detail, limit=limit))
+
+    def _on_step(self, step: str, state: ProgressState) -> None:
+        """Is called before a step is journaled."""
 
     async def on_nodes(
         self, step: str, nodes: Collection[str], operation: Callable[[str], Awaitable[str]], limit: float | None = None
@@ -118,8 +120,8 @@ class RolloutRun(JournaledRun):
     """How the run ended, None while it has not."""
     keep_failed: bool = False
     """Whether a change that fails after its commit stays as it is, instead of being undone."""
-    tests: dict[str, ConfigTest | None] = field(default_factory=dict)
-    """Node -> what its corosync said of the configuration, None where it has no test."""
+    tests: dict[str, str | RefusedError] = field(default_factory=dict)
+    """Node -> a remark on its corosync's test of the configuration, or why corosync refuses it."""
     has_outdated_pings: bool = False
     """Whether a reload left a daemon with the pings of an earlier token, which the next reload puts right."""
     start_began: float = 0.0
@@ -191,35 +193,21 @@ class RolloutRun(JournaledRun):
         """Reports a sentence for the log."""
         self.report(Note(text=text, node=node))
 
-    def report_step(
-        self,
-        step: str,
-        state: ProgressState,
-        nodes: Sequence[str] = (),
-        detail: str = "",
-        limit: float | None = None,
-    ) -> None:
-        """Journals and reports the step as `JournaledRun` does, and shows it to others in the nodes' locks."""
+    def _on_step(self, step: str, state: ProgressState) -> None:
+        """Shows the step to others in the nodes' locks, and notes when daemons began to change."""
         self.lock.show_step(step)
         if step == START and state is ProgressState.RUNNING:
             self.start_began = self.start_began or time.monotonic()
-        super().report_step(step, state, nodes, detail, limit)
 
     async def run_on_nodes(
-        self,
-        step: str,
-        nodes: Sequence[N],
-        operation: Callable[[N, Shell], Awaitable[str]],
-        *,
-        limit: float | None = None,
+        self, step: str, nodes: Sequence[NodePlan], operation: NodeOperation, *, limit: float | None = None
     ) -> NodeResults[str]:
         """Runs an operation on these nodes at once, reports and journals its progress on each.
 
         The operation returns a detail that is shown, or "". The other nodes have nothing to do in this step. `limit`:
         how long it may take, seconds; shown only.
         """
-        names = [node.name for node in nodes]
-        if skipped := [node.name for node in self.plan.nodes if node.name not in names]:
+        if skipped := [node.name for node in self.plan.nodes if node not in nodes]:
             self.report_step(step, ProgressState.SKIPPED, skipped)
         results = await self.run_part_on_nodes(step, nodes, operation, limit=limit)
         self.report_step(step, ProgressState.FAILED if results.failed else ProgressState.DONE)
@@ -255,15 +243,17 @@ class RolloutRun(JournaledRun):
 
 def steps_of(plan: Plan | None) -> tuple[str, ...]:
     """Returns the steps of a rollout in their order. `plan`: None if it is not known."""
-    if plan is None or not plan.members.leaving:
-        return STEPS
-    return (*STEPS[: STEPS.index(START)], LEAVE, *STEPS[STEPS.index(START) :])
+    return (STAGE, TEST, COMMIT, LEAVE, START, RING) if plan is not None and plan.members.leaving else STEPS
 
 
-async def read_sums(plan: Plan, shell: Shell) -> dict[str, str]:
-    """Returns the sha256 of configuration and key of a node now, by path. Raises what `Shell.run` raises."""
-    result = await file_scripts.SUMS.run(shell, "", CONF_PATH, plan.key_path)
-    return file_scripts.parse_sums(result.expect().text)
+async def read_sum(shell: Shell, path: str) -> str:
+    """Returns the sha256 of a file on a node, ABSENT for none. Raises what `Shell.run` raises."""
+    return (await read_sums(shell, path)).get(path, ABSENT)
+
+
+async def read_sums(shell: Shell, *paths: str) -> dict[str, str]:
+    """Returns the sha256 of files on a node now, by path. Raises what `Shell.run` raises."""
+    return file_scripts.parse_sums((await file_scripts.SUMS.run(shell, "", *paths)).expect().text)
 
 
 def rollout_nodes(journal: Journal) -> tuple[str, ...]:
@@ -272,7 +262,7 @@ def rollout_nodes(journal: Journal) -> tuple[str, ...]:
     if record is None:
         return ()
     plan = plan_from_json(record.plan, b"")
-    return (*(node.name for node in plan.nodes), *plan.members.leaving_names)
+    return (*plan.names, *plan.members.leaving_names)
 
 
 def read_rolled_out(record: RunRecord, generations: GenerationStore) -> bytes:
@@ -282,24 +272,6 @@ def read_rolled_out(record: RunRecord, generations: GenerationStore) -> bytes:
         conf = generations.read_conf(number)
     except CorotuiError:
         return b""  # undoing needs no configuration, and finishing finds it staged on the nodes
-    if hashlib.sha256(conf).hexdigest() != record.plan["conf_sha256"]:
+    if file_scripts.sha256_of(conf) != record.plan["conf_sha256"]:
         raise FileError(str(generations.path(number)), "was changed after it was rolled out; put it back")
     return conf
-
-
-def load_run(
-    record: RunRecord, conf: bytes, shells: Shells, journal: Journal, generations: GenerationStore, lock: ClusterLock
-) -> RolloutRun:
-    """Returns the run that a record describes. `conf`: its configuration, b"" if only staged files are removed."""
-    return RolloutRun(
-        shells=shells,
-        journal=journal,
-        run_id=record.id,
-        plan=plan_from_json(record.plan, conf),
-        generations=generations,
-        lock=lock,
-        generation=int(record.plan["generation"]),
-        new_generation=bool(record.plan["new_generation"]),
-        file_id=str(record.plan.get("file_id", "")),
-        commit_began=journal.step_began(record.id, COMMIT),
-    )

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
 from math import ceil
 
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
@@ -32,6 +31,7 @@ from corotui.rollout.execute.daemons import (
     wait_for_ring,
 )
 from corotui.rollout.execute.files import (
+    check_unchanged,
     commit,
     recent_log,
     remove_previous_keys,
@@ -45,13 +45,12 @@ from corotui.rollout.execute.resources import detach_resources, forget_nodes, wi
 from corotui.rollout.execute.run import (
     Diagnose,
     RolloutRun,
-    load_run,
     read_rolled_out,
-    read_sums,
     rollout_nodes,
 )
 from corotui.rollout.history.generations import AS_FOUND, LINKS_OUT, GenerationStore
 from corotui.rollout.history.journal import (
+    COMMIT,
     RING,
     SEE_DIFFERENCES,
     START,
@@ -73,7 +72,6 @@ from corotui.rollout.model import (
     Outcome,
     Plan,
     RolloutStatus,
-    ServiceAction,
     ServiceChange,
     name_links,
 )
@@ -82,8 +80,8 @@ from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snap
 from corotui.rollout.plan.members import describe_debts, with_departures
 from corotui.rollout.plan.report import way_back_from
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
+from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import lock_nodes
-from corotui.ssh.shell import Shell
 
 RECOVER = "`corotui recover` tries again, `corotui recover --undo` goes back to the earlier files."
 """What the operator can do about a rollout that is left open."""
@@ -122,7 +120,7 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
 async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
     """Waits for the ring, whose state decides how the run ends. `lost`: errors of nodes that were not told to start."""
     ring = await confirm_ring(run, run.plan.expected_ring)
-    names = [node.name for node in run.plan.nodes]
+    names = run.plan.names
     if ring.healthy and not lost.failed:
         untaken = await untaken_reloads(run)
         return await (end_failed_start(run, untaken) if untaken.failed else _end_healthy(run, ring))
@@ -172,14 +170,12 @@ async def _explained(run: RolloutRun, failed: Outcome) -> Outcome:
     except (CorotuiError, ExceptionGroup):
         return failed
     reasons = [each.what for each in findings if each.severity is Severity.ERROR and each.code not in TRANSIENT_CODES]
-    if not reasons:
-        return failed
     return replace(failed, what=" ".join((failed.what, *reasons[:3])))
 
 
 def _name_restore(run: RolloutRun) -> str:
     """Names `restore` if this rollout gave the ring another file. Otherwise `restore` would undo an earlier change."""
-    is_replaced = any(node.was_in_ring and node.conf_action is ConfAction.WRITE for node in run.plan.nodes)
+    is_replaced = any(node.was_in_ring and node.gets_conf for node in run.plan.nodes)
     return "; `corotui restore` goes back to the earlier configuration" if is_replaced else ""
 
 
@@ -199,7 +195,7 @@ async def _other_price(run: RolloutRun) -> str:
     One restarted node tells the time for all: they stop together, and get quorum together.
     """
     planned = run.plan.report.price
-    stopped = [n.name for n in run.plan.nodes if n.was_in_ring and n.service_action is ServiceAction.RESTART]
+    stopped = [node.name for node in run.plan.nodes if node.rejoins]
     if not planned or run.plan.rolling_nodes or not stopped or stopped[0] not in run.shells.ok:
         return ""
     lost = await service.seconds_without_quorum(run.shells.ok[stopped[0]], run.seconds_since_start)
@@ -212,7 +208,7 @@ async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[st
 
     It is done if the others see the whole ring, and none of the lost nodes still has to start.
     """
-    names = [node.name for node in run.plan.nodes]
+    names = run.plan.names
     silent: dict[str, str] = {view.name: view.error for view in ring.nodes if not view.reachable}
     silent |= {name: error.what for name, error in lost.errors.items()}
     asked = ", ".join(name for name in names if name not in silent)
@@ -266,7 +262,7 @@ async def take_back(run: RolloutRun) -> tuple[Outcome, NodeResults[str]]:
     Returns the outcome, and the errors of nodes that could not be brought back.
     """
     remaining = await roll_back_commit(run)
-    said = describe_remaining(remaining) if remaining.failed else AS_BEFORE
+    said = describe_rollback(remaining)
     before = (
         *(node.name for node in run.plan.nodes if node.was_in_ring),
         *(node.name for node in run.plan.members.leaving if node.was_running),
@@ -289,7 +285,7 @@ AS_BEFORE = "All nodes are as they were before."
 async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> None:
     """Removes staged files and kept packages, ends the run, and raises the errors in `failures`, if any."""
     await unstage(run)
-    await forget_packages(run, [node.name for node in run.plan.nodes])
+    await forget_packages(run, run.plan.names)
     run.end(RunState.UNDONE)
     for error in failures.errors.values():
         error.changed = UNCHANGED
@@ -305,15 +301,15 @@ async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:
     remaining = NodeResults[str]({**left.errors, **daemons.errors, **files.errors})
     run.report_step(UNDO, ProgressState.FAILED if remaining.failed else ProgressState.DONE)
     if not remaining.failed:
-        await forget_packages(run, [node.name for node in run.plan.nodes])
+        await forget_packages(run, run.plan.names)
     run.end(RunState.OPEN if remaining.failed else RunState.UNDONE)
     return remaining
 
 
-def describe_remaining(remaining: NodeResults[str]) -> str:
-    """Returns which nodes a rollback did not bring back, and why, as a sentence."""
+def describe_rollback(remaining: NodeResults[str]) -> str:
+    """Returns what came of a rollback, as a sentence. `remaining`: errors of the nodes that it did not bring back."""
     nodes = "; ".join(f"{name} ({error.what})" for name, error in remaining.errors.items())
-    return f"The other nodes are as they were before; not brought back: {nodes}."
+    return f"The other nodes are as they were before; not brought back: {nodes}." if nodes else AS_BEFORE
 
 
 def _describe_earlier_ring(ring: Ring, before: int) -> str:
@@ -387,7 +383,7 @@ async def apply(
     """
     raise_if_refused(plan, consents)
     stop = stop or StopRequest()
-    names = [*(node.name for node in plan.nodes), *plan.members.leaving_names]
+    names = (*plan.names, *plan.members.leaving_names)
     shells = shells.for_nodes(names)
     with directory.lock("rollout", report) as held, Journal(directory) as journal:
         interrupted = journal.unfinished_run()
@@ -401,19 +397,16 @@ async def apply(
         async with lock_nodes(shells, held.holder, held.show_step) as lock:
             generations = GenerationStore(directory, journal)
             current = plan.current_conf
-            if current is not None and hashlib.sha256(current).hexdigest() not in generations.digests():
+            if current is not None and sha256_of(current) not in generations.digests():
                 generations.add(current, AS_FOUND)
             registry = MemberRegistry(directory)
 
             async def roll_out(part: Plan, part_title: str) -> Outcome:
                 """Carries out one rollout: the whole plan, or one of the two that move links."""
                 # A plan with a title, such as a restart, has no new file: the ring's file may be a generation already.
-                is_kept = bool(part.title) and part.conf_sha256 in generations.digests()
-                number, is_new = (
-                    (generations.newest_with(part.conf_sha256), False)
-                    if is_kept
-                    else generations.add(part.conf, LINKS_OUT if part.link_move else part_title)
-                )
+                kept = generations.digests().get(part.conf_sha256) if part.title else None
+                note = LINKS_OUT if part.link_move else part_title
+                number, is_new = (kept, False) if kept else generations.add(part.conf, note)
                 run = RolloutRun(
                     shells=shells,
                     journal=journal,
@@ -431,7 +424,7 @@ async def apply(
                 run.run_id = journal.begin(part_title, run.to_json())
                 registry.add_debts(part.members.absent, run.run_id, number)
                 try:
-                    return await run_transaction(run)
+                    return await with_resources(run, run_transaction(run))
                 finally:
                     if journal.run_state(run.run_id) is RunState.UNDONE:
                         registry.cancel_debts(run.run_id)
@@ -486,38 +479,12 @@ async def run_transaction(run: RolloutRun) -> Outcome:
 
     Raises the error that ended it if nothing stays changed; an Outcome describes everything else.
     """
-    return await with_resources(run, _run_steps(run))
-
-
-async def _run_steps(run: RolloutRun) -> Outcome:
-    with run.journal.left_open_on_error(run.run_id):
-        results = await stage(run)
-        if not results.failed and not run.stop.requested:
-            run.journal.update_plan(run.run_id, run.to_json())  # with the sum of the new key
-            results = await run_config_test(run)
-        if not results.failed and not run.stop.requested:
-            results = await prepare_packages(run)
-        if not results.failed and not run.stop.requested:
-            results = await run.run_on_nodes_quietly(run.plan.nodes, partial(_check_before_commit, run))
-        if not results.failed and not run.stop.requested:
-            results = await detach_resources(run)
+    for step in (stage, run_config_test, prepare_packages, check_unchanged, detach_resources):
+        results = await step(run)
         if results.failed or run.stop.requested:
             await roll_back_staging(run, results)
             return Outcome(RolloutStatus.INTERRUPTED, f"Stopped before the commit. {UNCHANGED}")
-        return await run_from_commit(run)
-
-
-async def _check_before_commit(run: RolloutRun, node: NodePlan, shell: Shell) -> str:
-    """Raises RefusedError if a file of a node has changed since the plan was made."""
-    now = await read_sums(run.plan, shell)
-    for file in run.plan.files(node):
-        if now.get(file.path, ABSENT) != file.before:
-            raise RefusedError(
-                f"{file.path} was changed by somebody else since the plan was made",
-                node=node.name,
-                next_step="Look again with `corotui plan`, then apply again.",
-            )
-    return ""
+    return await run_from_commit(run)
 
 
 async def run_from_commit(run: RolloutRun) -> Outcome:
@@ -567,7 +534,7 @@ async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> Non
     else:
         remaining = await roll_back_commit(run)
         for error in failures.errors.values():
-            error.changed = describe_remaining(remaining) if remaining.failed else AS_BEFORE
+            error.changed = describe_rollback(remaining)
             if remaining.failed:
                 error.next_step = "`corotui recover --undo` tries again once all nodes answer."
     failures.raise_all()
@@ -590,17 +557,33 @@ async def move_links(
 
     Raises what `roll_out` raises, with what is changed then.
     """
-    first = await roll_out(_without_links(plan, move), f"Rollout without {move.subject}, which gets new values")
+    between = sha256_of(move.conf)
+    # The second rollout enables services at boot. It is made for the files that the first one leaves.
+    nodes = [replace(node, conf_action=ConfAction.WRITE) for node in plan.nodes]
+    first_nodes = tuple(replace(node, enable=False) for node in nodes)
+    final_nodes = tuple(replace(node, conf_sha256_before=between, missing_directories=()) for node in nodes)
+    without = replace(plan, conf=move.conf, conf_sha256=between, nodes=first_nodes)
+    final = replace(plan, nodes=final_nodes, link_move=None, links_back=move.links)
+    first = await roll_out(without, f"Rollout without {move.subject}, which gets new values")
     (first_run,) = journal.runs(1)
-    final = _with_links(plan, move)
+
+    def forget(*outcomes: Outcome) -> None:
+        """Removes the generations of files that were only on the way to another one."""
+        for each in outcomes:
+            if each.generation is not None:
+                generations.remove(each.generation)
 
     async def go_back() -> str:
         """Adds the links as they were. Returns what the nodes have afterwards, for people."""
-        if not await _add_as_before(plan, final, roll_out, generations):
-            return "The links are out on all nodes, and the others carry the ring; `corotui apply` adds them again."
-        _forget(generations, first)
-        registry.cancel_debts(first_run.id)
-        return AS_BEFORE
+        if plan.current_conf is not None:
+            earlier = replace(final, conf=plan.current_conf, conf_sha256=sha256_of(plan.current_conf))
+            with suppress(CorotuiError, ExceptionGroup):
+                back = await roll_out(earlier, "Back to the links before")
+                if back.status is RolloutStatus.DONE:
+                    forget(back, first)
+                    registry.cancel_debts(first_run.id)
+                    return AS_BEFORE
+        return "The links are out on all nodes, and the others carry the ring; `corotui apply` adds them again."
 
     if first.status is not RolloutStatus.DONE:
         stays_out = journal.run_state(first_run.id) is RunState.FAILED  # the files without the links stay in place
@@ -614,7 +597,7 @@ async def move_links(
                 each.changed = said
         raise
     if outcome.status is RolloutStatus.DONE:
-        _forget(generations, first)
+        forget(first)
         return outcome
     if outcome.status in (RolloutStatus.UNDONE, RolloutStatus.INTERRUPTED) and journal.unfinished_run() is None:
         return replace(outcome, what=f"{move.subject.capitalize()} could not be added again. {await go_back()}")
@@ -630,44 +613,6 @@ def with_links_out(outcome: Outcome, links: Sequence[int]) -> Outcome:
         what=f"{outcome.what} {subject} {'is' if is_one else 'are'} still out on all nodes.",
         next_step=f"{outcome.next_step} `corotui apply` adds {'it' if is_one else 'them'} again.".lstrip(),
     )
-
-
-async def _add_as_before(plan: Plan, final: Plan, roll_out: RollOut, generations: GenerationStore) -> bool:
-    """Adds the links as they were; returns whether all nodes have them again."""
-    if plan.current_conf is None:
-        return False
-    digest = hashlib.sha256(plan.current_conf).hexdigest()
-    try:
-        back = await roll_out(replace(final, conf=plan.current_conf, conf_sha256=digest), "Back to the links before")
-    except (CorotuiError, ExceptionGroup):
-        return False
-    if back.status is not RolloutStatus.DONE:
-        return False
-    _forget(generations, back)
-    return True
-
-
-def _forget(generations: GenerationStore, outcome: Outcome) -> None:
-    """Removes the generation of a file that was only on the way to another one."""
-    if outcome.generation is not None:
-        generations.remove(outcome.generation)
-
-
-def _without_links(plan: Plan, move: LinkMove) -> Plan:
-    """The rollout that takes the links out. The second one enables services at boot."""
-    nodes = tuple(replace(node, conf_action=ConfAction.WRITE, enable=False) for node in plan.nodes)
-    digest = hashlib.sha256(move.conf).hexdigest()
-    return replace(plan, conf=move.conf, conf_sha256=digest, nodes=nodes)
-
-
-def _with_links(plan: Plan, move: LinkMove) -> Plan:
-    """The rollout that adds the links again, made for the files that the first one left."""
-    before = hashlib.sha256(move.conf).hexdigest()
-    nodes = tuple(
-        replace(node, conf_action=ConfAction.WRITE, conf_sha256_before=before, missing_directories=())
-        for node in plan.nodes
-    )
-    return replace(plan, nodes=nodes, link_move=None, links_back=move.links)
 
 
 async def recover(
@@ -695,9 +640,20 @@ async def recover(
         generations = GenerationStore(directory, journal)
         shells = shells.for_nodes(rollout_nodes(journal))
         async with lock_nodes(shells, held.holder, held.show_step) as lock:
-            conf = read_rolled_out(record, generations)
-            run = load_run(record, conf, shells, journal, generations, lock)
-            run.report, run.stop = report, stop
+            run = RolloutRun(
+                shells=shells,
+                journal=journal,
+                run_id=record.id,
+                report=report,
+                plan=plan_from_json(record.plan, read_rolled_out(record, generations)),
+                generations=generations,
+                lock=lock,
+                stop=stop,
+                generation=int(record.plan["generation"]),
+                new_generation=bool(record.plan["new_generation"]),
+                file_id=str(record.plan.get("file_id", "")),
+                commit_began=journal.step_began(record.id, COMMIT),
+            )
             # A rollout that failed and was being undone is not tried again.
             goes_back = undo or journal.step_began(record.id, UNDO)
             if run.commit_began:
@@ -722,7 +678,7 @@ async def _raise_if_foreign(run: RolloutRun, *, goes_back: bool) -> None:
     if run.plan.publisher and goes_back:
         return  # `publish_earlier` brings a file with another sha256, and refuses the files of others itself
     plan = run.plan
-    snapshots = await take_snapshots(run.shells.for_nodes(node.name for node in plan.nodes), key_path=plan.key_path)
+    snapshots = await take_snapshots(run.shells.for_nodes(plan.names), key_path=plan.key_path)
     foreign = [
         node
         for node in plan.nodes
@@ -739,24 +695,23 @@ async def _raise_if_foreign(run: RolloutRun, *, goes_back: bool) -> None:
 
 
 async def _carry_out(run: RolloutRun, title: str, *, goes_back: bool) -> Outcome:
-    with run.journal.left_open_on_error(run.run_id):
-        if not run.commit_began:
-            run.note(f"{title} was interrupted before its commit. The staged files are removed.")
-            await roll_back_staging(run, NodeResults())
-            return Outcome(RolloutStatus.UNDONE, f"It had changed nothing: the staged files are removed. {UNCHANGED}")
-        if not goes_back:
-            run.note(f"{title} was interrupted after its commit began. It is finished now.")
-            return await run_from_commit(run)
-        run.note(f"{title} is undone: files and daemons go back to what they were.")
-        undone, remaining = await take_back(run)
-        for error in remaining.errors.values():
-            error.changed = undone.what
-            error.next_step = (
-                "Fix that, then run `corotui recover --undo` again; if it cannot be, `corotui recover --forget`."
-            )
-        remaining.raise_all()
-        look = "`corotui status` shows the ring." if run.stop.requested else "`corotui doctor` looks for the cause."
-        return replace(undone, next_step=look if undone.problems else "")
+    if not run.commit_began:
+        run.note(f"{title} was interrupted before its commit. The staged files are removed.")
+        await roll_back_staging(run, NodeResults())
+        return Outcome(RolloutStatus.UNDONE, f"It had changed nothing: the staged files are removed. {UNCHANGED}")
+    if not goes_back:
+        run.note(f"{title} was interrupted after its commit began. It is finished now.")
+        return await run_from_commit(run)
+    run.note(f"{title} is undone: files and daemons go back to what they were.")
+    undone, remaining = await take_back(run)
+    for error in remaining.errors.values():
+        error.changed = undone.what
+        error.next_step = (
+            "Fix that, then run `corotui recover --undo` again; if it cannot be, `corotui recover --forget`."
+        )
+    remaining.raise_all()
+    look = "`corotui status` shows the ring." if run.stop.requested else "`corotui doctor` looks for the cause."
+    return replace(undone, next_step=look if undone.problems else "")
 
 
 def describe_files(plan: Plan, node: NodePlan, snapshot: NodeSnapshot) -> str:
@@ -789,9 +744,6 @@ class ForgetPreview:
         return tuple(f"{node}: {what}." for node, what in self.left)
 
 
-_LIMIT = 15.0  # seconds for a node that answers
-
-
 _UNKNOWN = "another version of corotui worked on it, so what is there is not known"
 
 
@@ -822,7 +774,7 @@ async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> Forge
         snapshot = await take_snapshot(shells.shell(name), key_path=plan.key_path)
         return describe_files(plan, plan.node(name), snapshot)
 
-    results = await on_each((node.name for node in plan.nodes), describe)
+    results = await on_each(plan.names, describe)
     left = [
         (name, found if isinstance(found, str) else f"it does not answer ({found.what}), so what is there is not known")
         for name, found in results.by_node.items()

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-import hashlib
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import excerpt, format_count
-from corotui.conf.document import conf_nodes, option_line, parse
+from corotui.conf.document import conf_nodes, parse
+from corotui.conf.edit import remove_option
 from corotui.conf.semantic_diff import ConfDiff, diff_documents
 from corotui.directory import Directory
 from corotui.directory.files import make_folder, read_file, write_atomic
 from corotui.errors import CorotuiError, UsageError
 from corotui.rollout.history.journal import Journal
+from corotui.ssh.file_scripts import sha256_of
 
 AS_FOUND = "as found on the nodes"
 """Note of a configuration that ran before the first rollout from this directory."""
@@ -51,21 +54,18 @@ class GenerationStore:
 
     def all(self) -> tuple[Generation, ...]:
         """Returns all generations, oldest first: also those whose records were lost with a damaged state.db."""
-        recorded = self._recorded()
+        recorded, lost = self._recorded(), []
         # A file with a higher number and no record is from an interrupted `add` or `remove`.
-        first_recorded = recorded[0].number if recorded else None
-        lost = sorted(
-            (number, path) for number, path in self._files() if first_recorded is None or number < first_recorded
-        )
-        return (*filter(None, (_without_record(number, path) for number, path in lost)), *recorded)
+        for number in self._files():
+            if not recorded or number < recorded[0].number:
+                with suppress(CorotuiError, OSError):  # the others count all the same
+                    path = self.path(number)
+                    lost.append(Generation(number, sha256_of(read_file(path)), path.stat().st_mtime, RECORD_LOST))
+        return (*lost, *recorded)
 
-    def digests(self) -> frozenset[str]:
-        """Returns the sha256 of each generation."""
-        return frozenset(generation.sha256 for generation in self.all())
-
-    def newest_with(self, sha256: str) -> int:
-        """Returns the newest generation of this content. Raises ValueError if there is none."""
-        return max(generation.number for generation in self.all() if generation.sha256 == sha256)
+    def digests(self) -> dict[str, int]:
+        """Returns the sha256 of each generation -> the newest generation with that content."""
+        return {generation.sha256: generation.number for generation in self.all()}
 
     def is_newest(self, conf: bytes | None) -> bool:
         """Whether this file is the newest generation, thus the one on the nodes.
@@ -73,23 +73,21 @@ class GenerationStore:
         A generation without a record does not count: its rollout may have been undone.
         """
         recorded = self._recorded()
-        return conf is not None and bool(recorded) and recorded[-1].sha256 == hashlib.sha256(conf).hexdigest()
+        return conf is not None and bool(recorded) and recorded[-1].sha256 == sha256_of(conf)
 
     def add(self, conf: bytes, note: str = "") -> tuple[int, bool]:
         """Keeps a file as the newest generation. Returns its number, and False if it was the newest one already."""
-        digest = hashlib.sha256(conf).hexdigest()
-        generations = self.all()
+        numbers = [generation.number for generation in self._recorded()]
         if self.is_newest(conf):
-            return generations[-1].number, False
+            return numbers[-1], False
         # There may be files that state.db does not know: state.db was lost, or replaced by an older copy.
-        kept = (number for number, _ in self._files())
-        number = 1 + max((*kept, *(generation.number for generation in generations)), default=0)
+        number = 1 + max((*numbers, *self._files()), default=0)
         make_folder(self._folder, mode=0o700)
         write_atomic(self.path(number), conf, mode=0o600)
         with self._database:
             self._database.execute(
                 "INSERT INTO generation (number, sha256, at, note) VALUES (?, ?, ?, ?)",
-                (number, digest, time.time(), note),
+                (number, sha256_of(conf), time.time(), note),
             )
         return number, True
 
@@ -129,9 +127,9 @@ class GenerationStore:
         rows = self._database.execute("SELECT number, sha256, at, note FROM generation ORDER BY number")
         return tuple(Generation(*row) for row in rows)
 
-    def _files(self) -> Iterator[tuple[int, Path]]:
-        """Yields the number and the path of each file that is there."""
-        return ((int(path.stem), path) for path in self._folder.glob("*.conf") if path.stem.isdecimal())
+    def _files(self) -> list[int]:
+        """Returns the numbers of the files that are there, the lowest first."""
+        return sorted(int(path.stem) for path in self._folder.glob("*.conf") if path.stem.isdecimal())
 
 
 def describe_no_earlier_conf(directory: Directory) -> str:
@@ -144,21 +142,9 @@ def describe_no_earlier_conf(directory: Directory) -> str:
     return ""
 
 
-def _without_record(number: int, path: Path) -> Generation | None:
-    """Returns what the file alone tells about a generation; None if it cannot be read: the others still count."""
-    try:
-        return Generation(number, hashlib.sha256(read_file(path)).hexdigest(), path.stat().st_mtime, RECORD_LOST)
-    except (CorotuiError, OSError):
-        return None
-
-
 def _without_version(conf: bytes) -> bytes:
     """A file without its config_version, which a rollout raises by itself."""
-    document = parse(conf)
-    line = option_line(document, "totem.config_version")
-    if line is None:
-        return conf
-    return (document.text[: line.start] + document.text[line.next_start :]).encode("latin-1")
+    return remove_option(parse(conf), _VERSION).document.data
 
 
 _MAX_PHRASES = 6
@@ -184,16 +170,10 @@ def describe_difference(difference: ConfDiff) -> str:
     """Returns the changes between two files in words, their config_version only where nothing else changes."""
     phrases = [change.phrase for change in difference.changes if change.what != _VERSION]
     if phrases:
-        return _joined(phrases)
+        return joined([excerpt(phrase, 80) for phrase in phrases], most=_MAX_PHRASES)
     return f"nothing but {difference.changes[0].phrase}" if difference.changes else _LAYOUT
 
 
 def describe_changes(confs: Sequence[bytes]) -> tuple[str, ...]:
     """Returns `describe_change` of each file, oldest first, against the one before it."""
-    return tuple(describe_change(confs[index - 1] if index else None, conf) for index, conf in enumerate(confs))
-
-
-def _joined(phrases: Sequence[str]) -> str:
-    shown = [excerpt(phrase, 80) for phrase in phrases[:_MAX_PHRASES]]
-    more = len(phrases) - len(shown)
-    return ", ".join((*shown, *((f"{more} more",) if more else ())))
+    return tuple(map(describe_change, (None, *confs), confs))

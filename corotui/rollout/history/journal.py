@@ -99,7 +99,7 @@ more script in `STATE_TABLES` as well: then these versions refuse the whole file
 
 
 class Journal:
-    """The runs of one subject in the journal of a directory. Close it, or use it as a context manager."""
+    """The runs of one subject in the journal of a directory. Use it as a context manager."""
 
     def __init__(self, directory: Directory, subject: RunSubject = RunSubject.ROLLOUT) -> None:
         self.database: StateDatabase = directory.open_database()
@@ -109,10 +109,6 @@ class Journal:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def close(self) -> None:
-        """Closes the database."""
         self.database.close()
 
     def begin(self, title: str, plan: Mapping[str, object]) -> int:
@@ -120,14 +116,14 @@ class Journal:
         with self.database:
             cursor = self.database.execute(
                 "INSERT INTO run (title, began, state, pid, plan, subject) VALUES (?, ?, ?, ?, ?, ?)",
-                (title, time.time(), RunState.RUNNING.value, os.getpid(), _saved(plan), self._subject.value),
+                (title, time.time(), RunState.RUNNING, os.getpid(), _saved(plan), self._subject),
             )
         assert cursor.lastrowid is not None
         return cursor.lastrowid
 
     def resume(self, run_id: int) -> None:
         """Records that this process continues a run."""
-        self._update(run_id, state=RunState.RUNNING.value, pid=os.getpid(), ended=None)
+        self._update(run_id, state=RunState.RUNNING, pid=os.getpid(), ended=None)
 
     def update_plan(self, run_id: int, plan: Mapping[str, object]) -> None:
         """Replaces the plan of a run."""
@@ -135,7 +131,7 @@ class Journal:
 
     def end(self, run_id: int, state: RunState) -> None:
         """Ends a run."""
-        self._update(run_id, state=state.value, ended=time.time())
+        self._update(run_id, state=state, ended=time.time())
 
     def _update(self, run_id: int, **columns: object) -> None:
         names = ", ".join(f"{name} = ?" for name in columns)
@@ -174,7 +170,7 @@ class Journal:
         with self.database.lazily() if has_ended else self.database:
             self.database.executemany(
                 "INSERT INTO step (run, step, node, state, detail, at) VALUES (?, ?, ?, ?, ?, ?)",
-                [(run_id, step, node, state.value, detail, now) for node in nodes],
+                [(run_id, step, node, state, detail, now) for node in nodes],
             )
 
     def last_run(self) -> RunRecord | None:
@@ -184,16 +180,18 @@ class Journal:
     def runs(self, most: int) -> tuple[RunRecord, ...]:
         """Returns the newest runs, newest first."""
         rows = self.database.execute(
-            f"{_SELECT_RUN} WHERE subject = ? ORDER BY id DESC LIMIT ?", (self._subject.value, most)
+            "SELECT id, title, began, ended, state, pid, plan FROM run WHERE subject = ? ORDER BY id DESC LIMIT ?",
+            (self._subject, most),
         )
-        return tuple(map(_run_from_row, rows))
+        return tuple(
+            RunRecord(number, title, began, ended, RunState(state), pid, _plan_from_text(plan))
+            for number, title, began, ended, state, pid, plan in rows
+        )
 
     def run_state(self, run_id: int) -> RunState:
-        """Returns the state of a run. Raises KeyError if there is none of that id."""
-        row = self.database.execute("SELECT state FROM run WHERE id = ?", (run_id,)).fetchone()
-        if row is None:
-            raise KeyError(run_id)
-        return RunState(row[0])
+        """Returns the state of a run."""
+        (state,) = self.database.execute("SELECT state FROM run WHERE id = ?", (run_id,)).fetchone()
+        return RunState(state)
 
     def unfinished_run(self) -> RunRecord | None:
         """Returns the newest run if it is unfinished. The directory's lock shows whether it is still in progress."""
@@ -209,15 +207,7 @@ class Journal:
 
     def step_began(self, run_id: int, step: str) -> bool:
         """Whether a step began anywhere in the run."""
-        row = self.database.execute("SELECT 1 FROM step WHERE run = ? AND step = ? LIMIT 1", (run_id, step)).fetchone()
-        return row is not None
-
-
-_SELECT_RUN = "SELECT id, title, began, ended, state, pid, plan FROM run"
-
-
-def _run_from_row(row: tuple[Any, ...]) -> RunRecord:  # Any: sqlite3 types no columns
-    return RunRecord(row[0], row[1], row[2], row[3], RunState(row[4]), row[5], _plan_from_text(row[6]))
+        return any(entry.step == step for entry in self.entries(run_id))
 
 
 def _saved(plan: Mapping[str, object]) -> Mapping[str, object]:
@@ -258,14 +248,13 @@ def interrupted_rollout(directory: Directory) -> str:
 def describe_interrupted(directory: Directory) -> str:
     """Returns who left which rollout open, since when and at which step, as sentences; "" if none is open."""
     title = interrupted_rollout(directory)
-    with Journal(directory) as journal:
-        record = journal.unfinished_run()
-        entries = journal.entries(record.id) if record is not None else ()
-    if record is None or not title:
+    if not title:
         return ""
-    undone = any(entry.step == UNDO for entry in entries)
-    how = "undoes" if undone else "finishes or undoes"
-    where = "its undo is not finished" if undone else f"it ended in the step {entries[-1].step if entries else STAGE}"
+    with Journal(directory) as journal:
+        (record,) = journal.runs(1)
+        steps = [STAGE, *(entry.step for entry in journal.entries(record.id))]
+    how = "undoes" if UNDO in steps else "finishes or undoes"
+    where = "its undo is not finished" if UNDO in steps else f"it ended in the step {steps[-1]}"
     by = f" by {record.operator}" if record.operator else ""
     return (
         f"{title} is open since {format_moment(record.began)}{by}; {where}. "

@@ -7,7 +7,7 @@ the same in JSON.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import fields
+from dataclasses import asdict, fields
 from typing import Any, TypeVar
 
 from corotui.cluster.commands import ServiceManager
@@ -51,7 +51,9 @@ _READ: Mapping[str, Callable[[Any], object]] = {
     "order": StartOrder,
     "packages": lambda packages: packages and PackageSwap.from_json(packages),
     "service_action": ServiceAction,
-    "service_change": lambda change: change and ServiceChange.from_json(change),
+    "service_change": lambda change: (
+        change and ServiceChange(**{**change, "nodes": tuple(change["nodes"]), "present": tuple(change["present"])})
+    ),
     "service_manager": ServiceManager,
 }
 """Field of a plan -> what makes its value from JSON, for values that JSON has in another form."""
@@ -62,8 +64,10 @@ def _kept(value: Any) -> Any:  # Any: JSON
         case Plan() | NodePlan():
             kept = (each.name for each in fields(value) if each.name not in _NOT_KEPT)
             return {_KEYS.get(name, name): _kept(getattr(value, name)) for name in kept}
-        case MemberChanges() | ServiceChange() | PackageSwap():
+        case MemberChanges() | PackageSwap():
             return value.to_json()
+        case ServiceChange():
+            return asdict(value)
         case tuple():
             return list(map(_kept, value))
     return value

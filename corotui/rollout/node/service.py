@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.limits import joined
@@ -16,8 +16,9 @@ from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
 from corotui.ring import tools
 from corotui.ring.pacemaker import STATUS, parse_status
-from corotui.rollout.model import NodePlan, ServiceAction
-from corotui.ssh.remote_script import MISSING_SECTION, RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript
+from corotui.rollout.model import STARTS, NodePlan, ServiceAction
+from corotui.ssh.fanout import attempts
+from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
 STOP_LIMIT = 1800.0
@@ -88,28 +89,19 @@ class PacemakerState:
     """Whether these resources can run on in maintenance mode while corosync restarts."""
 
     def sentence(self, *, all_stop: bool = False) -> str:
-        """What runs there, and what becomes of it when corosync stops. `all_stop`: on all nodes together."""
-        if not self.resources:
-            return "Pacemaker runs there, with no resource on this node; it is stopped before corosync."
-        names, are = joined(self.resources), "is" if len(self.resources) == 1 else "are"
-        if not self.manages:
-            return f"Pacemaker runs there in maintenance mode: {names} {are} not touched, and not watched meanwhile."
+        """What becomes of the resources there when corosync stops. `all_stop`: on all nodes together."""
+        names, is_one = joined(self.resources), len(self.resources) == 1
         if all_stop:
-            down = f"{names} {are} down until it runs again"
+            down = f"{names} {'is' if is_one else 'are'} down until it runs again"
             return f"Pacemaker stops on all nodes together: {down}. A restart takes it {_DOWN}."
         down = f" (down for {format_duration(self.seconds)} by the last stop and start)" if self.seconds else ""
-        return (
-            f"Pacemaker runs there with {names}, which {'moves' if are == 'is' else 'move'} to another node, or "
-            f"{'stops' if are == 'is' else 'stop'}, before corosync stops{down}."
-        )
+        fate = "moves to another node, or stops" if is_one else "move to another node, or stop"
+        return f"Pacemaker runs there with {names}, which {fate}, before corosync stops{down}."
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
     """Parses the answer of a node. Never raises: what is not understood counts as absent."""
-
-    def text(name: str) -> str:
-        return sections.get(name, MISSING_SECTION).text
-
+    text = partial(text_of, sections)
     own, status = text("pacemaker-name").strip(), parse_status(text("pacemaker-status"), time.time())
     here = [each for each in status.services if own in each.nodes] if status else []
     return PacemakerState(
@@ -122,27 +114,22 @@ def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
     )
 
 
-def stop_sentences(states: Mapping[str, PacemakerState], stopped: Collection[str], *, together: bool) -> dict[str, str]:
-    """What becomes of the resources on each node whose Pacemaker stops with corosync."""
-    running = [name for name, state in states.items() if state.running]
-    all_stop = together and set(running) <= set(stopped)
-    return {name: states[name].sentence(all_stop=all_stop) for name in running if name in stopped}
-
-
-async def stop_pacemaker(node: str, shell: Shell) -> None:
+async def stop_pacemaker(shell: Shell) -> None:
     """Stops Pacemaker; its resources move or stop first. Raises WorkError if it still runs then."""
     if not (await _STOP_PACEMAKER.run(shell)).ok:
-        raise WorkError("Pacemaker still runs after its stop", node=node, changed="corosync there was not touched.")
+        raise WorkError(
+            "Pacemaker still runs after its stop", node=shell.node, changed="corosync there was not touched."
+        )
 
 
-async def start_pacemaker(node: str, manager: ServiceManager, shell: Shell) -> None:
+async def start_pacemaker(manager: ServiceManager, shell: Shell) -> None:
     """Starts Pacemaker and waits until it has the node back, be it in standby. Raises WorkError if it does not."""
     result = await _START_PACEMAKER.run(shell, str(int(START_LIMIT)))
     if not result.ok:
-        line = "systemctl start pacemaker" if manager is ServiceManager.SYSTEMD else "service pacemaker start"
+        line = manager.command("start", "pacemaker")
         silent = f"does not have the node back after {START_LIMIT:g} s"
         why = f"did not start (`{line}`)" if result.exit_code == 1 else silent
-        raise WorkError(f"Pacemaker {why}", node=node, changed="corosync runs there.")
+        raise WorkError(f"Pacemaker {why}", node=shell.node, changed="corosync runs there.")
 
 
 LIMIT = 120.0
@@ -197,11 +184,11 @@ async def change(node: NodePlan, shell: Shell) -> str:
     elif action is ServiceAction.STOP:
         await _stop(node, shell)
     elif action is ServiceAction.RESTART and node.pacemaker:
-        await stop_pacemaker(node.name, shell)
+        await stop_pacemaker(shell)
     if node.packages is not None:
         await (node.packages.bring_back(shell) if node.goes_back else node.packages.install(shell))
     await set_boot(node, shell)
-    if action not in (ServiceAction.START, ServiceAction.RESTART):
+    if action not in STARTS:
         return "corosync is stopped" if action is ServiceAction.STOP else ""
     await _forget_failures(node, shell)
     line = manager.command("start" if action is ServiceAction.START else "restart")
@@ -212,13 +199,13 @@ async def change(node: NodePlan, shell: Shell) -> str:
     if manager is ServiceManager.SYSTEMD:
         await shell.run(START_DEVICE, privileged=True, timeout=60)
     if node.pacemaker:
-        await start_pacemaker(node.name, manager, shell)
+        await start_pacemaker(manager, shell)
     return "corosync runs"
 
 
 async def _stop(node: NodePlan, shell: Shell) -> None:
     if node.pacemaker:
-        await stop_pacemaker(node.name, shell)
+        await stop_pacemaker(shell)
     line = node.service_manager.command("stop")
     if not (await _STOP.run(shell, line)).ok:
         raise WorkError(f"corosync still runs after `{line}`", node=node.name, changed="")
@@ -245,14 +232,12 @@ async def reload(shell: Shell) -> None:
     A daemon that is busy is asked again for _BUSY_LIMIT seconds. Raises WorkError if it refuses, CommandError if root
     runs no corosync there, and what `Shell.run` raises.
     """
-    deadline = time.monotonic() + _BUSY_LIMIT
-    while True:
+    async for _ in attempts(_BUSY_LIMIT, 0.5):
         result = await WHILE_RUNNING.run(shell, RELOAD, timeout=RELOAD_LIMIT)
         reason = tools.reload_error(f"{result.text}\n{result.error_text}")
         is_busy = reason == _TRY_AGAIN or result.exit_code == _TRY_AGAIN_CODE
-        if not is_busy or time.monotonic() > deadline:
+        if not is_busy:
             break
-        await asyncio.sleep(0.5)
     if reason:
         what = "is busy and did not read" if is_busy else "refuses"
         raise WorkError(f"corosync {what} its new configuration ({reason})", node=shell.node, changed="")

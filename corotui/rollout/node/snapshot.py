@@ -7,6 +7,7 @@ import stat
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.text import lines_of
@@ -20,7 +21,7 @@ from corotui.rollout.node.service import PACEMAKER_SECTIONS, PacemakerState, par
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.file_scripts import MAX_KEY_SIZE, FileOwner
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
 from corotui.ssh.shell import Shell
 
 _FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
@@ -221,10 +222,7 @@ def _require_whole(node: str, sections: Mapping[str, OutputSection]) -> None:
 
 def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnapshot:
     """Parses the sections of the script. Never raises: what is not understood counts as absent."""
-
-    def text(name: str) -> str:
-        return sections.get(name, MISSING_SECTION).text
-
+    text = partial(text_of, sections)
     owner, _, mtime = text("conf-stat").rpartition(" ")
     quorum = tools.parse_quorum(text("quorum"))
     running = daemons.processes(text("processes"))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -16,7 +15,7 @@ from corotui.conf.check import check
 from corotui.conf.cmap import Cmap
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.diagnostic import Diagnostic
-from corotui.conf.document import conf_nodes, numbered_nodes, parse, running_nodes
+from corotui.conf.document import ConfNode, conf_nodes, numbered_nodes, parse, running_nodes
 from corotui.conf.effects import ConfEffects, compute_effects, compute_quorum, default_pings, is_encrypted
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
 from corotui.conf.summary import ConfSummary, summarise
@@ -28,6 +27,7 @@ from corotui.rollout.model import NO_KEY_CHOICE, ConfAction, KeyAction, KeyChoic
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.source.releases import release_for
+from corotui.ssh.file_scripts import sha256_of
 
 
 def has_whole_map(running: Mapping[str, str], release: Version) -> bool:
@@ -82,24 +82,19 @@ def has_outdated_pings(running: Mapping[str, str]) -> bool:
     knet's timers follow the token unless the file sets them. In 3.1.0 to 3.1.10 a reload with a new token computes them
     from the earlier token (exec/cfg.c); the next reload puts them right.
     """
-    token = _number(running.get("runtime.config.totem.token", ""))
+    token = tools.parse_int(running.get("runtime.config.totem.token"))
     if not token or running.get("totem.transport", "knet") != "knet":
         return False  # the map has such timers with udp and udpu, too, where nothing is pinged
     for link in running_links(running):
         interface = f"totem.interface.{link}"
-        pongs = _number(running.get(f"{interface}.knet_pong_count", "")) or 2  # corosync's default
+        pongs = tools.parse_int(running.get(f"{interface}.knet_pong_count")) or 2  # corosync's default
         for name, expected in zip(
             ("knet_ping_timeout", "knet_ping_interval"), default_pings(token, pongs), strict=True
         ):
-            held = _number(running.get(f"runtime.config.{interface}.{name}", ""))
-            if held is not None and held != expected and not _number(running.get(f"{interface}.{name}", "")):
+            held = tools.parse_int(running.get(f"runtime.config.{interface}.{name}"))
+            if held is not None and held != expected and not tools.parse_int(running.get(f"{interface}.{name}")):
                 return True
     return False
-
-
-def _number(text: str) -> int | None:
-    fits_64_bits = len(text) <= 20
-    return int(text) if text.isascii() and text.isdigit() and fits_64_bits else None
 
 
 @dataclass(frozen=True)
@@ -125,6 +120,11 @@ class PlanInputs:
     """Whether Pacemaker's resources move before a node stops, although they could run on in maintenance mode."""
     given_sha256: str = ""
     """sha256 of the directory's file, where `conf` has another config_version; else ""."""
+
+    @cached_property
+    def names(self) -> tuple[str, ...]:
+        """Names of the cluster's nodes, in its order."""
+        return tuple(node.name for node in self.cluster.nodes)
 
     @cached_property
     def target_release(self) -> Version:
@@ -169,7 +169,7 @@ class PlanInputs:
     @cached_property
     def conf_sha256(self) -> str:
         """sha256 of the file to roll out."""
-        return hashlib.sha256(self.conf).hexdigest()
+        return sha256_of(self.conf)
 
     def summary_on(self, node: str) -> ConfSummary | None:
         """Returns what the present file of a node says, None if there is none."""
@@ -188,10 +188,16 @@ class PlanInputs:
             return False
         return bool(unapplied_settings(snapshot.conf, snapshot.cmap, self.target_release))
 
-    def is_in_ring(self, node: str) -> bool:
-        """Whether corosync runs on a node with a real configuration, not with the one-node sample of its package."""
+    def ring_file(self, node: str) -> bytes | None:
+        """Returns the corosync.conf of a node; None if it has none, or only the one-node sample of its package."""
         present = self.summary_on(node)
-        return self.snapshots[node].running > 0 and not (present is not None and present.is_package_sample)
+        return None if present is None or present.is_package_sample else self.snapshots[node].conf
+
+    @cached_property
+    def in_ring(self) -> tuple[str, ...]:
+        """The nodes where corosync runs, unless it runs on the sample of its package."""
+        running = [name for name in self.names if self.snapshots[name].running]
+        return tuple(name for name in running if self.ring_file(name) or not self.snapshots[name].conf)
 
     @cached_property
     def main_ring(self) -> frozenset[str]:
@@ -199,7 +205,7 @@ class PlanInputs:
 
         A node whose map is not known counts as a member.
         """
-        running = [node.name for node in self.cluster.nodes if self.is_in_ring(node.name)]
+        running = self.in_ring
         members = {name: frozenset(tools.member_ids(self.snapshots[name].cmap)) for name in running}
         ids = {name: tools.local_node_id(self.snapshots[name].cmap) for name in running}
         unknown = frozenset(name for name in running if not members[name] or ids[name] is None)
@@ -216,6 +222,16 @@ class PlanInputs:
         confs = {self.snapshots[name].conf for name in self.main_ring}
         return confs.pop() if len(confs) == 1 else None
 
+    @cached_property
+    def running_nodes(self) -> tuple[ConfNode, ...]:
+        """The entries of the nodelists that the daemons of that ring hold."""
+        return tuple(node for name in sorted(self.main_ring) for node in running_nodes(self.snapshots[name].cmap, ()))
+
+    @cached_property
+    def member_ids(self) -> frozenset[int]:
+        """Numbers of all members of that ring, also of those that the cluster does not have."""
+        return frozenset(number for name in self.main_ring for number in tools.member_ids(self.snapshots[name].cmap))
+
     def conf_action(self, node: str) -> ConfAction:
         """Returns whether the file of a node is written or is the same already."""
         return ConfAction.KEEP if self.snapshots[node].sha256_of(CONF_PATH) == self.conf_sha256 else ConfAction.WRITE
@@ -230,19 +246,18 @@ class PlanInputs:
         if not self.target_summary.needs_key:
             return "", False
         if self.renews_key:
-            return self.cluster.nodes[0].name, True
+            return self.names[0], True
         path, snapshots = self.target_summary.key_path, self.snapshots
-        usable = {name: each.sha256_of(path) for name, each in snapshots.items() if each.has_key(path)}
+        usable = {name: snapshots[name].sha256_of(path) for name in self.names if snapshots[name].has_key(path)}
         if self.key_choice.source in usable:
             return self.key_choice.source, False
         if not usable:
-            return self.cluster.nodes[0].name, True
+            return self.names[0], True
         running = Counter(
             key for name, key in usable.items() if snapshots[name].running and not snapshots[name].may_use_other_key
         )
         counts = Counter(usable.values())
-        position = {node.name: index for index, node in enumerate(self.cluster.nodes)}
-        return max(usable, key=lambda name: (running[usable[name]], counts[usable[name]], -position[name])), False
+        return max(usable, key=lambda name: (running[usable[name]], counts[usable[name]])), False
 
     def uses_key(self, node: str) -> bool:
         """Whether the daemon that runs on a node reads its key where the target's key is."""
@@ -278,7 +293,7 @@ class PlanInputs:
             return False
         if self.key_changes(node):
             return True
-        others_change = any(self.key_changes(other.name) for other in self.cluster.nodes if self.is_in_ring(other.name))
+        others_change = any(map(self.key_changes, self.in_ring))
         return others_change and self.snapshots[node].may_use_other_key
 
 
@@ -342,8 +357,7 @@ def running_votes(inputs: PlanInputs) -> Votes | None:
     if conf is None:
         return None
     labels = {number: node.label for number, node in numbered_nodes(parse(conf)).items()}
-    numbers = {number for each in snapshots for number in tools.member_ids(each.cmap)}
-    votes = votes_in_file(inputs, {labels[number] for number in numbers if number in labels}, conf)
+    votes = votes_in_file(inputs, {labels[number] for number in inputs.member_ids if number in labels}, conf)
     waits = all(each.cmap.get("runtime.votequorum.wait_for_all_status") == "1" for each in snapshots)
     return replace(votes, waits=waits) if votes is not None and votes.members else None
 
@@ -393,7 +407,7 @@ def choose_service_actions(inputs: PlanInputs) -> ServiceActions:
 
     A running ring applies a change in the same way on all its nodes: in the strictest way that any node requires.
     """
-    names = [node.name for node in inputs.cluster.nodes if node.name in inputs.main_ring]
+    names = [name for name in inputs.names if name in inputs.main_ring]
     differences = [difference for name in names if (difference := inputs.running_diff(name))]
     changes = tuple(dict.fromkeys(change for difference in differences for change in difference.changes))
     one_version = len({inputs.facts[name].corosync.version for name in names}) == 1
@@ -408,7 +422,7 @@ def choose_service_actions(inputs: PlanInputs) -> ServiceActions:
         # corosync-cfgtool(8): a reload with mixed versions is not supported
         splits_ring = any(change.parts_nodes for change in changes)
         strictest = RequiredRestart.STOP if splits_ring else RequiredRestart.ROLLING
-    by_node = {node.name: _service_action(inputs, node.name, required, strictest) for node in inputs.cluster.nodes}
+    by_node = {name: _service_action(inputs, name, required, strictest) for name in inputs.names}
     restarted = [name for name in required if by_node[name] is ServiceAction.RESTART]
     rolling = strictest is RequiredRestart.ROLLING and len(restarted) > 1
     return ServiceActions(by_node, StartOrder.ROLLING if rolling else StartOrder.TOGETHER, changes, moved)

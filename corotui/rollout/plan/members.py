@@ -10,7 +10,7 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.phrasing import format_list
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
-from corotui.conf.document import ConfNode, conf_nodes, config_version, parse, running_nodes
+from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
 from corotui.ring import tools
 from corotui.rollout.members import (
     PARKED_SUFFIX,
@@ -53,6 +53,7 @@ class MemberJudgement:
     def complete(self, plan: Plan) -> Plan:
         """Returns the plan with these nodes: what happens to them comes first."""
         changes, report, now = self.changes, plan.report, self._votes
+        pacemaker = {name: snapshot.pacemaker for name, snapshot in self.former.ok.items()}
         if changes.leaving:
             price = quorum_price(self.inputs, plan.nodes, plan.order, self._stopping)
             first = PlanStep(
@@ -77,7 +78,7 @@ class MemberJudgement:
                 *self._unreached(),
                 *self._unlisted_members(),
                 *self._wrongly_left_out(),
-                *self._pacemaker(),
+                *refuse_pacemaker(pacemaker, changes.leaving_names, StartOrder.ROLLING),
                 *self._quorum(),
                 *plan.refusals,
             ),
@@ -109,7 +110,7 @@ class MemberJudgement:
     @cached_property
     def _after(self) -> Votes | None:
         """The votes of all nodes that the rollout changes, by the new file."""
-        return votes_in_file(self.inputs, [node.name for node in self.inputs.cluster.nodes])
+        return votes_in_file(self.inputs, self.inputs.names)
 
     @cached_property
     def _former(self) -> tuple[MemberRecord, ...]:
@@ -122,16 +123,9 @@ class MemberJudgement:
         )
 
     @cached_property
-    def _joined(self) -> frozenset[int]:
-        """Numbers of all members of the ring that is changed."""
-        maps = (self.inputs.snapshots[name].cmap for name in self.inputs.main_ring)
-        return frozenset(number for values in maps for number in tools.member_ids(values))
-
-    @cached_property
     def _running(self) -> dict[int, ConfNode]:
         """Number -> node of all nodes in the nodelist with which the ring runs."""
-        held = [running_nodes(self.inputs.snapshots[name].cmap, ()) for name in sorted(self.inputs.main_ring)]
-        return {node.nodeid: node for nodes in held for node in nodes if node.nodeid is not None}
+        return {node.nodeid: node for node in self.inputs.running_nodes if node.nodeid is not None}
 
     @cached_property
     def _removed(self) -> dict[int, ConfNode]:
@@ -169,7 +163,7 @@ class MemberJudgement:
             0o400 if key is None else key.mode & 0o7777,
             was_running=snapshot.running > 0,
             was_enabled=snapshot.service.is_enabled,
-            votes=entry.votes if entry and entry.nodeid in self._joined else 0,
+            votes=entry.votes if entry and entry.nodeid in self.inputs.member_ids else 0,
             pacemaker=snapshot.pacemaker.running,
         )
 
@@ -212,7 +206,7 @@ class MemberJudgement:
                     "corosync.conf (in the console: x on Nodes). If the corosync.conf of this directory does not name "
                     "it any more, put it back there first.",
                 )
-            elif number in self._joined and node not in known:
+            elif number in self.inputs.member_ids and node not in known:
                 yield Refusal(
                     "leaving-unknown",
                     f"{node.label} is a member of the ring and in neither file any more, and how to reach it is not "
@@ -224,15 +218,15 @@ class MemberJudgement:
     def _wrongly_left_out(self) -> Iterator[Refusal]:
         """Refuses to go on without nodes that are said to be dead or absent, and are members of the ring."""
         for record in self.request.dead:
-            if (entry := self._entry(record)) and entry.nodeid in self._joined:
+            if (entry := self._entry(record)) and entry.nodeid in self.inputs.member_ids:
                 yield Refusal(
                     "dead-runs",
                     "It is not dead: the others count it as a member of the ring now.",
                     node=record.node.name,
                     next_step=f"`corotui member remove {record.node.name}` without --dead stops it first.",
                 )
-        joined = [node for number, node in self._running.items() if number in self._joined]
-        for absent in conf_nodes(parse(self.inputs.conf)) if self.request.absent else ():
+        joined = [node for number, node in self._running.items() if number in self.inputs.member_ids]
+        for absent in conf_nodes(parse(self.inputs.conf)):
             if absent.label in self.request.absent and any(node.is_same_machine(absent) for node in joined):
                 yield Refusal(
                     "absent-runs",
@@ -240,11 +234,6 @@ class MemberJudgement:
                     node=absent.label,
                     next_step="Leave out --without; or stop its corosync first.",
                 )
-
-    def _pacemaker(self) -> Iterator[Refusal]:
-        states = {name: snapshot.pacemaker for name, snapshot in self.former.ok.items()}
-        for refusal in refuse_pacemaker(states, self.changes.leaving_names, StartOrder.ROLLING):
-            yield replace(refusal, next_step=f"{refusal.next_step} Then disable Pacemaker there.")
 
     def _quorum(self) -> Iterator[Refusal]:
         now, left, after = self._votes, self._left, self._after
@@ -360,7 +349,7 @@ def name_warnings(inputs: PlanInputs, absent: Sequence[str] = ()) -> Iterator[st
     """
     if not inputs.target_summary.node_names:
         return
-    names = [*(node.name for node in inputs.cluster.nodes), *absent]
+    names = [*inputs.names, *absent]
     unreached = [name for name in inputs.target_summary.node_names.values() if name and name not in names]
     unnamed = [name for name in names if name not in inputs.target_summary.node_names.values()]
     if unreached:

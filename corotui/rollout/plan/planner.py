@@ -44,7 +44,7 @@ from corotui.rollout.model import (
     UpgradeRequest,
     VersionRaise,
 )
-from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
+from corotui.rollout.node.snapshot import take_snapshot, take_snapshots
 from corotui.rollout.plan.inputs import (
     PlanInputs,
     ServiceActions,
@@ -125,7 +125,7 @@ async def plan_rollout(
     inputs = PlanInputs(cluster, conf, facts, snapshots, known_digests, key_choice)
     # In maintenance mode a node that leaves would keep its resources.
     moves_resources |= bool(MemberJudgement(inputs, members, former).changes.leaving)
-    plan = make_plan(cluster, conf, facts, snapshots, known_digests, key_choice, moves_resources=moves_resources)
+    plan = make_plan(replace(inputs, moves_resources=moves_resources))
     inputs = replace(inputs, conf=plan.conf)
     plan = MemberJudgement(inputs, members, former).complete(plan)
     if removed := removed_links(inputs, plan):
@@ -134,24 +134,11 @@ async def plan_rollout(
     return plan
 
 
-def make_plan(
-    cluster: Cluster,
-    conf: bytes,
-    facts: Mapping[str, NodeFacts],
-    snapshots: Mapping[str, NodeSnapshot],
-    known_digests: Collection[str] = (),
-    key_choice: KeyChoice = NO_KEY_CHOICE,
-    *,
-    moves_resources: bool = False,
-) -> Plan:
-    """Returns the plan for all nodes of `cluster`. Pure.
+def make_plan(given: PlanInputs) -> Plan:
+    """Returns the plan for all nodes of the cluster. Pure.
 
-    `facts` and `snapshots` have each of these nodes. `known_digests`: sha256 of every configuration that was ever
-    rolled out from this directory; a corosync that runs with one of them belongs to this cluster. `key_choice`: what
-    the operator said about the key. `moves_resources` as in PlanInputs. The plan's file has a higher config_version
-    than `conf` where that is necessary.
+    The plan's file has a higher config_version than the given one where that is necessary.
     """
-    given = PlanInputs(cluster, conf, facts, snapshots, known_digests, key_choice, moves_resources=moves_resources)
     inputs, version_raise = with_raised_version(given)
     service_actions = choose_service_actions(inputs)
     link_move = None
@@ -178,7 +165,7 @@ def make_plan(
         warnings=tuple(_warnings(inputs, nodes)),
         refusals=(
             *find_refusals(inputs, plan),
-            *refuse_full_stop(facts, nodes, order),
+            *refuse_full_stop(inputs.facts, nodes, order),
             *find_key_refusals(inputs),
         ),
     )
@@ -202,7 +189,7 @@ def build_plan(
         facts, snapshot, action = inputs.facts[name], inputs.snapshots[name], actions.by_node[name]
         conf_action = inputs.conf_action(name) if writes_conf else ConfAction.KEEP
         pacemaker, owner = snapshot.pacemaker, snapshot.conf_owner or ROOT_READABLE
-        was_in_ring = name in inputs.main_ring if writes_conf else inputs.is_in_ring(name)
+        was_in_ring = name in inputs.main_ring if writes_conf else name in inputs.in_ring
         joins = action is ServiceAction.START or (action is ServiceAction.RESTART and not was_in_ring)
         return NodePlan(
             name=name,
@@ -245,7 +232,7 @@ def build_plan(
 def _warnings(inputs: PlanInputs, nodes: tuple[NodePlan, ...]) -> Iterator[str]:
     for node in nodes:
         present = inputs.summary_on(node.name)
-        if present is None or present.is_package_sample or node.conf_action is ConfAction.KEEP or node.was_running:
+        if present is None or present.is_package_sample or not node.gets_conf or node.was_running:
             continue
         if present.cluster_name and present.cluster_name != inputs.target_summary.cluster_name:
             yield (
@@ -279,9 +266,12 @@ def with_raised_version(inputs: PlanInputs, rollouts: int = 1) -> tuple[PlanInpu
     cannot be edited: corosync refuses such a file in any case.
     """
     own = config_version(parse(inputs.conf)) or 0
-    if inputs.target_release < _KNOWN_SINCE or (own and _is_in_force(inputs, own)):
+    held, where = max(_held_versions(inputs), default=(0, ""), key=lambda each: each[0])
+    # A file of the same number with other content is a hand edit that no daemon has read; it is only replaced.
+    differences = map(inputs.running_diff, inputs.in_ring)
+    is_in_force = own >= held and all(each is not None and not each.changes for each in differences)
+    if inputs.target_release < _KNOWN_SINCE or is_in_force:
         return inputs, None
-    held, where = max((*_in_rings(inputs), *_in_files(inputs)), default=(0, ""), key=lambda each: each[0])
     new = held + rollouts
     if own >= new or held == 0:
         return inputs, None
@@ -293,35 +283,13 @@ def with_raised_version(inputs: PlanInputs, rollouts: int = 1) -> tuple[PlanInpu
     return replace(inputs, conf=raised.data, given_sha256=given_sha256), VersionRaise(own, new, f"{where} {held}")
 
 
-def _is_in_force(inputs: PlanInputs, own: int) -> bool:
-    """Whether each running daemon holds this configuration already, and no file has a higher number.
-
-    A file of the same number with other content is a hand edit that no daemon has read; it is only replaced.
-    """
-    running = [node.name for node in inputs.cluster.nodes if inputs.is_in_ring(node.name)]
-    files = [version for version, _ in _in_files(inputs)]
-    members = [version for version, _ in _in_rings(inputs)]
-    if any(version > own for version in (*files, *members)):
-        return False
-    differences = [inputs.running_diff(name) for name in running]
-    return all(difference is not None and not difference.changes for difference in differences)
-
-
-def _in_rings(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
-    """The numbers that running daemons hold. All members of a ring have the same."""
-    for node in inputs.cluster.nodes:
-        if inputs.is_in_ring(node.name):
-            held = inputs.snapshots[node.name].cmap.get(_CONFIG_VERSION)
-            yield parse_int(held) or 0, f"corosync on {node.name} runs with"
-
-
-def _in_files(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
-    """The numbers in the files of the nodes; the package's sample and the very file that is rolled out do not count."""
-    for node in inputs.cluster.nodes:
-        snapshot, present = inputs.snapshots[node.name], inputs.summary_on(node.name)
-        if snapshot.conf is None or present is None or present.is_package_sample or snapshot.conf == inputs.conf:
-            continue
-        yield config_version(parse(snapshot.conf)) or 0, f"corosync.conf on {node.name} has"
+def _held_versions(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
+    """The numbers that daemons and files have, each with who has it. The file that is rolled out does not count."""
+    for name in inputs.in_ring:
+        yield parse_int(inputs.snapshots[name].cmap.get(_CONFIG_VERSION)) or 0, f"corosync on {name} runs with"
+    for name in inputs.names:
+        if (conf := inputs.ring_file(name)) and conf != inputs.conf:
+            yield config_version(parse(conf)) or 0, f"corosync.conf on {name} has"
 
 
 def conf_without_links(conf: bytes, links: Collection[int]) -> bytes:
@@ -349,18 +317,17 @@ async def take_situation(
     cluster: Cluster,
     conf: bytes | None,
     facts: Mapping[str, NodeFacts],
-    needed: Sequence[str],
+    needed: Sequence[str] = (),
     *,
     moves_resources: bool = False,
 ) -> Situation:
     """Asks all nodes with a connection. Changes nothing.
 
     `conf`: the directory's corosync.conf; the ring's own counts where its nodes agree on one. A node without a
-    connection is left out, unless it is `needed` or is in the ring: then its error is raised. `moves_resources` as in
-    PlanInputs.
+    connection is left out, unless it is in the ring or `needed`, as all nodes are by default: then its error is raised.
     """
     answering = shells.for_nodes(name for name in shells.ok if name in facts)
-    _require(shells, facts, needed)
+    _require(shells, facts, needed or [node.name for node in cluster.nodes])
     reached = replace(cluster, nodes=tuple(node for node in cluster.nodes if node.name in answering.ok))
     release = release_for(facts, cluster.install)
     key_path = summary.summarise(conf or b"", release).key_path
@@ -385,13 +352,6 @@ def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str
     for name in names:
         if shells.shell(name) and name not in facts:  # `shell` raises the error of a node without a connection
             raise WorkError("its facts could not be gathered.", node=name, next_step="`corotui facts` says why.")
-
-
-_ACTIONS: Mapping[ServiceVerb, ServiceAction] = {
-    "restart": ServiceAction.RESTART,
-    "stop": ServiceAction.STOP,
-    "start": ServiceAction.START,
-}
 
 
 async def plan_service_change(
@@ -425,8 +385,9 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     inputs, current, verb = situation.inputs, situation.current, request.verb
     running = {name for name, snapshot in inputs.snapshots.items() if snapshot.running}
     affected = [name for name in chosen if verb == "restart" or (name in running) == (verb == "stop")]
+    starting, stopping = ([] if verb == other else affected for other in ("stop", "start"))
     after = running - set(affected) if verb == "stop" else running | set(affected)
-    present = tuple(node.name for node in inputs.cluster.nodes if node.name in after)
+    present = tuple(name for name in inputs.names if name in after)
     quorate = _is_quorate_after(situation, present)
     alone = [forecast_stop(current, [name]) for name in affected]
     wanted = request.order or (StartOrder.ROLLING if all(each.keeps_quorum for each in alone) else StartOrder.TOGETHER)
@@ -434,7 +395,7 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     rolls = order is StartOrder.ROLLING
     forecasts = alone if rolls else [forecast_stop(current, affected)]
     worst = min(forecasts, key=lambda each: (each.keeps_quorum, each.votes_left or 0))
-    keeps = worst.keeps_quorum and verb != "start" and bool(affected)
+    keeps = worst.keeps_quorum and bool(stopping)
     gap = describe_gap(inputs.target_effects)
     loss = f"{gap} for each of them" if rolls and len(affected) > 1 else gap
     if verb == "stop":
@@ -446,7 +407,7 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     else:
         price = f"{worst.sentence}: {loss}" if current.quorate else worst.reason
     idle = [name for name in inputs.snapshots if name not in affected]
-    actions = dict.fromkeys(affected, _ACTIONS[verb]) | dict.fromkeys(idle, ServiceAction.NONE)
+    actions = dict.fromkeys(affected, ServiceAction(verb)) | dict.fromkeys(idle, ServiceAction.NONE)
     plan = build_plan(inputs, ServiceActions(actions, order))
     title = f"{verb.capitalize()} of {', '.join(affected) or 'no node'}"
     plan = replace(plan, service_change=ServiceChange(title, verb, tuple(affected), present, quorate))
@@ -458,16 +419,16 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
         summary=(*step_sentences(plan_steps(plan, price), price), *_describe_more(verb, affected, rolls=rolls)),
         warnings=tuple(
             f"{name}: {CONF_PATH} is not the file of the other nodes; corosync starts with it."
-            for name in affected
-            if verb != "stop" and inputs.snapshots[name].sha256_of(CONF_PATH) != inputs.conf_sha256
+            for name in starting
+            if inputs.conf_action(name) is ConfAction.WRITE
         ),
         refusals=(
-            *(() if verb == "stop" else _refuse_other_version(inputs, affected)),
-            *(() if verb == "stop" else _refuse_other_values(inputs, affected, order)),
-            *(() if verb == "stop" else _refuse_unheard(inputs, affected)),
+            *_refuse_other_version(inputs, starting),
+            *_refuse_other_values(inputs, starting, order),
+            *_refuse_unheard(inputs, starting),
             *refuse_full_stop(inputs.facts, plan.nodes, order, keeps_quorum=keeps),
-            *(() if verb == "start" or keeps or not affected else _refuse_lost_quorum(current, loss)),
-            *(() if verb == "start" else refuse_pacemaker(inputs.pacemaker, affected, order, plan.kept_resources)),
+            *(_refuse_lost_quorum(current, loss) if stopping and not keeps else ()),
+            *refuse_pacemaker(inputs.pacemaker, stopping, order, plan.kept_resources),
         ),
     )
 
@@ -608,24 +569,23 @@ async def plan_key_rotation(
     five that leave together take quorum with them, so no plan can say that quorum is kept. A rolling restart is no way
     either: nodes with different keys do not hear each other.
     """
-    names = [node.name for node in cluster.nodes]
-    situation = await take_situation(shells, cluster, conf, facts, names, moves_resources=moves_resources)
+    situation = await take_situation(shells, cluster, conf, facts, moves_resources=moves_resources)
     inputs, current = replace(situation.inputs, renews_key=True), situation.current
     actions = choose_service_actions(inputs)
     plan = build_plan(inputs, actions, writes_key=True)
     price = quorum_price(inputs, plan.nodes, plan.order)
     return replace(
         plan,
-        title=f"Key rotation on {len(names)} nodes",
+        title=f"Key rotation on {len(inputs.names)} nodes",
         may_lose_quorum=current.quorate,
         summary=tuple(step_sentences(plan_steps(plan, price), price)),
         report=PlanReport(price=price),
         refusals=(
             *_refuse_rotation(inputs),
             *_refuse_lost_quorum(current, price),
-            *_refuse_stopped(inputs, names, "the new key"),
+            *_refuse_stopped(inputs, inputs.names, "the new key"),
             *refuse_full_stop(inputs.facts, plan.nodes, plan.order),
-            *refuse_pacemaker(inputs.pacemaker, names, plan.order, plan.kept_resources),
+            *refuse_pacemaker(inputs.pacemaker, inputs.names, plan.order, plan.kept_resources),
         ),
     )
 
@@ -660,15 +620,14 @@ async def plan_upgrade(
     Where cluster.toml has corosync built from source, the packages are those of the last build. Every node has to
     answer. Raises RefusedError if there is no such version or it is not built, and as `take_situation` does.
     """
-    names = [node.name for node in cluster.nodes]
+    situation = await take_situation(shells, cluster, conf, facts, moves_resources=moves_resources)
+    names = situation.inputs.names
     if cluster.install.method is InstallMethod.SOURCE:
         store = package_store_of(directory)
         builds = find_builds(cluster, facts, store, upstream_version(request.to))
-        situation = await take_situation(shells, cluster, conf, facts, names, moves_resources=moves_resources)
         installed = await on_each(names, lambda name: query_replaced(shells.shell(name), builds[name]))
         installed.raise_all()
         return make_build_upgrade_plan(situation, installed.ok, builds, store)
-    situation = await take_situation(shells, cluster, conf, facts, names, moves_resources=moves_resources)
     results = await on_each(names, lambda name: query_versions(facts[name], shells.shell(name)))
     results.raise_all()
     return make_upgrade_plan(situation, results.ok, request.to)
@@ -682,14 +641,9 @@ def make_upgrade_plan(situation: Situation, versions: Mapping[str, PackageVersio
     target = choose_version(versions, to)
     facts = situation.inputs.facts
     swaps = {
-        node.name: PackageSwap(
-            facts[node.name].os.package_tool,
-            facts[node.name].service_manager,
-            versions[node.name].installed,
-            target,
-        )
-        for node in situation.inputs.cluster.nodes
-        if versions[node.name].version != target
+        name: PackageSwap(facts[name].os.package_tool, facts[name].service_manager, each.installed, target)
+        for name, each in versions.items()
+        if each.version != target
     }
     return _make_plan(situation, {name: each.version for name, each in versions.items()}, target, swaps)
 
@@ -732,8 +686,8 @@ def _make_plan(situation: Situation, present: Mapping[str, str], target: str, sw
 
     `present`: the version of corosync's package on every node. `swaps`: node -> new packages, for nodes that change.
     """
-    changed = [node.name for node in situation.inputs.cluster.nodes if node.name in swaps]
-    plan = make_service_plan(situation, changed, ServiceRequest("restart", tuple(changed), StartOrder.ROLLING))
+    changed = list(swaps)
+    plan = make_service_plan(situation, changed, ServiceRequest("restart", order=StartOrder.ROLLING))
     if not changed:
         return replace(plan, title=f"Upgrade to corosync {target}", summary=())
     stopped = _refuse_stopped(situation.inputs, changed, "the upgrade there", otherwise=", or install there by hand")
@@ -745,11 +699,7 @@ def _make_plan(situation: Situation, present: Mapping[str, str], target: str, sw
         service_change=replace(plan.service_change, title=title),
         nodes=tuple(replace(node, packages=swaps.get(node.name)) for node in plan.nodes),
         summary=(_describe(present, swaps[changed[0]], changed), *plan.summary, _WAY_BACK),
-        refusals=(
-            *_refuse_series(present, target),
-            *stopped,
-            *plan.refusals,
-        ),
+        refusals=(*_refuse_series(present, target), *stopped, *plan.refusals),
     )
 
 
@@ -807,7 +757,7 @@ def _describe(present: Mapping[str, str], swap: PackageSwap, changed: Sequence[s
     return f"{groups}, as built by corotui: {built}."
 
 
-def _refuse_series(present: Mapping[str, str], target: str) -> tuple[Refusal, ...]:
+def _refuse_series(present: Mapping[str, str], target: str) -> Iterator[Refusal]:
     """Refuses an upgrade to another series: corosync 1.4, 2 and 3 do not talk to each other."""
     after = _release(target)
     apart = [
@@ -815,14 +765,11 @@ def _refuse_series(present: Mapping[str, str], target: str) -> tuple[Refusal, ..
         for name, version in present.items()
         if after is None or (now := _release(version)) is None or now.grammar != after.grammar
     ]
-    if not apart:
-        return ()
-    return (
-        Refusal(
+    if apart:
+        yield Refusal(
             "series-apart",
             f"{', '.join(apart)} has corosync {present[apart[0]]}, which does not talk to {target}: a node "
             "after another cannot be upgraded.",
             next_step="Stop all nodes (`corotui stop`), install there, convert corosync.conf (`corotui conf convert`), "
             "then `corotui apply`.",
-        ),
-    )
+        )

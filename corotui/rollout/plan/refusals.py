@@ -13,7 +13,7 @@ from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
-from corotui.conf.document import ConfNode, conf_nodes, config_version, parse, running_nodes
+from corotui.conf.document import conf_nodes, config_version, parse, running_nodes
 from corotui.conf.summary import ConfSummary
 from corotui.conf.version import Version
 from corotui.facts.gather import PROXMOX, PROXMOX_HA
@@ -26,7 +26,6 @@ from corotui.rollout.model import (
     ABSENT,
     STARTS,
     STOPS,
-    ConfAction,
     Consent,
     KeyAction,
     NodePlan,
@@ -36,7 +35,7 @@ from corotui.rollout.model import (
     StartOrder,
     name_links,
 )
-from corotui.rollout.node.service import PacemakerState, stop_sentences
+from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import key_problem
 from corotui.rollout.plan.inputs import PlanInputs
 
@@ -150,14 +149,14 @@ def _renamed(inputs: PlanInputs) -> Iterator[Refusal]:
 
 
 def _foreign(inputs: PlanInputs) -> Iterator[Refusal]:
-    for node in inputs.cluster.nodes:
-        if inputs.is_in_ring(node.name) and not belongs_to_cluster(inputs, node.name):
-            present = inputs.summary_on(node.name) or ConfSummary()
+    for name in inputs.in_ring:
+        if not belongs_to_cluster(inputs, name):
+            present = inputs.summary_on(name) or ConfSummary()
             of = f" of the cluster {present.cluster_name}" if present.cluster_name else ""
             yield Refusal(
                 "running-cluster",
                 f"corosync runs there with a configuration{of} that did not come from this directory.",
-                node=node.name,
+                node=name,
                 next_step="Read it with `corotui adopt`, or say --take-over to replace it.",
                 consent=Consent.RUNNING,
             )
@@ -229,14 +228,14 @@ def refuse_pacemaker(
 
     `kept`: the resources that run on in maintenance mode. Then nobody has to agree.
     """
-    if kept:
-        return
-    for name, sentence in stop_sentences(states, names, together=order is StartOrder.TOGETHER).items():
-        if not states[name].resources or not states[name].manages:
+    running = [name for name, state in states.items() if state.running]
+    all_stop = order is StartOrder.TOGETHER and set(running) <= set(names)
+    for name in running:
+        if kept or name not in names or not states[name].resources or not states[name].manages:
             continue
         yield Refusal(
             "pacemaker",
-            sentence,
+            states[name].sentence(all_stop=all_stop),
             node=name,
             next_step="Move the resources away first (`crm node standby`, `pcs node standby`), or say "
             "--allow-pacemaker.",
@@ -294,11 +293,10 @@ def find_absent_addresses(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iter
                 yield from _absent_address(facts, own, link, address)
 
 
-def _own_addresses(inputs: PlanInputs, node: str) -> dict[int, str]:
+def _own_addresses(inputs: PlanInputs, node: str) -> Mapping[int, str]:
     """Link -> address of a node in the file that is rolled out; empty if its nodelist does not name the node."""
     target = inputs.target_summary
-    nodeid = next((number for number, name in target.node_names.items() if name == node), None)
-    return {} if nodeid is None else dict(target.addresses.get(nodeid, {}))
+    return next((target.addresses[number] for number, name in target.node_names.items() if name == node), {})
 
 
 def _held(inputs: PlanInputs, node: str) -> Mapping[int, str]:
@@ -335,7 +333,7 @@ def removed_links(inputs: PlanInputs, plan: Plan) -> tuple[int, ...]:
     if not any(node.service_action is ServiceAction.RELOAD for node in plan.nodes):
         return ()
     target = {link for addresses in inputs.target_summary.addresses.values() for link in addresses}
-    running = {link for node in _ring_nodes(inputs) for link in node.addresses}
+    running = {link for node in inputs.running_nodes for link in node.addresses}
     return tuple(sorted(running - target)) if target else ()
 
 
@@ -361,17 +359,12 @@ def find_link_refusals(inputs: PlanInputs, ring: Ring, removed: Sequence[int]) -
             )
 
 
-def _ring_nodes(inputs: PlanInputs) -> list[ConfNode]:
-    """The nodes as running daemons hold them."""
-    return [node for name in sorted(inputs.main_ring) for node in running_nodes(inputs.snapshots[name].cmap, ())]
-
-
 def _kept_links(inputs: PlanInputs) -> set[int]:
     """The links that have the same address on every node before and after."""
     target = inputs.target_summary.addresses
     pairs = [
         (link, address, target[node.nodeid].get(link))
-        for node in _ring_nodes(inputs)
+        for node in inputs.running_nodes
         if node.nodeid is not None and node.nodeid in target
         for link, address in node.addresses.items()
     ]
@@ -395,7 +388,7 @@ def is_proxmox(facts: Mapping[str, NodeFacts], node: str) -> bool:
 
 def choose_publisher(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> str:
     """Returns the node on which /etc/pve/corosync.conf is replaced; "" if no file changes or no node has Proxmox VE."""
-    if all(node.conf_action is ConfAction.KEEP for node in nodes):
+    if not any(node.gets_conf for node in nodes):
         return ""
     return next((node.name for node in nodes if node.was_in_ring and is_proxmox(inputs.facts, node.name)), "")
 
@@ -405,7 +398,7 @@ def find_proxmox_refusals(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iter
     managed = [node.name for node in nodes if is_proxmox(inputs.facts, node.name)]
     if not managed or all(node.is_noop for node in nodes):
         return
-    written = any(node.conf_action is ConfAction.WRITE for node in nodes)
+    written = any(node.gets_conf for node in nodes)
     for node in nodes:
         if node.name not in managed:
             yield _proxmox_refusal(
@@ -419,7 +412,7 @@ def find_proxmox_refusals(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iter
                 rejoin_step(inputs, node.name),
                 node.name,
             )
-    if any(inputs.key_changes(node.name) for node in nodes):
+    if any(node.gets_key for node in nodes):
         yield _proxmox_refusal(
             "The nodes have different keys, and Proxmox VE hands out the key when a node joins.",
             "On the node that is not in the ring: `pvecm updatecerts`, or join it again with `pvecm add --force`.",
@@ -440,7 +433,7 @@ def rejoin_step(inputs: PlanInputs, name: str) -> str:
     pmxcfs brings a node no file before the node is in the ring, and does not replace a file that is newer than its own.
     """
     versions = {node: config_version(parse(each.conf or b"")) or 0 for node, each in inputs.snapshots.items()}
-    others = [node for node in versions if inputs.is_in_ring(node)] or sorted(versions, key=versions.__getitem__)[-1:]
+    others = inputs.in_ring or sorted(versions, key=versions.__getitem__)[-1:]
     if versions[name] in [versions[node] for node in others]:
         return f"Start it first: `corotui start {name}`."
     return (
@@ -456,9 +449,8 @@ def absent_warnings(inputs: PlanInputs, absent: Sequence[str]) -> Iterator[str]:
     then waits for it for ever; without pmxcfs the watchdog resets nodes with HA resources.
     """
     managed = any(
-        is_proxmox(inputs.facts, node.name)
-        and not _WITHOUT_GHOSTS(inputs.facts[node.name].packages.get("corosync", ""))
-        for node in inputs.cluster.nodes
+        is_proxmox(inputs.facts, name) and not _WITHOUT_GHOSTS(inputs.facts[name].packages.get("corosync", ""))
+        for name in inputs.names
     )
     if absent and managed and inputs.target_release <= _GHOSTS_UNTIL:
         yield (
@@ -472,11 +464,7 @@ def refuse_full_stop(
     facts: Mapping[str, NodeFacts], nodes: Sequence[NodePlan], order: StartOrder, *, keeps_quorum: bool = False
 ) -> Iterator[Refusal]:
     """Refuses to take quorum from a cluster with HA resources: pve-ha-lrm lets the watchdog reset its nodes then."""
-    stopped = [
-        node
-        for node in nodes
-        if node.was_in_ring and node.service_action in (ServiceAction.RESTART, ServiceAction.STOP)
-    ]
+    stopped = [node for node in nodes if node.was_in_ring and node.service_action in STOPS]
     with_ha = [node.name for node in stopped if PROXMOX_HA in facts[node.name].managers]
     if order is StartOrder.ROLLING or keeps_quorum or not with_ha:
         return
@@ -517,7 +505,7 @@ def find_key_refusals(inputs: PlanInputs) -> tuple[Refusal, ...]:
 def _unknown_files(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
     """Refuses to read or replace a file as the key that is not known to be one."""
     source, creates = inputs.key_source
-    replaced = [node.name for node in inputs.cluster.nodes if inputs.key_changes(node.name)]
+    replaced = [name for name in inputs.names if inputs.key_changes(name)]
     read = [source] if replaced and not creates else []
     problems: dict[str, list[str]] = {}
     for name in read + replaced:
@@ -541,9 +529,9 @@ def _different_keys(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
     """Refuses to replace a node's key by that of another node, unless the operator chose the other node."""
     source = inputs.key_source[0]
     replaced = [
-        node.name
-        for node in inputs.cluster.nodes
-        if inputs.key_action(node.name) is KeyAction.COPY and inputs.snapshots[node.name].has_key(path)
+        name
+        for name in inputs.names
+        if inputs.key_action(name) is KeyAction.COPY and inputs.snapshots[name].has_key(path)
     ]
     if replaced and not inputs.key_choice.source:
         yield Refusal(
@@ -557,10 +545,9 @@ def _different_keys(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
 def _describe_holders(inputs: PlanInputs, path: str) -> str:
     """Returns one sentence for each content of the file: its nodes, its short sha256, when it was written."""
     holders: dict[str, list[str]] = {}
-    for node in inputs.cluster.nodes:
-        digest = inputs.snapshots[node.name].sha256_of(path)
-        if digest != ABSENT:
-            holders.setdefault(digest, []).append(node.name)
+    for name in inputs.names:
+        if (digest := inputs.snapshots[name].sha256_of(path)) != ABSENT:
+            holders.setdefault(digest, []).append(name)
     return " ".join(
         f"{joined(names)}: sha256 {digest[:SHORT_DIGEST]}{_written(inputs, names)}."
         for digest, names in holders.items()

@@ -13,7 +13,7 @@ from corotui.cluster.redaction import redact
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode, conf_nodes, parse
 from corotui.conf.options import APPLY_METHODS
-from corotui.conf.semantic_diff import SettingChange, diff_documents, diff_running
+from corotui.conf.semantic_diff import SettingChange, diff_documents
 from corotui.ring import tools
 from corotui.ring.pacemaker import MAINTENANCE_ON
 from corotui.rollout.history.generations import describe_difference
@@ -33,8 +33,8 @@ from corotui.rollout.plan.inputs import (
     PlanInputs,
     ServiceActions,
     describe_gap,
-    has_whole_map,
     restart_time,
+    running_diff,
     running_votes,
     votes_in_file,
 )
@@ -57,7 +57,6 @@ def plan_steps(plan: Plan, price: str) -> tuple[PlanStep, ...]:
 
     key, move, manager = plan.key_path, plan.link_move, plan.nodes[0].service_manager
     written, reload = doing(ConfAction.WRITE), doing(ServiceAction.RELOAD)[:1]  # one node tells the whole ring
-    in_ring = {node.name for node in plan.nodes if node.was_in_ring}
     raised = plan.version_raise.new if plan.version_raise else 0
     steps = [
         PlanStep(
@@ -126,7 +125,6 @@ def plan_steps(plan: Plan, price: str) -> tuple[PlanStep, ...]:
             "the earlier files and another reload",
         ),
     ]
-    restarted = doing(ServiceAction.RESTART)
     if plan.kept_resources:
         kept = format_list(plan.kept_resources)
         steps.append(
@@ -138,14 +136,14 @@ def plan_steps(plan: Plan, price: str) -> tuple[PlanStep, ...]:
                 "the mode ends by itself",
             )
         )
-    rejoining = tuple(name for name in restarted if name in in_ring)
+    rejoining = tuple(node.name for node in plan.nodes if node.rejoins)
     for names in [(name,) for name in rejoining] if plan.order is StartOrder.ROLLING else [rejoining]:
         undo = "the earlier files and another restart"
         steps.append(PlanStep("corosync is restarted", names, manager.command("restart"), price, undo))
     steps += [
         PlanStep(
             "corosync is restarted outside the ring",
-            tuple(name for name in restarted if name not in in_ring),
+            tuple(name for name in doing(ServiceAction.RESTART) if name not in rejoining),
             manager.command("restart"),
             "none: no ring runs there",
             "the earlier files and another restart",
@@ -198,7 +196,7 @@ def quorum_price(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrde
     if left is not None and left.present < left.needed:
         return f"no quorum from the stop of {format_list(leaving)} until the others reload"
     members = [node.name for node in nodes if node.was_in_ring]
-    restarted = [node.name for node in nodes if node.was_in_ring and node.service_action is ServiceAction.RESTART]
+    restarted = [node.name for node in nodes if node.rejoins]
     if left is not None and not restarted:
         return f"quorum kept: {left}"
     if all(node.is_noop for node in nodes):
@@ -228,7 +226,7 @@ def way_back(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> str:
     if all(node.is_noop for node in nodes):
         return ""
     by_itself = "a step that fails is undone on all nodes"
-    if any(node.conf_action is ConfAction.WRITE for node in nodes) and inputs.current_conf is not None:
+    if any(node.gets_conf for node in nodes) and inputs.current_conf is not None:
         return f"{by_itself}; afterwards {way_back_from(inputs.conf, inputs.current_conf)}"
     return f"{by_itself}."
 
@@ -292,21 +290,17 @@ def find_drift(inputs: PlanInputs) -> tuple[str, ...]:
 
 def _hand_edits(inputs: PlanInputs) -> Iterator[str]:
     """Files that did not come from this directory. They are told only where a file from it is known to compare with."""
-    reference = _rolled_out(inputs)
-    for node in inputs.cluster.nodes:
-        snapshot, present = inputs.snapshots[node.name], inputs.summary_on(node.name)
+    reference, own = _rolled_out(inputs), (inputs.conf_sha256, inputs.given_sha256, *inputs.known_digests)
+    for name in inputs.names:
+        snapshot, conf = inputs.snapshots[name], inputs.ring_file(name)
         digest = snapshot.sha256_of(CONF_PATH)
-        if snapshot.conf is None or present is None or present.is_package_sample:
-            if digest == ABSENT and inputs.is_in_ring(node.name):
-                yield f"{node.name} has no corosync.conf, and its corosync runs."
-            continue
-        own = (inputs.conf_sha256, inputs.given_sha256, *inputs.known_digests)
-        if digest in own or reference is None:
-            continue
-        since = time.strftime(" at %Y-%m-%d %H:%M:%S UTC", time.gmtime(snapshot.conf_mtime or 0))
-        when = since if snapshot.conf_mtime else ""
-        changes = diff_documents(parse(reference), parse(snapshot.conf), release=inputs.target_release)
-        yield f"corosync.conf on {node.name} was edited by hand{when}: {describe_difference(changes)}."
+        if digest == ABSENT and name in inputs.in_ring:
+            yield f"{name} has no corosync.conf, and its corosync runs."
+        elif conf is not None and reference is not None and digest not in own:
+            mtime = snapshot.conf_mtime
+            when = time.strftime(" at %Y-%m-%d %H:%M:%S UTC", time.gmtime(mtime)) if mtime else ""
+            changes = diff_documents(parse(reference), parse(conf), release=inputs.target_release)
+            yield f"corosync.conf on {name} was edited by hand{when}: {describe_difference(changes)}."
 
 
 def _rolled_out(inputs: PlanInputs) -> bytes | None:
@@ -318,23 +312,19 @@ def _rolled_out(inputs: PlanInputs) -> bytes | None:
 
 def _unread(inputs: PlanInputs) -> Iterator[str]:
     """Daemons that run on other values than those of their files."""
-    for node in inputs.cluster.nodes:
-        snapshot = inputs.snapshots[node.name]
-        if snapshot.conf is None or not inputs.is_in_ring(node.name):
-            continue
-        if not has_whole_map(snapshot.cmap, inputs.target_release):
-            continue
-        changes = diff_running(snapshot.cmap, parse(snapshot.conf), release=inputs.target_release)
+    for name in inputs.in_ring:
+        snapshot = inputs.snapshots[name]
+        changes = running_diff(None, snapshot.cmap, snapshot.conf, inputs.target_release) if snapshot.conf else None
         if changes is not None and changes.changes:
-            yield f"corosync on {node.name} has not read its file: {describe_difference(changes)}."
+            yield f"corosync on {name} has not read its file: {describe_difference(changes)}."
 
 
 def _views(inputs: PlanInputs) -> Iterator[str]:
     """Which nodes see each other, if they do not all see the same members."""
     views: dict[tuple[int, ...], list[str]] = {}
-    for node in inputs.cluster.nodes:
-        if inputs.is_in_ring(node.name) and (members := tools.member_ids(inputs.snapshots[node.name].cmap)):
-            views.setdefault(members, []).append(node.name)
+    for name in inputs.in_ring:
+        if members := tools.member_ids(inputs.snapshots[name].cmap):
+            views.setdefault(members, []).append(name)
     if len(views) > 1:
         names = inputs.target_summary.node_names
         groups = (

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
-import time
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
-from typing import Any, Literal
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Literal
 
 from corotui.cluster.commands import command
+from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.events import ProgressState, Purpose
 from corotui.cluster.limits import bounded_lines
 from corotui.cluster.model import Node, Ssh
@@ -37,8 +37,8 @@ from corotui.rollout.qdevice.plan import (
     QdevicePlan,
     QnetdHost,
 )
-from corotui.ssh.fanout import Shells, on_each
-from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, RemoteScript
+from corotui.ssh.fanout import Shells, attempts, on_each, on_nodes
+from corotui.ssh.remote_script import FramedScript, RemoteScript, text_of
 from corotui.ssh.shell import Shell
 
 DATABASE = "/etc/corosync/qdevice/net/nssdb"
@@ -54,12 +54,12 @@ db={DATABASE}
 mark={DATABASE}.corotui-made
 """
 
-_MAKE_DIRECTORY = RemoteScript(_PREAMBLE + "mkdir -p /etc/corosync/qdevice/net\n", name="qdevice-directory")
 # A database that is there belongs to another qnetd, or is half done: it is put aside until the device votes. The file
 # $mark says that corotui made the present database, in this run or in one that was interrupted.
 _INITIALISE = RemoteScript(
     _PREAMBLE
     + f"""\
+mkdir -p /etc/corosync/qdevice/net && cat >{_CA_FILE} || exit 1
 if [ -e "$mark" ]; then
   rm -rf "$db"
 else
@@ -75,46 +75,38 @@ rm -f {_CA_FILE}
     timeout=60.0,
     name="qdevice-init",
 )
-_REQUEST = RemoteScript(
-    _PREAMBLE
-    + """\
-corosync-qdevice-net-certutil -r -n "$1" >&2 </dev/null || exit 1
-cat "$db/qdevice-net-node.crq" && rm -f "$db/qdevice-net-node.crq"
-""",
-    timeout=60.0,
-    name="qdevice-request",
-)
-_IMPORT_SIGNED = RemoteScript(
+"""Makes the database anew, with the certificate of qnetd's authority from its stdin."""
+_CERTIFICATE = RemoteScript(
     _PREAMBLE
     + f"""\
-corosync-qdevice-net-certutil -M -c {_SIGNED_FILE} >&2 </dev/null
-rm -f {_SIGNED_FILE}
-chmod 600 {_KEY_FILE}
-""",
-    timeout=60.0,
-    name="qdevice-import-signed",
-)
-_IMPORT_KEY = RemoteScript(
-    _PREAMBLE
-    + f"""\
+certificates() {{ corosync-qdevice-net-certutil "$@" >&2 </dev/null; }}
+case $1 in
+request)
+  certificates -r -n "$2" && cat "$db/qdevice-net-node.crq" && rm -f "$db/qdevice-net-node.crq"
+  exit
+  ;;
+signed)
+  cat >{_SIGNED_FILE} && certificates -M -c {_SIGNED_FILE}
+  rm -f {_SIGNED_FILE}
+  chmod 600 {_KEY_FILE}
+  exit
+  ;;
+esac
 trap 'rm -f {_KEY_FILE}' EXIT
-corosync-qdevice-net-certutil -m -c {_KEY_FILE} >&2 </dev/null
-""",
-    timeout=60.0,
-    name="qdevice-import-key",
-)
-# Checks that the database has the key of the cluster's certificate, and removes the file that brought the key.
-_CHECK = RemoteScript(
-    _PREAMBLE
-    + f"""\
-rm -f {_KEY_FILE}
+[ "$1" != import ] || certificates -m -c {_KEY_FILE} || exit 1
 certutil -K -d "$db" -f "$db/pwdfile.txt" 2>&1 | grep -q "Cluster Cert" || {{
   echo "the database has no key of the cluster's certificate" >&2
   exit 1
 }}
 """,
-    name="qdevice-check",
+    timeout=60.0,
+    name="qdevice-certificate",
 )
+"""`qdevice-certificate WHAT`: "request NAME" makes the cluster's key and prints the request for its certificate.
+"signed" takes that certificate from stdin, and writes it with the key to a file. "import" takes both from that file.
+"import" and "check" remove the file, and fail unless the database has the key."""
+
+
 _END = RemoteScript(
     _PREAMBLE
     + f"""\
@@ -147,28 +139,26 @@ async def make_certificates(run: JournaledRun, qnetd: Shell, cluster_name: str) 
     shells = run.shells
     names = list(shells.by_node)
     run.report_step(CERTIFICATES, ProgressState.RUNNING, names)
-    ca = await read_ca(qnetd)
+    ca = (await qnetd.run(f"cat {CA_PATH}", privileged=True)).expect().stdout
 
-    async def initialise(name: str) -> None:
-        shell = shells.shell(name)
-        (await _MAKE_DIRECTORY.run(shell)).expect()
-        await shell.put(_CA_FILE, ca, mode=0o600)
-        (await _INITIALISE.run(shell)).expect()
+    async def initialise(shell: Shell) -> None:
+        (await _INITIALISE.run(shell, data=ca)).expect()
 
-    (await on_each(names, initialise)).raise_all()
+    (await on_nodes(shells, initialise)).raise_all()
     first = shells.shell(names[0])
-    request = (await _REQUEST.run(first, cluster_name)).expect().stdout
-    await first.put(_SIGNED_FILE, await sign(qnetd, request, cluster_name), mode=0o600)
-    (await _IMPORT_SIGNED.run(first)).expect()
-    if len(names) > 1:
-        key = await _fetch_key(first)
+    request = (await _CERTIFICATE.run(first, "request", cluster_name)).expect().stdout
+    signed = (await _SIGN.run(qnetd, cluster_name, data=request)).expect().stdout
+    (await _CERTIFICATE.run(first, "signed", data=signed)).expect()
+    key = await first.run(f"cat {_KEY_FILE}", privileged=True, limit=_MAX_KEY_FILE, purpose=Purpose.SECRET)
+    if not key.ok or key.truncated or not key.stdout:
+        raise WorkError("the certificate of the cluster could not be read with its key", node=first.node)
 
-        async def import_key(name: str) -> None:
-            await shells.shell(name).put(_KEY_FILE, key, mode=0o600)
-            (await _IMPORT_KEY.run(shells.shell(name))).expect()
+    async def take_key(shell: Shell) -> None:
+        if shell is not first:
+            await shell.put(_KEY_FILE, key.stdout, mode=0o600)
+        (await _CERTIFICATE.run(shell, "check" if shell is first else "import")).expect()
 
-        (await on_each(names[1:], import_key)).raise_all()
-    (await on_each(names, lambda name: _check(shells.shell(name)))).raise_all()
+    (await on_nodes(shells, take_key)).raise_all()
     run.report_step(CERTIFICATES, ProgressState.DONE, names)
 
 
@@ -178,21 +168,9 @@ async def end_certificates(shells: Shells, how: Literal["settle", "remove", "put
     Raises the errors of nodes where that failed, but not with "settle": the device votes already, and what such a node
     keeps does no harm.
     """
-    results = await on_each(shells.by_node, lambda name: _END.run(shells.shell(name), how))
+    results = await on_nodes(shells, lambda shell: _END.run(shell, how))
     if how != "settle":
         results.raise_all()
-
-
-async def _fetch_key(shell: Shell) -> bytes:
-    """Returns the certificate with its private key, to be held in memory only."""
-    result = await shell.run(f"cat {_KEY_FILE}", privileged=True, limit=_MAX_KEY_FILE, purpose=Purpose.SECRET)
-    if not result.ok or result.truncated or not result.stdout:
-        raise WorkError("the certificate of the cluster could not be read with its key", node=shell.node)
-    return result.stdout
-
-
-async def _check(shell: Shell) -> None:
-    (await _CHECK.run(shell)).expect()
 
 
 INSTALL_LIMIT = 1800.0
@@ -231,23 +209,24 @@ fi
 _SIGN = RemoteScript(
     """\
 shift
-corosync-qnetd-certutil -s -c "$1" -n "$2" >&2 </dev/null
-rm -f "$1"
-cat "/etc/corosync/qnetd/nssdb/cluster-$2.crt"
+request=/run/corotui/qdevice.crq
+cat >$request || exit 1
+corosync-qnetd-certutil -s -c $request -n "$1" >&2 </dev/null
+rm -f $request
+cat "/etc/corosync/qnetd/nssdb/cluster-$1.crt"
 """,
     timeout=60.0,
     name="qnetd-sign",
 )
+"""`qnetd-sign NAME`: signs the request on its stdin, and prints the certificate of that cluster, which is public. The
+lock of the host has made /run/corotui, which only root enters."""
 
 
 async def look_at_host(shell: Shell, cluster_name: str) -> QnetdHost:
     """Returns what the host says; changes nothing. Raises what `Shell.run` raises."""
     facts = await gather_facts(shell)
     sections = await _LOOK.run(shell, cluster_name)
-
-    def text(name: str) -> str:
-        return sections.get(name, MISSING_SECTION).text
-
+    text = partial(text_of, sections)
     unit = daemons.service(text("unit"))
     status = dict(line.split(":", 1) for line in bounded_lines(text("status"), 20) if ":" in line)
     matches = (_CLIENT.match(line) for line in bounded_lines(text("clients"), 5_000))
@@ -263,8 +242,8 @@ async def look_at_host(shell: Shell, cluster_name: str) -> QnetdHost:
     )
 
 
-def install_commands(facts: NodeFacts, package: str) -> tuple[str, ...]:
-    """Returns the commands that install a package of the quorum device. Raises WorkError for an unknown system."""
+async def _install(shell: Shell, facts: NodeFacts, package: str) -> None:
+    """Installs a package of the quorum device. Raises CommandError, and WorkError for an unknown system."""
     commands = install_packages(facts, (package,))
     if not commands:
         raise WorkError(
@@ -272,7 +251,8 @@ def install_commands(facts: NodeFacts, package: str) -> tuple[str, ...]:
             node=facts.node,
             next_step=f"Install {package} there by hand, then try again.",
         )
-    return commands
+    for line in commands:
+        (await shell.run(line, privileged=True, timeout=INSTALL_LIMIT)).expect()
 
 
 async def prepare_host(shell: Shell, host: QnetdHost) -> str:
@@ -282,8 +262,7 @@ async def prepare_host(shell: Shell, host: QnetdHost) -> str:
     """
     done = []
     if not host.installed:
-        for line in install_commands(host.facts, PACKAGE):
-            (await shell.run(line, privileged=True, timeout=INSTALL_LIMIT)).expect()
+        await _install(shell, host.facts, PACKAGE)
         done.append("installed")
     if host.ca is None or not host.active:
         (await _MAKE_CA.run(shell)).expect()
@@ -293,21 +272,6 @@ async def prepare_host(shell: Shell, host: QnetdHost) -> str:
         (await shell.run(command, privileged=True, timeout=60)).expect()
         done.append("started")
     return ", ".join(done) or "ready"
-
-
-async def read_ca(shell: Shell) -> bytes:
-    """Returns the certificate of qnetd's authority. Raises CommandError if the host has none."""
-    return (await shell.run(f"cat {CA_PATH}", privileged=True)).expect().stdout
-
-
-async def sign(shell: Shell, request: bytes, cluster_name: str) -> bytes:
-    """Has qnetd's authority sign a request for the certificate of a cluster. Returns the certificate, which is public.
-
-    Raises CommandError if it was not signed, and what `Shell.run` raises.
-    """
-    path = "/run/corotui/qdevice.crq"  # the lock of the host made the directory, which only root enters
-    await shell.put(path, request, mode=0o600)
-    return (await _SIGN.run(shell, path, cluster_name)).expect().stdout
 
 
 VOTE_LIMIT = 40.0
@@ -358,8 +322,7 @@ async def prepare(
     async def prepare_node(name: str) -> str:
         shell, missing = run.shells.shell(name), name in plan.packages_missing
         if missing:
-            for line in install_commands(facts[name], DEVICE_PACKAGE):
-                (await shell.run(line, privileged=True, timeout=INSTALL_LIMIT)).expect()
+            await _install(shell, facts[name], DEVICE_PACKAGE)
         await _reach(shell, plan.host)
         return f"{DEVICE_PACKAGE} installed, qnetd answers" if missing else "qnetd answers"
 
@@ -399,16 +362,12 @@ async def wait_for_vote(run: JournaledRun, expected: ExpectedRing, cluster_name:
     """
     names = list(run.shells.by_node)
     run.report_step(VOTE, ProgressState.RUNNING, names)
-    deadline = time.monotonic() + VOTE_LIMIT
-    while True:
+    async for _ in attempts(VOTE_LIMIT, _PAUSE):
         ring = await query_ring(run.shells, expected, purpose=Purpose.POLL)
         reports = await query_device(run.shells)
         if ring.healthy and all(report.votes for report in reports):
             run.report_step(VOTE, ProgressState.DONE, names, f"{expected.device_votes} counted")
             return ring
-        if time.monotonic() > deadline:
-            break
-        await asyncio.sleep(_PAUSE)
     faults = find_qdevice_faults(reports, cluster_name, ring.members) or ring.findings
     silent = [report.node for report in reports if not report.votes]
     detail = " ".join(finding.what for finding in faults[:3]) or "The ring is not as it should be."
@@ -460,16 +419,10 @@ class DeviceChange:
         return {
             "action": self.action,
             "host": self.host,
-            "ssh": asdict(self.ssh) if self.ssh else None,
+            "ssh": encode(self.ssh),
             "algorithm": self.algorithm,
             "boot": boot_id(),
         }
-
-
-def _from_json(saved: Mapping[str, Any], steps: Sequence[str]) -> DeviceChange:  # Any: JSON that `to_json` made
-    ssh = Ssh(**saved["ssh"]) if saved.get("ssh") else None
-    last_step = next((step for step in reversed(steps) if step != UNDO), "")
-    return DeviceChange(saved["action"], saved["host"], ssh, saved.get("algorithm", ""), last_step, UNDO in steps)
 
 
 def _is_in_progress(run: RunRecord, directory: Directory) -> bool:
@@ -492,7 +445,8 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
                 next_step="Run `corotui recover` of that version, or `corotui qdevice remove`.",
             )
         steps = [entry.step for entry in journal.entries(run.id)]
-    return _from_json(run.plan, steps)
+    last_step = next((step for step in reversed(steps) if step != UNDO), "")
+    return replace(decode(DeviceChange, run.plan), last_step=last_step, undo_began=UNDO in steps)
 
 
 def close_interrupted(directory: Directory) -> None:

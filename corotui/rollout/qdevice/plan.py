@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from corotui.cluster.commands import ServiceManager
+from corotui.cluster.dataclass_json import encode
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
 from corotui.conf import edit
@@ -17,6 +18,7 @@ from corotui.conf.document import Document, conf_nodes, option_value, parse
 from corotui.conf.effects import QuorumConfig, compute_quorum
 from corotui.conf.version import Version
 from corotui.errors import RefusedError
+from corotui.facts.gather import PROXMOX
 from corotui.facts.interface_stack import is_host_internal
 from corotui.facts.model import IpAddress, NodeFacts
 from corotui.ring.model import Ring
@@ -50,10 +52,6 @@ class QdeviceStep:
     """What it can do to the ring."""
     undo: str
     """How it is undone."""
-
-    def to_json(self) -> dict[str, object]:
-        """The step as a JSON object."""
-        return asdict(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +90,7 @@ class QdevicePlan:
     def to_json(self) -> dict[str, object]:
         """The plan as a JSON object, without the file."""
         keys = ("action", "cluster_name", "host", "algorithm", "reason", "nodes", "quorum", "notes")
-        steps = [step.to_json() for step in self.steps]
-        return {**{key: getattr(self, key) for key in keys}, "steps": steps, "done": self.is_done}
+        return {**{key: getattr(self, key) for key in keys}, "steps": encode(self.steps), "done": self.is_done}
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,7 +353,7 @@ def raise_if_refused(
             else "A quorum device needs totem.cluster_name; corosync.conf has none.",
             next_step="Set it in totem, and roll that out.",
         )
-    proxmox = [name for name, each in facts.items() if "proxmox" in each.managers]
+    proxmox = [name for name, each in facts.items() if PROXMOX in each.managers]
     if proxmox:
         raise RefusedError(
             f"Proxmox VE manages the cluster of {joined(proxmox)}, and its corosync.conf is not written by others.",
@@ -402,7 +399,7 @@ def raise_if_host_refused(host: QnetdHost, facts: Mapping[str, NodeFacts], clust
             f"qnetd on {host.name} serves a cluster named {cluster_name} already, with nodes at {joined(strangers)}.",
             next_step="Two clusters of one name cannot use the same qnetd: give this one another cluster_name.",
         )
-    if host.tls and host.tls.startswith("Unsupported"):
+    if host.tls.startswith("Unsupported"):
         raise RefusedError(
             f"qnetd on {host.name} runs without TLS, so that anybody could vote in this cluster.",
             next_step="Take `-s off` out of COROSYNC_QNETD_OPTIONS there.",

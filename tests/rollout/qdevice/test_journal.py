@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from pathlib import Path
 
 import pytest
 
@@ -15,11 +14,6 @@ from corotui.rollout.history.journal import Journal, RunState, RunSubject, inter
 from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, interrupted_change
 
 ADDING = DeviceChange("add", "arbiter", Ssh("admin", 2222, sudo=True, key="/keys/id"), "lms")
-
-
-@pytest.fixture
-def directory(tmp_path: Path) -> Directory:
-    return Directory.create(tmp_path / "db", "db")
 
 
 def begin(directory: Directory, change: DeviceChange = ADDING, state: RunState | None = None) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cluster.events import CommandEnded, Event, NodeState
+from corotui.cluster.events import CommandEnded, Event
 from corotui.errors import NodeUnreachableError
 from corotui.ssh.shell import Shell
 from tests.support.ssh.connection_factory import ConnectionFactory
@@ -71,7 +71,7 @@ async def test_a_lost_connection_is_reported_and_the_next_shell_is_a_new_one(
         ended = [event for event in reach.events if isinstance(event, CommandEnded)][-1]
         assert ended.exit_code is None
         assert "lost" in ended.error
-        assert [event.state for event in reach.events if isinstance(event, NodeState)][-1] == "lost"
+        assert reach.states()[-1] == "lost"
         with pytest.raises(NodeUnreachableError, match=r"no connection.*power and network"):
             await shell.run("true")
         assert await connections.shell("a") is shell
@@ -103,11 +103,14 @@ async def test_what_start_up_files_print_is_no_output(reach: ConnectionFactory, 
             assert [line async for line in lines] == ["line"]
 
 
-async def test_a_session_waits_until_the_node_has_room_for_it(reach: ConnectionFactory, own: Sshd) -> None:
-    own.extra = "MaxSessions 2\n"
+@pytest.mark.parametrize(("allowed", "sessions"), [(2, 6), (10, 30)])
+async def test_a_session_waits_until_the_node_has_room_for_it(
+    reach: ConnectionFactory, own: Sshd, allowed: int, sessions: int
+) -> None:
+    own.extra = f"MaxSessions {allowed}\n"
     with running_sshd(own):
         shell = await reach.shell(own.node())
-        results = await asyncio.gather(*(shell.run("sleep 0.2") for _ in range(6)))
+        results = await asyncio.gather(*(shell.run("sleep 0.2") for _ in range(sessions)))
         assert all(result.ok for result in results)
 
 
@@ -134,14 +137,7 @@ async def test_closing_ends_what_runs_and_leaves_nothing(reach: ConnectionFactor
 
         with pytest.raises(NodeUnreachableError):
             await follow()
-        assert "lost" not in [event.state for event in reach.events if isinstance(event, NodeState)]
-
-
-async def test_sessions_beyond_what_sshd_allows_wait_for_their_turn(reach: ConnectionFactory, own: Sshd) -> None:
-    with running_sshd(own):
-        shell = await reach.shell(own.node())
-        results = await asyncio.gather(*(shell.run("sleep 0.1") for _ in range(30)))
-        assert all(result.ok for result in results)
+        assert "lost" not in reach.states()
 
 
 async def test_a_start_that_is_given_up_leaves_no_session_and_runs_nothing(shell: Shell, tmp_path: Path) -> None:

@@ -42,6 +42,15 @@ def fresh(tmp_path: Path) -> Iterator[Sshd]:
         yield server
 
 
+@pytest.fixture
+def certified(tmp_path: Path) -> Iterator[Sshd]:
+    """A server whose host key was signed with the key `ca`."""
+    server = Sshd(tmp_path / "certified", f"HostCertificate {tmp_path}/certified/host_ed25519-cert.pub")
+    keygen("-s", str(make_key(tmp_path / "ca")), "-I", "host", "-h", "-n", "127.0.0.1", f"{server.host_keys[0]}.pub")
+    with running(server):
+        yield server
+
+
 async def test_first_contact_is_refused_without_consent(reach: ConnectionFactory, fresh: Sshd) -> None:
     with pytest.raises(HostKeyError) as caught:
         await reach.shell(fresh.node())
@@ -129,18 +138,14 @@ async def test_another_key_by_name_at_the_standard_port_is_no_change(
     assert len(operator.asked) == 1
 
 
-async def test_an_authority_vouches_for_a_host(reach: ConnectionFactory, tmp_path: Path) -> None:
-    authority = make_key(tmp_path / "ca")
-    server = Sshd(tmp_path / "certified", f"HostCertificate {tmp_path}/certified/host_ed25519-cert.pub")
-    keygen("-s", str(authority), "-I", "host", "-h", "-n", "127.0.0.1", f"{server.host_keys[0]}.pub")
-    with running(server):
-        reach.know(f"@cert-authority * {public(authority)}")
-        await reach.assert_connects(server.node())
-        # without the authority the key behind the certificate is shown, as for any host
-        reach.know("")
-        operator = Operator(host_keys=True)
-        await reach.assert_connects(server.node(), operator)
-        assert operator.asked[0][-1] == server.fingerprint()
+async def test_an_authority_vouches_for_a_host(reach: ConnectionFactory, certified: Sshd, tmp_path: Path) -> None:
+    reach.know(f"@cert-authority * {public(tmp_path / 'ca')}")
+    await reach.assert_connects(certified.node())
+    # without the authority the key behind the certificate is shown, as for any host
+    reach.know("")
+    operator = Operator(host_keys=True)
+    await reach.assert_connects(certified.node(), operator)
+    assert operator.asked[0][-1] == certified.fingerprint()
 
 
 async def test_configuration_cannot_turn_the_check_off(reach: ConnectionFactory, fresh: Sshd, other_key: str) -> None:
@@ -203,14 +208,10 @@ async def test_no_rule_is_weaker_than_asking(reach: ConnectionFactory, fresh: Ss
 
 
 async def test_a_certificate_of_another_authority_leaves_the_plain_key(
-    reach: ConnectionFactory, tmp_path: Path, other_key: str
+    reach: ConnectionFactory, certified: Sshd, other_key: str
 ) -> None:
-    authority = make_key(tmp_path / "ca")
-    server = Sshd(tmp_path / "certified", f"HostCertificate {tmp_path}/certified/host_ed25519-cert.pub")
-    keygen("-s", str(authority), "-I", "host", "-h", "-n", "127.0.0.1", f"{server.host_keys[0]}.pub")
-    with running(server):
-        reach.know(f"@cert-authority * {other_key}", server.known())
-        await reach.assert_connects(server.node())
-        reach.know(f"@cert-authority * {other_key}", f"[127.0.0.1]:{server.port} {other_key}")
-        with pytest.raises(HostKeyError, match="has changed"):
-            await reach.shell(server.node(), Operator(host_keys=True))
+    reach.know(f"@cert-authority * {other_key}", certified.known())
+    await reach.assert_connects(certified.node())
+    reach.know(f"@cert-authority * {other_key}", f"[127.0.0.1]:{certified.port} {other_key}")
+    with pytest.raises(HostKeyError, match="has changed"):
+        await reach.shell(certified.node(), Operator(host_keys=True))

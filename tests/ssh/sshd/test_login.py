@@ -15,7 +15,6 @@ from typing import cast
 import asyncssh
 import pytest
 
-from corotui.cluster.events import NodeState
 from corotui.cluster.model import Node, Ssh
 from corotui.errors import AuthenticationError, HostKeyError, NodeUnreachableError
 from corotui.ssh.connect import Connector
@@ -48,8 +47,7 @@ def admitted(sshd: Sshd, key: Path) -> Path:
 async def test_a_key_of_cluster_toml(reach: ConnectionFactory, sshd: Sshd) -> None:
     shell = await reach.shell(sshd.node())
     assert (await shell.run("id -un")).text.strip() == USER
-    states = [event.state for event in reach.events if isinstance(event, NodeState)]
-    assert states == ["connecting", "connected"]
+    assert reach.states() == ["connecting", "connected"]
 
 
 async def test_nodes_that_stay_as_they_are_keep_their_connections(reach: ConnectionFactory, sshd: Sshd) -> None:
@@ -63,8 +61,7 @@ async def test_nodes_that_stay_as_they_are_keep_their_connections(reach: Connect
     assert (await kept.run("true")).ok
     assert await connections.shell("second") is not closed
     assert (await (await connections.shell("new")).run("true")).ok
-    lost = [event.node for event in reach.events if isinstance(event, NodeState) and event.state == "lost"]
-    assert lost == [], "a connection that corotui closes is not lost"
+    assert "lost" not in reach.states(), "a connection that corotui closes is not lost"
 
 
 @pytest.mark.parametrize("is_cancelled", [False, True])
@@ -87,8 +84,7 @@ async def test_a_name_leads_to_no_earlier_machine_while_one_still_connects(
             right = await connections.shell("a")
     assert await connecting is right, "who asked before the edit gets the right machine, too"
     await asyncio.wait([editing])
-    states = [event.state for event in reach.events if isinstance(event, NodeState) and event.node == "a"]
-    assert states == ["connecting", "connecting", "connected"]
+    assert reach.states("a") == ["connecting", "connecting", "connected"]
 
 
 async def test_the_default_keys(reach: ConnectionFactory, sshd: Sshd, tmp_path: Path) -> None:
@@ -199,7 +195,7 @@ async def test_nobody_listens(reach: ConnectionFactory) -> None:
     with pytest.raises(NodeUnreachableError, match=f"refuses connections on port {port}") as caught:
         await reach.shell(Node("a", "127.0.0.1", Ssh(port=port)))
     assert caught.value.stage == "connect"
-    assert [event.state for event in reach.events if isinstance(event, NodeState)] == ["connecting", "failed"]
+    assert reach.states() == ["connecting", "failed"]
 
 
 async def test_no_such_name(reach: ConnectionFactory) -> None:

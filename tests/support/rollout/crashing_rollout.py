@@ -10,12 +10,12 @@ import os
 import sys
 from pathlib import Path
 
-from corotui.cluster.events import Event, StepChanged
 from corotui.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.rollout.execute.transaction import apply
 from corotui.ssh.fanout import Shells
+from tests.support.rollout.fixtures import at
 from tests.support.rollout.machines import Machine, ring_of
 from tests.support.rollout.plan_builder import plan_for
 
@@ -31,10 +31,7 @@ async def main(folder: Path, conf: bytes, step: str, state: str, node: str) -> N
 
     ring_query.query_ring = query_ring
 
-    def die(event: Event) -> None:
-        if isinstance(event, StepChanged) and (event.step, event.state.value, event.node or "") == (step, state, node):
-            os._exit(DEAD)
-
+    die = at(lambda: os._exit(DEAD), step, state=state, node=node or None)
     await apply(await plan_for(machines, directory, conf), Shells(machines), directory, die)
 
 

@@ -2,28 +2,77 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from corotui.cluster.events import Purpose
+from corotui.cluster.events import Event, EventSink, StepChanged
 from corotui.cluster.model import Node
 from corotui.directory import Directory
 from corotui.ring import query as ring_query
-from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.execute.transaction import apply
+from corotui.rollout.execute.transaction import apply, recover
+from corotui.rollout.history.journal import Journal, RunRecord, interrupted_rollout
+from corotui.rollout.model import Outcome, Plan
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.machines import Machine, ring_of
-from tests.support.rollout.plan_builder import NAMES, plan_for, ring_conf
+from tests.support.rollout.plan_builder import CONF, NAMES, plan_for, ring_conf
+
+
+class Machines(dict[str, Machine]):
+    """The machines by name, and the rollouts to them from their cluster directory."""
+
+    directory: Directory
+
+    async def plan(self, conf: bytes = CONF, **changes: Any) -> Plan:
+        return replace(await plan_for(self, self.directory, conf), **changes)
+
+    async def apply(self, what: Plan | bytes = CONF, *report: EventSink, **options: Any) -> Outcome:
+        """Carries out a plan, or rolls out a file."""
+        plan = what if isinstance(what, Plan) else await self.plan(what)
+        return await apply(plan, Shells(self), self.directory, *report, **options)
+
+    async def recover(self, *, undo: bool = False) -> Outcome:
+        return await recover(Shells(self), self.directory, undo=undo)
+
+    @property
+    def interrupted(self) -> str:
+        return interrupted_rollout(self.directory)
+
+    @property
+    def confs(self) -> set[bytes]:
+        """Their corosync.conf, each different one once."""
+        return {machine.conf for machine in self.values()}
+
+    def files(self) -> dict[str, dict[str, bytes]]:
+        return {name: machine.files() for name, machine in self.items()}
+
+    def clear_logs(self) -> None:
+        for machine in self.values():
+            machine.write("systemctl.log")
+
+    def last_run(self) -> RunRecord:
+        with Journal(self.directory) as journal:
+            return journal.runs(1)[0]
+
+
+def at(action: Callable[[], object], step: str, **fields: object) -> EventSink:
+    """Does something whenever a step changes, and its event has these values."""
+
+    def report(event: Event) -> None:
+        if isinstance(event, StepChanged) and event == replace(event, step=step, **fields):
+            action()
+
+    return report
 
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Directory:
-    made = Directory.create(tmp_path / "db", "db")
-    for number, name in enumerate(NAMES, 1):
-        made.add_node(Node(name, f"10.0.0.{number}"))
-    return made
+    return Directory.create(tmp_path / "db", "db", [Node(name, f"10.0.0.{name[-1]}") for name in NAMES])
 
 
 @pytest.fixture
@@ -32,16 +81,13 @@ def conf() -> bytes:
 
 
 @pytest.fixture
-def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Machine]:
+def machines(tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Machines:
     """Machines whose ring is whole as soon as all of them run that are asked."""
-    made = {name: Machine(name, tmp_path / name) for name in NAMES}
+    made = Machines({name: Machine(name, tmp_path / name) for name in NAMES})
+    with suppress(pytest.FixtureLookupError):  # the tests of stored directories bring their own
+        made.directory = request.getfixturevalue("directory")
 
-    async def query_ring(
-        shells: Shells,
-        expected: ExpectedRing,
-        *,
-        purpose: Purpose = Purpose.WORK,
-    ) -> Ring:
+    async def query_ring(shells: Shells, *_: object, **__: object) -> Ring:
         return ring_of({name: made[name] for name in shells.by_node})
 
     monkeypatch.setattr(ring_query, "query_ring", query_ring)
@@ -49,9 +95,8 @@ def machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Machi
 
 
 @pytest.fixture
-async def formed(machines: dict[str, Machine], directory: Directory, conf: bytes) -> dict[str, Machine]:
+async def formed(machines: Machines, conf: bytes) -> Machines:
     """Machines on which the configuration was rolled out, with empty logs of their service managers."""
-    await apply(await plan_for(machines, directory, conf), Shells(machines), directory)
-    for machine in machines.values():
-        (machine.root / "systemctl.log").write_text("")
+    await machines.apply(conf)
+    machines.clear_logs()
     return machines

@@ -103,12 +103,11 @@ class Machine(FakeShell):
         self.lost_at = ""
         self.lost_after = ""
         self.slow = 0.0
-        programs = root / "bin"
-        for folder in (root / "etc/corosync", root / "var/lib/corosync", root / "run/systemd/system", programs):
-            folder.mkdir(parents=True, exist_ok=True)
+        for folder in ("etc/corosync", "var/lib/corosync", "run/systemd/system", "bin"):
+            (root / folder).mkdir(parents=True, exist_ok=True)
         for name, text in _PROGRAMS.items():
-            (programs / name).write_text(f"#!/bin/sh\n{text}\n")
-            (programs / name).chmod(0o755)
+            self.install(name, text)
+        (root / "systemctl.log").touch()
 
     @property
     def etc(self) -> Path:
@@ -125,6 +124,26 @@ class Machine(FakeShell):
     @property
     def running(self) -> bool:
         return (self.root / "running").exists()
+
+    @property
+    def conf(self) -> bytes:
+        """Its corosync.conf."""
+        return (self.etc / "corosync.conf").read_bytes()
+
+    @property
+    def log(self) -> str:
+        """What its service manager and corosync-cfgtool were told."""
+        return (self.root / "systemctl.log").read_text()
+
+    def write(self, name: str, text: str = "") -> None:
+        """Writes a file that its programs look at, such as `no-start` or `journal`."""
+        (self.root / name).write_text(text)
+
+    def install(self, program: str, script: str) -> None:
+        """Puts a shell script in the place of a program."""
+        path = self.root / "bin" / program
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
 
     @property
     def runs_pacemaker(self) -> bool:
@@ -146,11 +165,14 @@ class Machine(FakeShell):
             text = text.replace(top, f"{self.root}{top}")
         return text.replace("PROC=/proc", f"PROC={self.root}/proc")
 
+    def _raise_if_lost(self) -> None:
+        if self.lost:
+            raise NodeUnreachableError("the connection was lost", node=self.node, stage="run", changed="")
+
     @asynccontextmanager
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[LineSession]:
         """The command runs in a process of its own, as the lock of a real node does."""
-        if self.lost:
-            raise NodeUnreachableError("the connection was lost", node=self.node, stage="run", changed="")
+        self._raise_if_lost()
         local = LocalShell(Node(self.node, "localhost", local=True))
         async with local.session(self._local(command)) as session:
             yield _LocalLines(session, self._local)
@@ -158,8 +180,7 @@ class Machine(FakeShell):
     async def _handle(self, request: Request) -> Reply:
         if self.lost_at and self.lost_at in request.command:
             self.lost = True
-        if self.lost:
-            raise NodeUnreachableError("the connection was lost", node=self.node, stage="run", changed="")
+        self._raise_if_lost()
         await asyncio.sleep(self.slow)
         if self.fail_put and self.fail_put in "corosync.conf.corotui-new" and " stage " in request.command:
             return Reply(exit_code=1, stderr=b"No space left on device")
@@ -173,7 +194,7 @@ class Machine(FakeShell):
         reply = await process(replace(request, command=self._local(request.command), stdin=script))
         if self.lost_after and self.lost_after in request.command:
             self.lost = True
-            raise NodeUnreachableError("the connection was lost", node=self.node, stage="run", changed="")
+            self._raise_if_lost()
         out, err = (text.replace(str(self.root).encode(), b"") for text in (reply.stdout, reply.stderr))
         return Reply(out, reply.exit_code, err)
 

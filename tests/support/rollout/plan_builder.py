@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -15,10 +14,12 @@ from corotui.conf.summary import summarise
 from corotui.directory import Directory
 from corotui.facts.daemons import Service
 from corotui.facts.model import Corosync, NodeFacts
-from corotui.rollout.model import NO_KEY_CHOICE, KeyChoice, Plan
+from corotui.rollout.model import Plan
 from corotui.rollout.node.snapshot import KeyFile, NodeSnapshot, take_snapshots
+from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.planner import make_plan
 from corotui.ssh.fanout import Shells
+from corotui.ssh.file_scripts import sha256_of
 from tests.support.rollout.machines import Machine
 
 NAMES = ("node1", "node2", "node3")
@@ -36,12 +37,25 @@ def facts(name: str, *, version: str = "3.1.7") -> NodeFacts:
     )
 
 
+FACTS = {name: facts(name) for name in NAMES}
+
+
 def ring_conf(count: int = 3, *, version: int | None = 1, extra: str = "", after: str = "") -> bytes:
     """The file of a ring of so many nodes. `extra` stands in its totem section, `after` at its end."""
     nodes = tuple(NodeSpec(f"node{number}", number, (f"10.0.0.{number}",)) for number in range(1, count + 1))
     line = "" if version is None else f"    config_version: {version}\n"
     text = generate_conf(RingSpec("db", nodes)).replace(b"    config_version: 1\n", (line + extra).encode())
     return text + after.encode()
+
+
+CONF = ring_conf()
+RELOADED = ring_conf(version=2)
+"""A change that a ring takes by a reload."""
+ROLLED = CONF.replace(b"quorum {", b"system {\n    sched_rr: no\n}\nquorum {")
+"""A change for which one node after another restarts."""
+STOPPED = ring_conf(extra="    ip_version: ipv4\n")
+"""A change for which all nodes restart together."""
+TOKEN = "    token: 5000\n"
 
 
 def on_node(
@@ -56,7 +70,7 @@ def on_node(
         cmap |= {"runtime.votequorum.this_node_id": str(number), "nodelist.local_node_pos": str(number - 1)}
     known = NodeSnapshot(
         name,
-        {CONF_PATH: sha256(data), AUTHKEY_PATH: "k"},
+        {CONF_PATH: sha256_of(data), AUTHKEY_PATH: "k"},
         KeyFile(256),
         conf=data,
         service_manager=ServiceManager.SYSTEMD,
@@ -65,11 +79,6 @@ def on_node(
         cmap=cmap,
     )
     return replace(known, **changes)
-
-
-def sha256(data: bytes) -> str:
-    """The digest by which plans compare files."""
-    return hashlib.sha256(data).hexdigest()
 
 
 def with_device(conf: bytes) -> bytes:
@@ -82,12 +91,37 @@ def with_device(conf: bytes) -> bytes:
     return conf.replace(b"    two_node: 1\n", b"").replace(provider, provider + device)
 
 
-async def plan_for(
-    machines: Mapping[str, Machine], directory: Directory, conf: bytes, key_choice: KeyChoice = NO_KEY_CHOICE
-) -> Plan:
+def everywhere(
+    data: bytes = CONF, running: bytes | None = None, names: Sequence[str] = NAMES, **changes: Any
+) -> dict[str, NodeSnapshot]:
+    """A whole ring of nodes with this file. Its daemons hold the values of `running`, by default of the same file."""
+    members = tuple(range(1, len(names) + 1))
+    return {name: on_node(name, data, running or data, members, **changes) for name in names}
+
+
+def inputs_of(
+    target: bytes, nodes: Mapping[str, NodeSnapshot], other: Mapping[str, NodeFacts] | None = None, **more: Any
+) -> PlanInputs:
+    """What a plan for a cluster of these nodes is made from. `other`: facts that are not the usual ones."""
+    cluster = Cluster("db", tuple(Node(name, name) for name in nodes))
+    return PlanInputs(cluster, target, {name: facts(name) for name in nodes} | dict(other or {}), nodes, **more)
+
+
+def planned(*arguments: Any, **more: Any) -> Plan:
+    """The plan that is made from `inputs_of`."""
+    return make_plan(inputs_of(*arguments, **more))
+
+
+def codes(plan: Plan) -> list[str]:
+    return [refusal.code for refusal in plan.refusals]
+
+
+def actions(plan: Plan) -> list[str]:
+    """What happens to the daemon of each node."""
+    return [node.service_action for node in plan.nodes]
+
+
+async def plan_for(machines: Mapping[str, Machine], directory: Directory, conf: bytes) -> Plan:
     """Returns the plan for the files and daemons of the machines."""
-    snapshots = await take_snapshots(
-        Shells(dict(machines)), key_path="/etc/corosync/authkey", directories=("/etc/corosync",)
-    )
-    known = {name: facts(name) for name in machines}
-    return make_plan(directory.read_cluster(), conf, known, snapshots, key_choice=key_choice)
+    snapshots = await take_snapshots(Shells(machines), key_path=AUTHKEY_PATH, directories=("/etc/corosync",))
+    return make_plan(PlanInputs(directory.read_cluster(), conf, FACTS, snapshots))

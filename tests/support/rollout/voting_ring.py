@@ -16,10 +16,13 @@ class KilledError(BaseException):
     """In place of a kill between two nodes."""
 
 
+def kill() -> None:
+    raise KilledError
+
+
 def commands(machine: Machine) -> list[str]:
     """What the service manager of a machine was told about corosync."""
-    log = machine.root / "systemctl.log"
-    lines = log.read_text().splitlines() if log.exists() else []
+    lines = machine.log.splitlines()
     return [line for line in lines if line.endswith(" corosync") and not line.startswith(("-q", "is-", "reset-failed"))]
 
 

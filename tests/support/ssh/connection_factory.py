@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from corotui.cluster.events import Event
+from corotui.cluster.events import Event, NodeState
 from corotui.cluster.model import Cluster, Node
 from corotui.ssh.connections import Connections
 from corotui.ssh.prompts import NonInteractive, Prompter
@@ -30,6 +30,10 @@ class ConnectionFactory:
 
     def know(self, *lines: str) -> None:
         self.known_hosts.write_text("".join(lines))
+
+    def states(self, node: str = "") -> list[str]:
+        """The states that were reported so far, of one node or of all."""
+        return [event.state for event in self.events if isinstance(event, NodeState) and node in ("", event.node)]
 
     def connections(self, *nodes: Node, ask: Prompter | None = None) -> Connections:
         connections = Connections(
