@@ -27,7 +27,7 @@ from corotui.rollout.members import (
     node_to_json,
 )
 from corotui.rollout.model import Consent, Plan, RolloutStatus
-from corotui.rollout.node.service import PacemakerState
+from corotui.rollout.node.service import PacemakerState, set_boot
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan.members import MemberJudgement
 from corotui.rollout.plan.planner import plan_rollout
@@ -214,9 +214,10 @@ def test_a_quorum_device_counts_only_while_it_votes(cast: int, said: str, refuse
 
 
 def test_pacemaker_on_a_leaving_node_needs_consent() -> None:
-    answer = replace(snapshot("node3"), pacemaker=PacemakerState(running=True, resources=("db",)))
+    answer = replace(snapshot("node3"), pacemaker=PacemakerState(running=True, follows=True, resources=("db",)))
     plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": answer})
     assert [(refusal.code, refusal.consent) for refusal in plan.refusals] == [("pacemaker", "pacemaker")]
+    assert "Pacemaker does not start at boot on node3 any more" in " ".join(plan.summary)
 
 
 def test_a_change_goes_on_without_a_node_that_is_down_and_not_without_one_that_runs() -> None:
@@ -315,6 +316,7 @@ async def test_a_node_that_does_not_stop_leaves_all_as_it_was(formed: Machines) 
 @pytest.mark.parametrize("undo", [False, True])
 async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, formed: Machines) -> None:
     await formed["node3"].start_pacemaker()
+    formed["node3"].write("pacemaker", "enabled")
     plan = await leaving_plan(formed)
 
     with pytest.raises(BaseExceptionGroup):
@@ -322,6 +324,7 @@ async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, 
     assert not formed["node3"].runs_pacemaker
     outcome = await formed.recover(undo=undo)
     gone = formed["node3"]
+    assert (gone.root / "pacemaker").read_text() == ("enabled\n" if undo else "disabled\n")
     if undo:
         assert outcome.status is RolloutStatus.UNDONE
         assert gone.running
@@ -334,6 +337,10 @@ async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, 
         assert outcome.status is RolloutStatus.DONE
         assert not gone.running
         assert not (gone.etc / "corosync.conf").exists()
+        added = await formed.plan(ring_conf(version=5))
+        assert added.node("node3").pacemaker
+        await set_boot(added.node("node3"), gone)
+        assert (gone.root / "pacemaker").read_text() == "enabled\n"
 
 
 def test_the_registry_remembers_addresses_and_debts(directory: Directory) -> None:

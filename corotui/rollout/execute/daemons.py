@@ -40,6 +40,7 @@ shift 3
 
 PARK = RemoteScript(
     _PREAMBLE
+    + service.PARK_PACEMAKER
     + """\
 for t; do
   if [ -f "$t" ]; then mv -f "$t" "$t$parked" || exit 1; fi
@@ -52,11 +53,12 @@ rm -f "$2$previous"
     timeout=file_scripts.TIMEOUT,
     name="park",
 )
-"""`park ID TOKEN RUN MODE CONF KEY`: renames configuration and key to NAME.corotui-left-RUN, and gives the key the mode
-MODE. A second run changes nothing. TOKEN is that of the node's lock."""
+"""`park ID TOKEN RUN MODE CONF KEY`: renames configuration and key to NAME.corotui-left-RUN, gives the key the mode
+MODE, and disables Pacemaker. A second run changes nothing. TOKEN is that of the node's lock."""
 
 UNPARK = RemoteScript(
     _PREAMBLE
+    + service.UNPARK_PACEMAKER
     + """\
 for t; do
   if [ -f "$t$parked" ] && [ ! -e "$t" ]; then mv -f "$t$parked" "$t" || exit 1; fi

@@ -12,6 +12,7 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import excerpt, format_duration
 from corotui.cluster.text import lines_of
+from corotui.conf.constants import CONF_DIR
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
 from corotui.ring import tools
@@ -26,7 +27,20 @@ STOP_LIMIT = 1800.0
 START_LIMIT = 120.0
 """Seconds until the node is back in Pacemaker."""
 
+_WAS_ENABLED = f"{CONF_DIR}/pacemaker.corotui-was-enabled"
+_IS_PARKED = f'[ -e {_WAS_ENABLED} ] && [ "$(systemctl is-enabled pacemaker)" = disabled ]'
+PARK_PACEMAKER = f"""\
+if [ "$(systemctl is-enabled pacemaker 2>/dev/null)" = enabled ]; then
+  touch {_WAS_ENABLED} && systemctl disable pacemaker >&2 || exit 1
+fi
+"""
+"""Lines of a script that keep Pacemaker from starting at boot on a node that leaves: it would start corosync. A file
+on the node remembers that, as the node may be added again from another directory."""
+UNPARK_PACEMAKER = f"if {_IS_PARKED}; then systemctl enable pacemaker >&2 || exit 1; fi; rm -f {_WAS_ENABLED}; "
+"""Commands that undo PARK_PACEMAKER; others follow them."""
+
 PACEMAKER_SECTIONS = f"""\
+if {_IS_PARKED}; then section pacemaker-parked true; fi
 {STATUS}\
 if [ -n "$pacemaker_pids" ]; then
   section pacemaker-name limit 5 crm_node -n
@@ -106,7 +120,7 @@ def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
     here = [each for each in status.services if own in each.nodes] if status else []
     return PacemakerState(
         running=bool(daemons.processes(text("processes"), "pacemakerd")),
-        follows=daemons.pacemaker_follows(text("service")),
+        follows=daemons.pacemaker_follows(text("service")) or "pacemaker-parked" in sections,
         resources=tuple(each.name for each in here),
         seconds=max((each.seconds for each in here), default=0.0),
         manages=not here or any(each.managed for each in here),
@@ -219,10 +233,13 @@ async def _forget_failures(node: NodePlan, shell: Shell) -> None:
 
 
 async def set_boot(node: NodePlan, shell: Shell) -> None:
-    """Enables or disables the start of corosync at boot, if the plan changes that."""
+    """Enables or disables the start of corosync at boot, if the plan changes that.
+
+    A node that is added again also gets back the start of Pacemaker.
+    """
     if node.enable:
         manager = node.service_manager
-        line = manager.disable_command if node.goes_back else manager.enable_command
+        line = manager.disable_command if node.goes_back else UNPARK_PACEMAKER + manager.enable_command
         (await shell.run(line, privileged=True, timeout=60)).expect()
 
 

@@ -69,6 +69,7 @@ class MemberJudgement:
             members=changes,
             summary=(
                 *leaving_sentences(changes.leaving, now, self._left, self._after),
+                *(_pacemaker_sentence(node) for node in changes.leaving if pacemaker[node.name].follows),
                 *dead_sentences(changes.dead, now),
                 *absent_sentences(changes.absent, self._after, self.inputs),
                 *plan.summary,
@@ -297,6 +298,12 @@ def leaving_sentences(
             f"Quorum {kept}: {now} votes now, {left} while the others still count "
             f"{format_list([node.name for node in leaving])} ({now.needed} needed){then}."
         )
+
+
+def _pacemaker_sentence(node: LeavingNode) -> str:
+    if node.service_manager is ServiceManager.SYSTEMD:
+        return f"Pacemaker does not start at boot on {node.name} any more, until the node is added again."
+    return f"Pacemaker starts at boot on {node.name}: disable it there afterwards."
 
 
 def dead_sentences(dead: Sequence[str], votes: Votes | None) -> Iterator[str]:

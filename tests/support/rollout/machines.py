@@ -39,7 +39,7 @@ exit 8
 head -c 256 /dev/urandom > "$3"
 """,
     "systemctl": """
-[ "$1" = show ] || echo "$*" >> "$ROOT/systemctl.log"
+case $1 in show|is-enabled) ;; *) echo "$*" >> "$ROOT/systemctl.log" ;; esac
 daemon() {
   mkdir -p "$ROOT/proc/$1" && cd "$ROOT/proc/$1" && echo $2 | tee comm > cmdline
   echo "$1 ($2) S 1" > stat && ln -sf /usr/sbin/$2 exe && ln -sfn / root
@@ -47,6 +47,8 @@ daemon() {
 case "$1 $2" in
 "start pacemaker") daemon 8 pacemakerd; exit ;;
 "stop pacemaker") rm -rf "$ROOT/proc/8"; exit ;;
+"enable pacemaker"|"disable pacemaker") echo $1d > "$ROOT/pacemaker"; exit ;;
+"is-enabled pacemaker") exec cat "$ROOT/pacemaker" ;;
 esac
 case $1 in
 start|restart)
