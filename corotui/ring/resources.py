@@ -286,11 +286,12 @@ class ResourceTracker:
         before, self._before = self._before, state
         if before is None:
             return []
-        old = {resource.name: resource for resource in before.services}
+        # In maintenance mode a resource runs on unseen while Pacemaker restarts on its node.
+        old = {resource.name: resource for resource in before.services if resource.managed}
         events = [
             event
             for resource in state.services
-            if resource.name in old and set(resource.nodes) != set(old[resource.name].nodes)
+            if resource.managed and resource.name in old and set(resource.nodes) != set(old[resource.name].nodes)
             if (event := _moved(old[resource.name], resource, state.taken_at, lost_at)) is not None
         ]
         for setting in sorted(state.origins.keys() ^ before.origins.keys()):

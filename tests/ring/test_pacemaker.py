@@ -146,6 +146,12 @@ def test_a_resource_that_moved_says_how_long_it_was_away() -> None:
     assert moved.at == NOW - 2
 
 
+def test_a_resource_that_nobody_watches_is_not_called_stopped():
+    tracker, whole = ResourceTracker(), answer("healthy")
+    unseen = replace(whole, resources=tuple(replace(each, managed=False, nodes=()) for each in whole.resources))
+    assert [tracker.update(each, None) for each in (whole, unseen, whole)] == [[], [], []]
+
+
 def test_resources_of_a_lost_node_count_from_its_loss() -> None:
     tracker = ResourceTracker()
     tracker.update(answer("healthy"), None)

@@ -129,7 +129,7 @@ def plan_steps(plan: Plan, price: str) -> tuple[PlanStep, ...]:
         kept = format_list(plan.kept_resources)
         steps.append(
             PlanStep(
-                f"Maintenance mode, in which {kept} run on unwatched until all nodes are back, is set",
+                f"Maintenance mode, which leaves {kept} running unwatched until all nodes are back, is set",
                 tuple(node.name for node in plan.nodes if node.pacemaker)[:1],
                 MAINTENANCE_ON,
                 "a resource that fails meanwhile stays down",
