@@ -643,7 +643,7 @@ async def test_a_node_whose_corosync_is_restarted_again_and_again(nodes: Nodes) 
         text = f"[TOTEM ] A new membership (1.1a) was formed. Members left: {left}"
         nodes[name].doctor["journal"] = logged(40, 30, 20, 10, text=text)
     [found] = await findings(nodes)
-    assert (found.code, found.node) == ("restarts", "node2")
+    assert (found.code, found.node, found.certain) == ("restarts", "node2", True)
     for node in nodes.values():
         node.doctor["journal"] = logged(
             900, 500, 10, text="[TOTEM ] A new membership (1.1a) was formed. Members left: 2"

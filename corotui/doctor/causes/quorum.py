@@ -274,6 +274,7 @@ def comes_and_goes(context: DiagnosisContext) -> Iterator[Finding]:
                 why="A script, a timer or a tool that manages configurations restarts it, or it fails each time.",
                 evidence=(Evidence(f"{name} left the ring {len(recent)} times", witness, "journal"),),
                 remedies=(Remedy("find what restarts it", name, manual="Its journal says who asks for it."),),
+                certain=node.view.running,  # else a second look shows whether it comes back
             )
 
 
