@@ -35,16 +35,18 @@ from corotui.doctor import examine
 from corotui.doctor.report import Bundle, write_document
 from corotui.errors import CorotuiError
 from corotui.practice import PracticeCluster, Shape, instances
-from corotui.practice.faults import FAULTS
+from corotui.practice.faults import FAULTS, FAULTS_BY_NAME
 from corotui.ssh.connections import Connections, OpeningShell
 from corotui.ssh.fanout import Shells
 from corotui.ssh.prompts import NonInteractive
 from tests.support.fault_causes import CAUSES
+from tests.support.nodes.cli_runner import corotui
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside, members, picture
 
 VICTIM = "node3"
-_SETTLES = {"packet-size": 35.0}  # knet sends a packet of full size every half minute
+# knet sends a packet of full size every half minute, and the quorum device a heartbeat every 8 s.
+_SETTLES = {"packet-size": 35.0, "qnetd-port-closed": 25.0}
 """Seconds until the ring shows a fault, where 8 are not enough for a token of 1 s."""
 _LOOKS = 3
 _CAUSES_OF_CASES = Path(__file__).with_name("doctor_cases.toml")
@@ -117,8 +119,7 @@ def _is_right(findings: tuple[Finding, ...], expected: str) -> bool:
 def run_fix(practice: PracticeCluster, code: str) -> dict[str, object]:
     """What comes of `corotui doctor --fix`: its exit code, what it finds afterwards, and whether the ring is whole."""
     began = time.monotonic()
-    verb = [sys.executable, "-m", "corotui", "doctor", str(practice.directory), "--fix", code, "--yes", "--json"]
-    done = subprocess.run(verb, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    done = corotui("doctor", practice.directory, "--fix", code, "--yes", "--json")
     said = json.loads(done.stdout) if done.stdout.startswith("{") else {}
     left = [f"{each['severity']} {each['code']} {each['node'] or '-'}" for each in said.get("findings", ())]
     whole = all(members(practice, node.name) == len(practice.nodes) for node in practice.nodes)
@@ -145,7 +146,7 @@ def judge(name: str, cause: str, practice: PracticeCluster, args: argparse.Names
 def judge_fault(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
     """The row of a fault of practice, with what heal left of it."""
     before = picture(practice)
-    practice_clusters.inject(name, VICTIM, name=practice.name)
+    practice_clusters.inject(name, "qnetd" if name.startswith("qnetd") else VICTIM, name=practice.name)
     time.sleep(_SETTLES.get(name, 8.0))
     row = judge(name, CAUSES[name], practice, args)
     practice_clusters.heal(name=practice.name)
@@ -199,7 +200,9 @@ def judge_case(name: str, practice: PracticeCluster, args: argparse.Namespace) -
 
 def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
     """The row of a fault. Each gets new nodes: the journal of an earlier fault would be evidence, too."""
-    shape = Shape(nodes=args.nodes, links=args.links, installed=True, release=args.release, pacemaker=args.pacemaker)
+    unit = "" if args.cases else FAULTS_BY_NAME[name].needs_unit
+    has_device, has_pacemaker = unit.startswith("corosync-q"), args.pacemaker or unit == "pacemaker"
+    shape = Shape(args.nodes, args.links, True, qnetd=has_device, release=args.release, pacemaker=has_pacemaker)
     practice = practice_clusters.up(f"bench{os.getpid()}", shape)
     try:
         conf = conf_text(practice, args.transport)
@@ -207,7 +210,9 @@ def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
             conf = conf.replace("\ttoken: 1000\n", "").replace("to_syslog", "to_logfile: no\n\tto_syslog").expandtabs(4)
         Directory.open(practice.directory).write_conf(conf.encode())
         form_ring(practice, conf)
-        if args.pacemaker:
+        if has_device:
+            corotui("qdevice", "add", practice.directory, practice.qnetd.host, "--yes").check_returncode()
+        if has_pacemaker:
             running_resources(practice, "node1", {node.name for node in practice.nodes})
         return {"fault": name, **(judge_case if args.cases else judge_fault)(name, practice, args)}
     except CorotuiError as error:
@@ -223,8 +228,7 @@ def possible(args: argparse.Namespace) -> list[str]:
     return [
         fault.name
         for fault in FAULTS
-        if fault.needs_unit in ("", "pacemaker" if args.pacemaker else "")
-        and fault.needs_nodes <= args.nodes
+        if fault.needs_nodes <= args.nodes
         and fault.needs_links <= args.links
         and not (fault.needs_file and args.transport == "udpu")
     ]
@@ -238,7 +242,7 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=3, metavar="N")
     parser.add_argument("--links", type=int, default=2, metavar="L")
     parser.add_argument("--transport", choices=("knet", "udpu"), default="knet")
-    parser.add_argument("--pacemaker", action="store_true", help="with Pacemaker on the nodes, and its faults")
+    parser.add_argument("--pacemaker", action="store_true", help="with Pacemaker also where the fault needs none")
     parser.add_argument("--release", default="", help="of Debian; default: today's stable")
     parser.add_argument("--cases", type=Path, metavar="FOLDER", help="its cases instead of the faults of practice")
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="so many faults at once")

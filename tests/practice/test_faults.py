@@ -69,7 +69,7 @@ def test_names_are_unique() -> None:
 
 
 def test_the_doctor_has_a_word_for_every_fault() -> None:
-    assert {fault.name for fault in FAULTS if fault.needs_unit in ("", "pacemaker")} == set(CAUSES)
+    assert FAULTS_BY_NAME.keys() == CAUSES.keys()
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
