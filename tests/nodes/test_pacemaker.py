@@ -97,3 +97,16 @@ def test_the_doctor_gives_pacemaker_back_with_corosync(db: Path, running: Practi
         running_resources(running, "node1", NODES)
     finally:
         practice_clusters.heal(name=running.name)
+
+
+def test_a_removed_node_starts_no_pacemaker_until_it_is_added_again(db, running):
+    files = {path: path.read_text() for path in (db / "cluster.toml", db / "corosync.conf")}
+    done = corotui("member", "remove", db, "node3", "--yes", "--allow-pacemaker")
+    assert done.returncode == 0, done.stderr
+    assert inside(running, "node3", "systemctl is-enabled pacemaker || true") == "disabled"
+    for path, text in files.items():
+        path.write_text(text)
+    done = corotui("apply", db, "--yes", "--allow-pacemaker")
+    assert done.returncode == 0, done.stderr
+    assert inside(running, "node3", "systemctl is-enabled pacemaker") == "enabled"
+    running_resources(running, "node1", NODES)
