@@ -35,6 +35,7 @@ _SCRIPTS = {
     "gap": "read what happened before on",
     "pacemaker": "read the state of resources on",
     "ring": "read the ring on",
+    "routes": "asked for the way to the others on",
     "snapshot": "compared with the plan:",
 }
 """Name of a script that only reads -> what it does with the nodes that are named behind it. Enter shows the script."""

@@ -12,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 
+from corotui.cluster.commands import command
 from corotui.cluster.model import Cluster
 from corotui.cluster.text import lines_of, one_line
 from corotui.conf.document import conf_nodes
@@ -41,6 +42,8 @@ NOT_YET = "It has not answered yet."
 """The error of a node that has not answered while all others have."""
 INTERVAL = 4.0
 """Seconds between the first two looks. knet sends a ping on each link about once a second."""
+_ROUTES = b"shift; { echo neigh; printf 'route get %s\\n' \"$@\"; } | ip -force -batch - 2>&1\n"
+"""Runs as any user: sudo would cost the node more than the answer."""
 _MAX_WAYS = 64  # nodes to which the way is asked
 _PATIENCE = 6.0
 """Seconds that a node has to answer at a further look. The query of a corosync that hangs takes 5."""
@@ -231,9 +234,8 @@ def _ways_to_ask(facts: NodeFacts) -> dict[str, str]:
 
 async def _routes(shell: Shell, questions: Iterable[str]) -> str:
     """The neighbours, then the answer to each question. An answer names its address, a refusal its line's number."""
-    lines = "".join(["neigh\n", *(f"route get {question}\n" for question in questions)])
     try:
-        return (await shell.run("ip -force -batch - 2>&1", stdin=lines.encode(), timeout=5.0)).text
+        return (await shell.run(command("sh", "-s", "routes", *questions), stdin=_ROUTES, timeout=5.0)).text
     except CorotuiError:
         return ""
 

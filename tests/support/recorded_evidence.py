@@ -59,7 +59,7 @@ class RecordedNode(FakeShell):
         assert request.stdin is not None
         if "full-size" in request.command:
             return Reply(self.full_size.encode())
-        if "ip -force" in request.command:
+        if request.command.startswith("sh -s routes"):
             return Reply(self.routes.encode())
         which, mark = self._which(request.command, request.stdin.decode())
         self.scripts.append(which)
