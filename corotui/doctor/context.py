@@ -67,6 +67,8 @@ class DiagnosisContext:
     """Node name -> node id in the reference configuration."""
     release: Version = DEFAULT_RELEASE
     """The corosync that the configurations are compared for."""
+    checked: tuple[Finding, ...] = ()
+    """What `corotui check` finds on these nodes. Several rows in the table of causes choose from it."""
     found: tuple[Finding, ...] = ()
     """The findings of the earlier rows in the table of causes."""
 

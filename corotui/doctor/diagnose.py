@@ -110,7 +110,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(network.silent_ring, explains_everywhere=("daemon-hung",)),
     KnownCause(network.address_gone, "facts.interfaces", explains=(LINK_DOWN,), explains_everywhere=("name-wrong",)),
     KnownCause(network.address_misplaced, "reachable", explains=(LINK_DOWN,)),
-    KnownCause(network.route_missing, "reachable", explains=(LINK_DOWN,)),
+    KnownCause(network.route_missing, "routes", explains=(LINK_DOWN,)),
     KnownCause(network.way_wrong, "ways", explains=(LINK_DOWN,)),
     KnownCause(network.translated, "facts.firewalls", explains=(LINK_DOWN,)),
     KnownCause(
@@ -173,6 +173,7 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     outside the ring without a known cause gets the finding `unknown` with the last lines of its log.
     """
     found: list[tuple[Finding, KnownCause]] = []
+    context = replace(context, checked=tuple(general_checks.check(context)))
     for cause in _CAUSES:
         now = replace(context, found=tuple(each for each, _ in found))
         found += [(finding, cause) for finding in cause.findings(now) if not _is_told(finding, now.found)]

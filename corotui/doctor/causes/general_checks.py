@@ -60,7 +60,7 @@ _SET_CLOCK = Remedy(
 _LATER = "It harms nothing now; it may at the next start, or when something else fails."
 
 
-def _check(context: DiagnosisContext) -> Iterator[Finding]:
+def check(context: DiagnosisContext) -> Iterator[Finding]:
     """The findings of `corotui check` for which the doctor has no check of its own.
 
     A finding is an error only while a node that it names is outside the ring or does not answer.
@@ -123,12 +123,12 @@ def _check(context: DiagnosisContext) -> Iterator[Finding]:
 
 def on_links(context: DiagnosisContext) -> Iterator[Finding]:
     """Findings of `corotui check` that can take links down."""
-    return (finding for finding in _check(context) if finding.code in _ON_LINKS - {_PORT})
+    return (finding for finding in context.checked if finding.code in _ON_LINKS - {_PORT})
 
 
 def port_held(context: DiagnosisContext) -> Iterator[Finding]:
     """`port-in-use`: another program has a port of the ring, with which corosync ends at its start or lacks a link."""
-    return (finding for finding in _check(context) if finding.code == _PORT)
+    return (finding for finding in context.checked if finding.code == _PORT)
 
 
 def disk_full(context: DiagnosisContext) -> Iterator[Finding]:
@@ -138,7 +138,7 @@ def disk_full(context: DiagnosisContext) -> Iterator[Finding]:
 
 def hangs_by_mtu(context: DiagnosisContext) -> Iterator[Finding]:
     """`mtu-differs` where a daemon hangs by it. A restart alone would end in the same way."""
-    for finding in filter(_hangs, _check(context)):
+    for finding in filter(_hangs, context.checked):
         names = format_list([node.name for node in context.nodes if node.view.hung])
         why = f"Large packets get lost one way, and corosync on {names} hangs. Restart it once the MTU is the same."
         yield replace(finding, why=why)
@@ -150,7 +150,7 @@ def _hangs(finding: Finding) -> bool:
 
 def beside_links(context: DiagnosisContext, severity: Severity) -> Iterator[Finding]:
     """Other findings of `corotui check` with this severity."""
-    others = (each for each in _check(context) if each.code not in _ON_LINKS and not _hangs(each))
+    others = (each for each in context.checked if each.code not in _ON_LINKS and not _hangs(each))
     return (each for each in others if each.severity is severity)
 
 

@@ -236,7 +236,7 @@ def way_wrong(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding
 def answered_by_another(context: DiagnosisContext) -> Iterator[Finding]:
     """`address-twice`: a machine that is none of the nodes answers for the address of one of them.
 
-    `mac-twice`: another node does, as both have one hardware address. A cloud may answer for all addresses itself.
+    `mac-twice`: two nodes have one hardware address in a network. A cloud may answer for all addresses itself.
     """
     nodes = {node.name: node for node in context.nodes if node.facts.cloud is None}
     owners = {interface.mac: node.name for node in nodes.values() for interface in node.facts.interfaces}
@@ -250,9 +250,15 @@ def answered_by_another(context: DiagnosisContext) -> Iterator[Finding]:
             has_it = holder is not None and ip in addresses_of(holder)
             if mac and owner != name and has_it is not bool(owner) and (owner or _answers_once(node, mac)):
                 found.setdefault((name, owner), []).append(Evidence(f"{mac} answers for {ip}", node.name, "ip neigh"))
-    for first, second in combinations(nodes.values(), 2):
-        if (first.name, second.name) not in found and (twins := [*_twins(context, first, second)]):
-            found[second.name, first.name] = twins
+    holders: dict[object, str] = {}
+    for node in nodes.values():
+        own = {ip for _, ip in interfaces_of_links(context, node).values()}
+        for interface, address in node.facts.routable_addresses():
+            if address.ip in own and interface.mac and interface.kind != "ipvlan":  # those share their host's
+                owner = holders.setdefault((interface.mac, address.network), node.name)
+                if owner != node.name and (owner, node.name) not in found:
+                    twin = Evidence(f"{interface.name} has {interface.mac}, as {owner} has", node.name, "ip link")
+                    found.setdefault((node.name, owner), []).append(twin)
     for (name, owner), evidence in found.items():
         manual = "Give one of them another one, where the machine is defined."
         if not owner:
@@ -268,15 +274,6 @@ def answered_by_another(context: DiagnosisContext) -> Iterator[Finding]:
             evidence=tuple(evidence),
             remedies=(Remedy(f"let nobody else answer for {name}", manual=manual),),
         )
-
-
-def _twins(context: DiagnosisContext, first: NodeEvidence, second: NodeEvidence) -> Iterator[Evidence]:
-    """The interfaces of the ring in one network that have one hardware address. Those of ipvlan share their host's."""
-    own = {ip for node in (first, second) for _, ip in interfaces_of_links(context, node).values()}
-    for (one, address), (other, peer) in product(first.facts.routable_addresses(), second.facts.routable_addresses()):
-        is_pair = {address.ip, peer.ip} <= own and address.network == peer.network
-        if is_pair and one.mac and one.mac == other.mac and one.kind != "ipvlan":
-            yield Evidence(f"{one.name} has {one.mac}, as {other.name} of {second.name} has", first.name, "ip link")
 
 
 def _answers_once(node: NodeEvidence, mac: str) -> bool:
