@@ -20,7 +20,7 @@ from corotui.conf.document import parse as parse_conf
 from corotui.doctor.evidence import ConfTest, NodeEvidence, resolved
 from corotui.errors import CorotuiError, NodeUnreachableError
 from corotui.facts.gather import gather_facts
-from corotui.facts.model import IpAddress, NodeFacts
+from corotui.facts.model import NodeFacts
 from corotui.messages import says
 from corotui.messages.start_reasons import causal_lines
 from corotui.network.probing.observe import SizeTrial, try_full_size
@@ -42,8 +42,6 @@ NOT_YET = "It has not answered yet."
 """The error of a node that has not answered while all others have."""
 INTERVAL = 4.0
 """Seconds between the first two looks. knet sends a ping on each link about once a second."""
-_ROUTES = b"shift; { echo neigh; printf 'route get %s\\n' \"$@\"; } | ip -force -batch - 2>&1\n"
-"""Runs as any user: sudo would cost the node more than the answer."""
 _MAX_WAYS = 64  # nodes to which the way is asked
 _PATIENCE = 6.0
 """Seconds that a node has to answer at a further look. The query of a corosync that hangs takes 5."""
@@ -171,8 +169,9 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         asked = group.create_task(fetch_report(shell))
         answered = group.create_task(SCRIPT.run(shell))
         facts = await _facts(shell, names)
-        ways = _ways_to_ask(facts)
-        routes = await _routes(shell, ways.values())
+        links = _links(facts)
+        routes = await _routes(shell, links)
+    ring = [address for link in links for address in link]
     report, sections = asked.result(), answered.result()
 
     def section(name: str) -> OutputSection:
@@ -194,9 +193,9 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         conf_test=conf_test(section("test")),
         directories=directories(section("directories")),
         counters=knet_counters(report.stats),
-        routes=refused_routes(routes, [*ways]),
+        routes=refused_routes(routes, ring),
         ways=match_lines(_WAY, routes),
-        neighbours={ip: mac for ip, mac in match_lines(_NEIGHBOUR, routes).items() if ip in ways},
+        neighbours={ip: mac for ip, mac in match_lines(_NEIGHBOUR, routes).items() if ip in ring},
         queues=queues(section("queues")),
         filtered=tuple(_FILTERED.findall(section("queues").text)),
         has_ipsec="\tdir out " in section("ipsec").text,
@@ -215,27 +214,20 @@ async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
         return NodeFacts("", 0.0)
 
 
-def _ways_to_ask(facts: NodeFacts) -> dict[str, str]:
-    """Each address in a node's corosync.conf -> what `ip route get` is asked for it.
-
-    corosync sends from the node's own address on the link, and `ip rule` may choose another table for that source.
-    """
-    links: dict[int, list[IpAddress]] = {}
+def _links(facts: NodeFacts) -> list[list[str]]:
+    """The addresses in a node's corosync.conf as it resolves them, by link and version of IP."""
+    links: dict[tuple[int, int], list[str]] = {}
     for node in conf_nodes(parse_conf((facts.corosync.conf or "").encode("latin-1")))[:_MAX_WAYS]:
         for link, text in node.addresses.items():
-            links.setdefault(link, []).extend(resolved(facts, text))
-    own = {address.ip for _, address in facts.addresses()}
-    return {
-        str(ip): f"{ip}{next((f' from {each}' for each in ips if each in own and each.version == ip.version), '')}"
-        for ips in links.values()
-        for ip in ips
-    }
+            for ip in resolved(facts, text):
+                links.setdefault((link, ip.version), []).append(str(ip))
+    return [*links.values()]
 
 
-async def _routes(shell: Shell, questions: Iterable[str]) -> str:
-    """The neighbours, then the answer to each question. An answer names its address, a refusal its line's number."""
+async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> str:
+    """What _ROUTES prints; "" if that fails: all other evidence can still be judged."""
     try:
-        return (await shell.run(command("sh", "-s", "routes", *questions), stdin=_ROUTES, timeout=5.0)).text
+        return (await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)).text
     except CorotuiError:
         return ""
 
@@ -332,6 +324,21 @@ section log-refused printf %s "$refused"
     + QDEVICE_SECTIONS,
     name="evidence",
 )
+_ROUTES = rb"""shift
+own=$(ip -o addr)
+{
+    echo neigh
+    for link; do
+        from=
+        for address in $link; do case $own in *" $address"[/\ ]*) from="from $address" ;; esac; done
+        for address in $link; do echo "route get $address $from"; done
+    done
+} | ip -force -batch - 2>&1
+"""
+"""`routes LINK…`: the neighbours, then the way to each address. An answer names its address, a refusal its line.
+
+corosync sends from the node's own address on the link, and `ip rule` may choose another table for that source. The
+script runs as any user: sudo would cost the node more than the answer."""
 
 
 _LINE = 400  # characters kept of a log line

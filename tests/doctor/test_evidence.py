@@ -59,6 +59,14 @@ def test_of_a_drop_in_only_limits_keep_their_values(tmp_path):
     assert gather.log_lines(_asked(tmp_path, "")["drop-ins"]) == (f"{file}: Environment LimitNOFILE=12",)
 
 
+def test_the_way_is_asked_from_the_own_address_of_each_link(tmp_path):
+    (tmp_path / "ip").write_text('#!/bin/sh\n[ "$1" = -o ] && echo "2: eth0 inet 10.77.3.21/24 brd" || cat\n')
+    (tmp_path / "ip").chmod(0o755)
+    words = ["sh", "-s", "routes", "10.77.3.21 10.77.3.2", "10.78.3.2"]
+    said = subprocess.check_output(words, input=gather._ROUTES, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    assert said.decode().splitlines()[2:] == ["route get 10.77.3.2 from 10.77.3.21", "route get 10.78.3.2 "]
+
+
 def _asked(tmp_path: Path, conf: str) -> Mapping[str, OutputSection]:
     """What the script prints on this machine with that corosync.conf, and the programs in `tmp_path`."""
     (tmp_path / "corosync.conf").write_text(conf)

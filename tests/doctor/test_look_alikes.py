@@ -111,13 +111,13 @@ async def test_the_network_is_blamed_for_certain_only_where_both_ends_are_innoce
     assert (first.code, first.certain, doubt in first.what) == ("silent-drop", not doubt, True)
 
 
-async def test_the_way_to_a_name_is_asked_from_the_address_that_corosync_sends_from(nodes):
+async def test_the_way_to_a_name_is_asked_for_its_address(nodes):
     cut_off(nodes)
     for node, number in product(nodes.values(), "13"):
         node.conf(f"ring0_addr: 10.77.3.{number}", f"ring0_addr: node{number}")
     nodes["node3"].routes = "10.77.3.1 from 10.77.3.3 dev tun0 uid 0 "
     assert (await findings(nodes, conf=conf_of(nodes["node1"])))[0].code == "route-wrong"
-    assert any("'10.77.3.1 from 10.77.3.3'" in request.command for request in nodes["node3"].requests)
+    assert any("'10.77.3.1 10.77.3.2 10.77.3.3'" in request.command for request in nodes["node3"].requests)
 
 
 async def test_a_queue_that_drops_is_the_host_s_own(nodes: Nodes) -> None:
