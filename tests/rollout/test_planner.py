@@ -242,7 +242,7 @@ def test_resources_run_on_while_nodes_restart_and_nobody_is_asked() -> None:
     target = ring_conf(extra="    link_mode: rr\n")
     result = plan(target, running)
     assert (result.kept_resources, codes(result)) == (("db",), [])
-    assert any("db run on unwatched" in sentence for sentence in result.summary)
+    assert any("db running unwatched" in sentence for sentence in result.summary)
     in_use = running | {"node1": replace(running["node1"], pacemaker=replace(state, can_detach=False))}
     for asked in (plan(target, in_use), plan(target, running, moves_resources=True)):
         assert (asked.kept_resources, set(codes(asked))) == ((), {"pacemaker"})

@@ -239,7 +239,8 @@ async def set_boot(node: NodePlan, shell: Shell) -> None:
     """
     if node.enable:
         manager = node.service_manager
-        line = manager.disable_command if node.goes_back else UNPARK_PACEMAKER + manager.enable_command
+        first = UNPARK_PACEMAKER if manager is ServiceManager.SYSTEMD else ""
+        line = manager.disable_command if node.goes_back else first + manager.enable_command
         (await shell.run(line, privileged=True, timeout=60)).expect()
 
 
