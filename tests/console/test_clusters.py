@@ -153,7 +153,8 @@ async def test_a_directory_that_cannot_be_read_is_a_sentence_in_the_list(here: P
         assert it.opened == here / "web"
 
 
-async def test_without_a_cluster_it_says_what_to_do_and_makes_one(tmp_path: Path) -> None:
+async def test_without_a_cluster_it_says_what_to_do_and_makes_one(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))  # else it lists, and asks, those of other tests
     async with cluster_list(tmp_path, (80, 16)) as it:
         await it.settle()
         assert "No cluster yet" in it.text

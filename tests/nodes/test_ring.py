@@ -136,7 +136,7 @@ def test_status_is_a_document_with_an_exit_code(ring: PracticeCluster) -> None:
 
 
 def test_watch_ends_after_the_given_time_and_leaves_a_history(ring: PracticeCluster) -> None:
-    done = corotui("watch", ring.directory, "--json", "--record", "--for", "3")
+    done = corotui("watch", ring.directory, "--json", "--record", "--for", "8")  # with the login
     assert done.returncode == 0
     first = json.loads(done.stdout.splitlines()[0])
     assert (first["event"], first["healthy"]) == ("ring", True)

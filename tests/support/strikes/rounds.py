@@ -172,6 +172,9 @@ class Ground:
         with Journal(directory) as journal:
             newest = GenerationStore(directory, journal).all()[-1].sha256
         looks = on_all(self.practice, _LOOK)
+        if (applied.result, recovered.result) == ("error", "nothing"):
+            # A node that was lost before the commit keeps what was staged there, until the next rollout.
+            looks = {name: re.sub(r"\s+\S+\.corotui-new-\w+", "", look) for name, look in looks.items()}
         if len(set(looks.values())) != 1:
             wrong.append(f"the nodes differ: {looks}")
         digest, mode, _, written, running, ring, *left = next(iter(looks.values())).splitlines() + [""] * 6
