@@ -51,9 +51,9 @@ def main() -> int:
 
     words = [word for word in arguments if word not in ("--fast", "--builds", "--yes")]
     if not any(word.startswith("-n") for word in words):
-        # Nodes spend most of their time waiting for each other: three workers left a third of two processors idle.
+        # Nodes wait for each other: three workers left two processors idle at times, and five were too many.
         # Each worker has practice clusters of its own.
-        workers = min((os.cpu_count() or 1) * (1 if fast else 2) + 1, WORKERS)
+        workers = min((os.cpu_count() or 1) + 2, WORKERS)
         words += ["-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"]
     os.chdir(bootstrap.CHECKOUT)
     if fast:

@@ -328,4 +328,4 @@ def _wait_for_ring(record: InstanceRecord) -> None:
                 changed="",
                 next_step="`corotui doctor` on its directory says why.",
             )
-        time.sleep(0.1)
+        time.sleep(0.5)

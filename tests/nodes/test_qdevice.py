@@ -150,6 +150,7 @@ def test_a_device_is_added_proved_and_removed_while_quorum_is_kept(
     deadline = time.monotonic() + 120
     while (codes := findings(directory)) != ["qnetd-unreachable"]:
         assert time.monotonic() < deadline, codes
+        time.sleep(2)
     assert corotui("status", directory).returncode == 1
     # A rollout does not depend on the device.
     conf = Path(directory, "corosync.conf")

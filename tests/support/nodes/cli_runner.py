@@ -22,6 +22,7 @@ from typing import Any, NoReturn
 
 from corotui.__main__ import main as command_line
 from corotui.cli.verbs import VERBS
+from corotui.messages.dictionary import load_messages
 from corotui.practice import PracticeCluster
 from tests.support.described_documents import assert_described
 from tests.support.nodes.ring_setup import conf_text, inside, wait_for_members
@@ -120,6 +121,8 @@ def import_verbs() -> None:
         verb.load()
     for group in ("edit", "nodes", "builds", "members", "rollout", "qdevice", "ring", "doctor"):
         import_module(f"corotui.workflow.{group}")
+    import_module("corotui.ssh.connect")  # asyncssh: a third of the CPU of a verb
+    load_messages()
 
 
 def become_command_line(line: list[str], *streams: int) -> NoReturn:
@@ -182,6 +185,7 @@ def wait_until_healthy(path: Path | str, *, limit: float = 180.0) -> None:
     deadline = time.monotonic() + limit
     while (done := corotui("status", path)).returncode != 0:
         assert time.monotonic() < deadline, done.stdout + done.stderr
+        time.sleep(1)
 
 
 def interrupt(

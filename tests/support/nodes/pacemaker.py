@@ -22,4 +22,4 @@ def running_resources(practice: PracticeCluster, node: str, online: Collection[s
         if ready == set(online) >= set(places.values()) and resources and len(places) == len(resources):
             return places
         assert time.monotonic() < deadline, said
-        time.sleep(0.5)
+        time.sleep(1)

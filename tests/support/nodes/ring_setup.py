@@ -89,6 +89,6 @@ def members(practice: PracticeCluster, node: str) -> int:
 def wait_for_members(practice: PracticeCluster, wanted: dict[str, int], *, limit: float = 240.0) -> None:
     """Until each named node counts that many members."""
     deadline = time.monotonic() + limit
-    while (seen := {name: members(practice, name) for name in wanted}) != wanted:
-        assert time.monotonic() < deadline, f"after {limit:g} s nodes count {seen}, not {wanted}"
-        time.sleep(0.2)
+    while other := next((name for name in wanted if members(practice, name) != wanted[name]), None):
+        assert time.monotonic() < deadline, f"after {limit:g} s {other} counts {members(practice, other)}: {wanted}"
+        time.sleep(0.4)
