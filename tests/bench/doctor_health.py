@@ -54,18 +54,21 @@ class Situation:
     """Whether the last node is stopped, so that the doctor has to say so, and nothing else."""
 
 
+_UNCOUNTED = "systemctl reset-failed corosync\n"  # systemd refuses a sixth start within 10 s
+
+
 def _last(practice: PracticeCluster) -> str:
     return practice.nodes[-1].name
 
 
 def _on_last(script: str) -> Callable[[PracticeCluster], object]:
-    return lambda practice: inside(practice, _last(practice), script)
+    return lambda practice: inside(practice, _last(practice), _UNCOUNTED + script)
 
 
 def _on_all(script: str) -> Callable[[PracticeCluster], object]:
     def run(practice: PracticeCluster) -> None:
         for node in practice.nodes:
-            inside(practice, node.name, script)
+            inside(practice, node.name, _UNCOUNTED + script)
 
     return run
 
