@@ -613,6 +613,14 @@ async def test_a_node_that_vanished_again_and_again_is_told_once_it_is_back(node
     assert "lost-lately" not in [each.code for each in await findings(nodes)], "what is wrong now comes first"
 
 
+async def test_a_node_that_was_stopped_unheard_was_not_lost(nodes):
+    nodes["node1"].doctor["journal"] = (0, unheard(10, "2"))
+    assert codes(await findings(nodes)) == [("lost-lately", "node2")]
+    ended = ("[SERV  ] Unloading all Corosync service engines.", "[MAIN  ] Corosync Cluster Engine exiting normally")
+    nodes["node2"].doctor["journal"] = (0, "\n".join(logged(73, text=text)[1] for text in ended))
+    assert not await findings(nodes)
+
+
 def flapping(*ids: str, at: int) -> list[str]:
     """What a node logs of others that are silent for longer than the token, and back before a ring forms without them
     (3.1.9)."""

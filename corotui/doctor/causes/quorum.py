@@ -50,6 +50,7 @@ _HOSTS = re.compile(
 """Messages of a daemon about other nodes, which it names by their ids."""
 _LEFT = re.compile(r" was formed\. Members.* left: ([\d ]+)", re.ASCII)
 _SHORTLY = 60.0  # seconds
+_NOTICED = 10.0  # seconds within which the others miss a node, with a usual token
 LOST_LATELY = "lost-lately"
 """Code of the finding for a node that was lost and is back."""
 _MAX_AGE = 30 * 60  # seconds, of a pause
@@ -243,7 +244,9 @@ def lost_lately(context: DiagnosisContext) -> Iterator[Finding]:
     """`lost-lately`: a ring that is whole again was hurt lately: a member vanished without a word and came back."""
     if not context.ring.quorate or context.has_error:
         return
-    for name, (witness, times) in _told_by(context, _losses).items():
+    for name, (witness, told) in _told_by(context, _losses).items():
+        if not (times := [at for at in told if not _was_stopped(context.node(name), at)]):
+            continue
         last, count = format_clock(max(times)), len(times)
         often = f"{count} times in the last half hour, last" if count > 1 else "in the last half hour,"
         yield Finding(
@@ -255,6 +258,14 @@ def lost_lately(context: DiagnosisContext) -> Iterator[Finding]:
             evidence=(Evidence(f"no leave message from {name}, {format_count(count, 'time')}", witness, "journal"),),
             remedies=(Remedy(f"look at {last}", manual=f"`corotui doctor --at {last[:5]}` says what was wrong then."),),
         )
+
+
+def _was_stopped(node: NodeEvidence | None, at: float) -> bool:
+    """Whether a daemon ended in order about then. While all nodes restart, nobody may hear its leave message."""
+    return node is not None and any(
+        abs(at - logged_at(line) + node.clock_offset) < _NOTICED and says(line, "exiting-normally")
+        for line in node.journal
+    )
 
 
 def comes_and_goes(context: DiagnosisContext) -> Iterator[Finding]:
