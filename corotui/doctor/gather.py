@@ -315,7 +315,7 @@ section test test_conf
 section directories directories
 section drop-ins drop_ins
 section queues limit 3 tc -s qdisc
-section ipsec ip xfrm policy
+section ipsec limit 3 ip xfrm policy
 # After the test: what it finds may go to the journal only.
 section journal journal
 section log logs
