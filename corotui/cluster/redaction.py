@@ -36,9 +36,10 @@ _LONG_WORD = re.compile(
 )
 # The same in hexadecimal, as xxd -p and od print it on long lines: no checksum has more than 64 bytes.
 # It looks back, so that a match is tried only at the start of a run of digits: else the time would grow as its square.
+# The group is not possessive: Python 3.11.2, which Debian 12 has, finds no match then.
 _HEX_KEY = re.compile(
     r"[0-9a-fA-F](?<![0-9a-fA-F]{2})(?<![0-9a-fA-F]{2}[ :][0-9a-fA-F])"
-    r"(?:[0-9a-fA-F]{191,}+|[0-9a-fA-F]([ :])(?:[0-9a-fA-F]{2}\1){94,}+[0-9a-fA-F]{2})"
+    r"(?:[0-9a-fA-F]{191,}+|[0-9a-fA-F]([ :])(?:[0-9a-fA-F]{2}\1){94,}[0-9a-fA-F]{2})"
 )
 _SECRET_OPTIONS = frozenset({"totem.key"})
 _AFTER_A_WORD = (
