@@ -6,12 +6,10 @@ from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address
 from statistics import median_low
 
-from corotui.cluster.commands import ServiceManager
-from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.conf.constants import CONF_DIR, STATE_DIR
 from corotui.facts.model import Disk, NodeFacts, PortUse
-from corotui.prerequisites.packages import install_packages
 
 MIB = 1 << 20
 FREE_SPACE_LIMITS: Mapping[str, tuple[int, int]] = {
@@ -181,7 +179,7 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
     for node, clock in clocks.items():
         off = clock.offset - common
         if abs(off) > MAX_CLOCK_OFFSET_MS + clock.uncertainty + slack:
-            yield _clock(node, facts[node], off, clock.uncertainty)
+            yield _clock(node, off, clock.uncertainty)
         elif clock.synchronised is False:
             drifting.append(node)
     if drifting:
@@ -203,13 +201,8 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
         )
 
 
-def _clock(node: str, facts: NodeFacts, off: float, uncertainty: float) -> Finding:
-    service = "chrony" if facts.os.family == "debian" else "chronyd"
-    commands = install_packages(facts, ("chrony",))
-    if commands and facts.service_manager is ServiceManager.SYSTEMD:
-        commands = (*commands, f"systemctl enable --now {service}", "chronyc -a makestep")
-    elif commands:
-        commands = (*commands, f"service {service} start", "chronyc -a makestep")
+def _clock(node: str, off: float, uncertainty: float) -> Finding:
+    """No command mends this: a new chrony needs a source of time, and it replaces what keeps the time now."""
     how = f"{abs(off) / 1000:.1f} s {'ahead of' if off > 0 else 'behind'} the others"
     return Finding(
         Severity.WARNING,
@@ -220,12 +213,9 @@ def _clock(node: str, facts: NodeFacts, off: float, uncertainty: float) -> Findi
         evidence=(Evidence(f"{off:+.0f} ms against the others, ±{uncertainty:.0f} ms", node, "date"),),
         remedies=(
             Remedy(
-                f"synchronise the clock of {node} with chrony",
-                node,
-                commands,
-                risk=Risk.NODE,
-                consequence="The clock jumps. Corosync goes on; other programs on the node may mind.",
-                manual="" if commands else "Install chrony there and start it.",
+                "set the clock",
+                manual="See why nothing keeps it right: `timedatectl`, `chronyc sources`. Give the node a source of "
+                "time. `chronyc makestep` lets the clock jump, which a database may mind.",
             ),
         ),
     )

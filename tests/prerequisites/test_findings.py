@@ -210,8 +210,7 @@ def test_clock_offset_against_the_other_nodes() -> None:
     found = only("clock-offset", clocked("node1", 0.0), clocked("node2", -2500.0), clocked("node3", 3.0))
     assert found.node == "node2"
     assert "2.5 s behind" in found.what
-    assert any("install -y chrony" in line for line in found.remedies[0].commands)
-    assert found.remedies[0].commands[-1] == "chronyc -a makestep"
+    assert [remedy.commands for remedy in found.remedies] == [()], "nothing lets a database's clock jump"
     assert codes(clocked("node1", 0.0), clocked("node2", 990.0), clocked("node3", 0.0)) == []
     assert codes(clocked("node1", 0.0), clocked("node2", 2500.0, uncertainty=2000.0)) == []
 

@@ -51,12 +51,6 @@ _CORRECT = Remedy(
     "correct corosync.conf",
     manual="Take the line out of corosync.conf in the cluster directory, then run `corotui apply`.",
 )
-_SET_CLOCK = Remedy(
-    "set the clock",
-    manual="See why nothing keeps it right: `timedatectl`, `chronyc sources`. Give the node a source of time. "
-    "`chronyc makestep` lets the clock jump, which a database may mind.",
-)
-"""No command: a new chrony mends nothing unless it reaches a source of time, and it replaces what keeps the time."""
 _LATER = "It harms nothing now; it may at the next start, or when something else fails."
 
 
@@ -94,8 +88,6 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
             if node is None or finding.place not in {name for name, _ in interfaces_of_links(context, node).values()}:
                 continue
             finding = replace(finding, severity=Severity.ERROR)
-        if finding.code == "clock-offset":
-            finding = replace(finding, remedies=(_SET_CLOCK,))
         if finding.code == _LOOPBACK and finding.severity is not Severity.ERROR:
             continue  # corosync.conf has no such name
         is_apart = node is not None and any(has_lost(node, peer) for peer in other_nodes(context, node.name))
