@@ -170,7 +170,7 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         answered = group.create_task(SCRIPT.run(shell))
         facts = await _facts(shell, names)
         links = _links(facts)
-        routes = await _routes(shell, links)
+        routes, unasked = await _routes(shell, links)
     ring = [address for link in links for address in link]
     report, sections = asked.result(), answered.result()
 
@@ -201,7 +201,7 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         has_ipsec="\tdir out " in section("ipsec").text,
         scheduling_policy=next((process.scheduling_policy for process in processes), None),
         qdevice=parse_qdevice(shell.node, sections),
-        hung=tuple(dict.fromkeys((*facts.hung, *hung))),
+        hung=tuple(dict.fromkeys((*facts.hung, *hung, *unasked))),
         left_out=(*facts.left_out, *left_out),
     )
 
@@ -224,12 +224,13 @@ def _links(facts: NodeFacts) -> list[list[str]]:
     return [*links.values()]
 
 
-async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> str:
-    """What _ROUTES prints; "" if that fails: all other evidence can still be judged."""
+async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tuple[str, ...]]:
+    """What _ROUTES prints, or a sentence that it gave no answer: all other evidence can still be judged."""
     try:
-        return (await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)).text
+        done = await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)
     except CorotuiError:
-        return ""
+        return "", ("`ip route get` did not end within its time",)
+    return done.text, ()
 
 
 def _names_to_resolve(cluster: Cluster, conf: bytes | None) -> tuple[str, ...]:

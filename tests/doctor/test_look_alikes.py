@@ -92,7 +92,7 @@ async def test_a_rule_at_any_hook_on_the_way_is_the_host_s_own(nodes: Nodes, hoo
     assert [(finding.code, finding.node) for finding in found] == [(code, "node3")]
 
 
-@pytest.mark.parametrize("doubt", ["", "meta mark", "IPsec", "filters of tc", "IPAddressDeny"])
+@pytest.mark.parametrize("doubt", ["", "meta mark", "IPsec", "filters of tc", "IPAddressDeny", "ip route get"])
 async def test_the_network_is_blamed_for_certain_only_where_both_ends_are_innocent(nodes, doubt):
     for name, peer in (("node2", "node3"), ("node3", "node2")):
         nodes[name].disconnect(peer[-1])
@@ -107,6 +107,8 @@ async def test_the_network_is_blamed_for_certain_only_where_both_ends_are_innoce
             node.doctor["queues"] = (0, "qdisc clsact ffff: dev eth0 parent ffff:fff1 \n")
         case "IPAddressDeny":
             node.doctor["drop-ins"] = (0, "/etc/systemd/system/service.d/all.conf: IPAddressDeny=any")
+        case "ip route get":
+            node.routes = None
     first = (await findings(nodes))[0]
     assert (first.code, first.certain, doubt in first.what) == ("silent-drop", not doubt, True)
 

@@ -13,7 +13,7 @@ from corotui.cluster.finding import Finding, Risk
 from corotui.cluster.model import Cluster, Node
 from corotui.doctor import examine
 from corotui.doctor.remedies import WAIT_FOR_RING
-from corotui.errors import CorotuiError
+from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 
@@ -50,7 +50,7 @@ class RecordedNode(FakeShell):
         self.full_size = ""
         """What it says of packets of full size that it was told to send."""
         self.routes = ""
-        """What `ip` says of its neighbours, and of the way to each address of the ring."""
+        """What `ip` says of its neighbours, and of the way to each address of the ring; None: it hangs."""
         self.scripts: list[str] = []
 
     def _answer(self, request: Request) -> Reply:
@@ -60,6 +60,8 @@ class RecordedNode(FakeShell):
         if "full-size" in request.command:
             return Reply(self.full_size.encode())
         if request.command.startswith("sh -s routes"):
+            if self.routes is None:
+                raise CommandTimeoutError(node=self.node, command=request.command, seconds=5)
             return Reply(self.routes.encode())
         which, mark = self._which(request.command, request.stdin.decode())
         self.scripts.append(which)

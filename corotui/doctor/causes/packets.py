@@ -152,6 +152,7 @@ def _doubts(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[str
     lacks_nft = "iptables" in facts.commands and "nft" not in facts.commands and not facts.firewalls
     if not facts.root or facts.hung or lacks_nft or not all(each.is_whole for each in facts.firewalls):
         yield "not all of its firewall was read", "nft list ruleset"
+    yield from ((text, "ssh") for text in node.hung)
     for finding in context.found:
         if finding.node == node.name and finding.code.startswith("host-firewall") and not finding.certain:
             yield f"its firewall has `{finding.evidence[0].text}`", finding.place
