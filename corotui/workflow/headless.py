@@ -24,6 +24,8 @@ class RunPreview:
     """The corosync.conf that is proposed, None where the directory has one."""
     plan: Plan
     """What the rollout will change."""
+    is_current: bool = False
+    """Whether the run follows at once. After a question the plan is made anew: the answer may have taken hours."""
 
     @property
     def empty(self) -> bool:
@@ -89,7 +91,10 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
     raise_errors(workflow)
     if workflow.state.conf is None:
         workflow.edit.save_conf(workflow.edit.propose_conf())
-    await workflow.rollout.apply(consents, is_last=True)
+    now = workflow.state
+    is_same = (now.conf, now.facts, now.key_choice) == (state.conf, state.facts, state.key_choice)
+    holds = is_same and run_preview.is_current
+    await workflow.rollout.apply(consents, is_last=True, plan=run_preview.plan if holds else None)
     return outcome_of(workflow)
 
 

@@ -109,8 +109,10 @@ class Rollout(Operations):
             with_refusals, made, state.facts, state.cluster.install, is_complete=not state.without
         )
 
-    async def apply(self, consents: frozenset[Consent] = frozenset(), *, is_last: bool = False) -> None:
-        """Rolls the directory's corosync.conf out to all nodes. `is_last` as for `roll_out`.
+    async def apply(
+        self, consents: frozenset[Consent] = frozenset(), *, is_last: bool = False, plan: Plan | None = None
+    ) -> None:
+        """Rolls the directory's corosync.conf out to all nodes, by `plan` or a new one. `is_last` as for `roll_out`.
 
         Raises RefusedError if there is no corosync.conf, or if `consents` does not cover a refusal of the plan.
         """
@@ -123,7 +125,7 @@ class Rollout(Operations):
                 raise RefusedError(
                     "cluster.toml or corosync.conf was changed meanwhile.", changed="", next_step="Say it again."
                 )
-            new_plan = await self.refresh_plan()
+            new_plan = plan or await self.refresh_plan()
             title = f"Rollout to {format_count(len(new_plan.nodes), 'node')}" if change is None else change.title
             outcome = await self.roll_out(new_plan, title, consents, is_last=is_last)
             if change is not None and change.next_step and outcome.status is RolloutStatus.DONE:

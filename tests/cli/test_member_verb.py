@@ -81,6 +81,19 @@ def test_a_dry_run_shows_and_changes_nothing(
     assert (applied.read_conf(), [*map(commands, machines.values())]) == before
 
 
+@pytest.mark.parametrize(("words", "looks"), [(["--yes"], 1), ([], 2)])
+def test_the_nodes_are_compared_again_only_after_a_question(words, looks, applied, machines, run, monkeypatch):
+    async def agree(*_, **__):
+        return None
+
+    monkeypatch.setattr("corotui.cli.commands.rollout.confirm", agree)
+    applied.write_conf(applied.read_conf().replace(b"totem {", b"totem {\n    token: 4000", 1))
+    machines["node1"].requests.clear()
+    run("apply", applied.path, *words)
+    assert b"token: 4000" in machines["node1"].conf
+    assert sum(line.startswith("sh -s snapshot") for line in machines["node1"].commands) == looks
+
+
 def test_a_link_comes_and_goes_in_one_rollout(directory: Directory, run: CommandLine) -> None:
     def with_two_links(name: str) -> NodeFacts:
         made = facts(name, corosync="3.1.7")

@@ -6,6 +6,7 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from corotui.cli import exit_codes
@@ -94,7 +95,7 @@ async def approve_run(
     """Shows all that `headless.run` would do, and asks. Returns the preview and the consents that `run` takes."""
     choose_key(args, workflow)
     preview = await headless.preview(workflow)
-    return preview, await _approve_preview(args, out, preview)
+    return replace(preview, is_current=args.yes), await _approve_preview(args, out, preview)
 
 
 async def approve_conf(
