@@ -635,7 +635,7 @@ _SHELL_SYNTAX = re.compile(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
 def wrap(command: Command, *, sudo: bool) -> str:
     """Returns the line to send for a command."""
     begun = command.begun.decode()
-    limit = "if timeout -s KILL 1 true 2>/dev/null; then exec timeout -s KILL"  # if the node has `timeout`
+    limit = "if command -v timeout >/dev/null; then exec timeout -s KILL"
     parts = [
         f"LC_ALL=C PATH=${{PATH:-/usr/bin:/bin}}:{_PATHS}; export LC_ALL PATH",
         # Field 5 of stat is the process group: $3 without the first two fields, of which the name may hold blanks.
