@@ -25,6 +25,8 @@ os.environ["XDG_STATE_HOME"] = tempfile.mkdtemp(prefix="corotui-tests-state-")
 atexit.register(shutil.rmtree, os.environ["XDG_STATE_HOME"], ignore_errors=True)
 
 keep_compiled_code()
+# Textual makes seven caches for each line that it draws: by default a third of a console's test is garbage collection.
+gc.set_threshold(100_000)
 
 
 @pytest.fixture(autouse=True)
@@ -38,12 +40,12 @@ def _real_nodes() -> Iterator[None]:
 LONGEST = (
     "test_source.py",
     "test_source_rpm.py",
-    "test_qdevice.py",
-    "test_lifecycle.py",
     "test_rollout.py",
+    "test_lifecycle.py",
+    "test_qdevice.py",
+    "test_doctor.py",
     "test_releases.py",
     "test_members.py",
-    "test_doctor.py",
     "test_console.py",
     "test_undo.py",
     "test_pacemaker.py",

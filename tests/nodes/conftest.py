@@ -1,15 +1,17 @@
-"""Practice clusters for tests: one that the whole run shares, and others on demand."""
+"""Practice clusters for tests: one that they share, and others on demand."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from functools import cache
+from unittest.mock import patch
 
 import pytest
 
 from corotui import practice as practice_clusters
-from corotui.practice import PracticeCluster, Shape, host_requirements
-from tests.support.nodes.practice_factory import PracticeFactory, clear_after_killed_runs
+from corotui.practice import PracticeCluster, Shape, host_requirements, image
+from tests.support.nodes.practice_factory import PracticeFactory, clear_after_killed_runs, lighten, shared_cluster
 from tests.support.nodes.ring_setup import form_ring, has_own_conf, members
 
 
@@ -24,17 +26,21 @@ def possible() -> None:
     clear_after_killed_runs()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package", autouse=True)
+def _archives_asked_once() -> Iterator[None]:
+    """apt takes a second to name this machine's archives, for each cluster."""
+    with patch.object(image, "spec_of_this_machine", cache(image.spec_of_this_machine)):
+        yield
+
+
+@pytest.fixture(scope="package")
 def practice(possible: None) -> Iterator[PracticeCluster]:
-    """Three nodes, one link, corosync's package installed and nothing configured; shared by the whole run.
+    """Three nodes, one link, corosync's package installed and nothing configured; shared by the tests on nodes.
 
     A test leaves it as good as it found it: nodes up, no fault in force.
     """
-    name = f"t{os.getpid()}"
-    try:
-        yield practice_clusters.up(name, Shape(installed=True))
-    finally:
-        practice_clusters.down(name)
+    with shared_cluster("all", Shape(installed=True)) as shared:
+        yield shared
 
 
 @pytest.fixture
@@ -65,7 +71,8 @@ def practice_factory(possible: None) -> Iterator[PracticeFactory]:
     ) -> PracticeCluster:
         name = f"t{os.getpid()}-{len(names) + 1}"
         names.append(name)
-        return practice_clusters.up(name, Shape(nodes, links, not bare, user, password_sudo, qnetd, release, pacemaker))
+        made = practice_clusters.up(name, Shape(nodes, links, not bare, user, password_sudo, qnetd, release, pacemaker))
+        return made if bare or release else lighten(made)
 
     try:
         yield bring_up

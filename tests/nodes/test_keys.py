@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-import os
 import secrets
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import (
     at_terminal,
@@ -22,7 +20,9 @@ from tests.support.nodes.cli_runner import (
     rolled_out,
     without_ringids,
 )
+from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import inside
+from tests.support.nodes.start_faults import start_fails
 
 pytestmark = pytest.mark.nodes
 
@@ -42,11 +42,8 @@ def nodes(request: pytest.FixtureRequest, possible: None) -> Iterator[PracticeCl
     if getattr(request, "param", "sudo") == "sudo":
         yield request.getfixturevalue("practice")
         return
-    name = f"t{os.getpid()}-keys"
-    try:
-        yield practice_clusters.up(name, Shape(installed=True, user="root"))
-    finally:
-        practice_clusters.down(name)
+    with shared_cluster("keys", Shape(installed=True, user="root")) as shared:
+        yield shared
 
 
 @pytest.fixture
@@ -114,17 +111,12 @@ def test_a_key_in_a_missing_directory_gets_one_for_root_only(quick: Path, nodes:
 
 def test_a_directory_made_for_the_key_goes_with_a_rollout_that_failed(quick: Path, nodes: PracticeCluster) -> None:
     with_keyfile(quick, "/etc/corosync/keys/db/authkey")
-    unit = "/run/systemd/system/corosync.service.d"
-    broken = f"mkdir -p {unit}; printf '[Service]\\nExecStartPre=/bin/false\\n' >{unit}/broken.conf"
-    inside(nodes, "node2", f"{broken}; systemctl daemon-reload")
-    try:
+    with start_fails(nodes, "node2"):
         before = fingerprint(nodes)
         done = corotui("apply", quick, "--yes")
         assert done.returncode == 1, done.stderr
         assert without_ringids(fingerprint(nodes)) == without_ringids(before)
         assert set(on_all(nodes, "ls -d /etc/corosync/keys 2>/dev/null || echo gone").values()) == {"gone"}
-    finally:
-        inside(nodes, "node2", f"rm -r {unit}; systemctl daemon-reload")
 
 
 @AS_BOTH

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import at_terminal, corotui, directory, fingerprint
 from tests.support.nodes.pacemaker import running_resources
+from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 from tests.support.nodes.start_faults import start_fails
 
@@ -23,13 +23,9 @@ NODES = ("node1", "node2", "node3")
 
 @pytest.fixture(scope="module")
 def running(possible: None) -> Iterator[PracticeCluster]:
-    name = f"t{os.getpid()}-pcmk"
-    try:
-        practice = practice_clusters.up(name, Shape(pacemaker=True))
-        form_ring(practice)
-        yield practice
-    finally:
-        practice_clusters.down(name)
+    with shared_cluster("pcmk", Shape(pacemaker=True)) as shared:
+        form_ring(shared)
+        yield shared
 
 
 @pytest.fixture

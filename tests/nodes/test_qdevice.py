@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 import time
@@ -17,7 +16,7 @@ from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
 from tests.support.nodes.cli_runner import corotui, on_all, wait_until_healthy
 from tests.support.nodes.cli_runner import directory as own_directory
-from tests.support.nodes.practice_factory import PracticeFactory
+from tests.support.nodes.practice_factory import PracticeFactory, shared_cluster
 from tests.support.nodes.quorum_watch import QuorumWatch
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 
@@ -49,9 +48,8 @@ def quorum_watched(practice: PracticeCluster) -> Iterator[None]:
 PURGE = "apt-get -q -y purge corosync-qdevice >/dev/null 2>&1; rm -rf /etc/corosync/qdevice"
 # What an earlier test may have left of its device; the package stays.
 WIPE_DEVICE = f"""
-rm -rf {DROP_IN}
-systemctl daemon-reload
-SYSTEMCTL_SKIP_SYSV=1 systemctl disable --now corosync-qdevice >/dev/null 2>&1 || true
+[ ! -d {DROP_IN} ] || {{ rm -r {DROP_IN}; systemctl daemon-reload; }}
+! systemctl -q is-enabled corosync-qdevice || systemctl disable --now corosync-qdevice
 systemctl reset-failed corosync-qdevice 2>/dev/null || true  # it may end with 1 when it is stopped
 rm -rf /etc/corosync/qdevice /var/lib/corotui
 """
@@ -60,11 +58,8 @@ rm -rf /etc/corosync/qdevice /var/lib/corotui
 @pytest.fixture(scope="module")
 def three_nodes(possible: None) -> Iterator[PracticeCluster]:
     """Three nodes and a qnetd host, shared by the tests of this file: packages are installed there once."""
-    name = f"t{os.getpid()}-qnetd"
-    try:
-        yield practice_clusters.up(name, Shape(installed=True, qnetd=True))
-    finally:
-        practice_clusters.down(name)
+    with shared_cluster("qnetd", Shape(installed=True, qnetd=True)) as shared:
+        yield shared
 
 
 def start(practice: PracticeCluster, where: Path) -> tuple[str, str]:

@@ -25,11 +25,10 @@ from corotui.cli.verbs import VERBS
 from corotui.messages.dictionary import load_messages
 from corotui.practice import PracticeCluster
 from tests.support.described_documents import assert_described
-from tests.support.nodes.ring_setup import conf_text, inside, wait_for_members
+from tests.support.nodes.ring_setup import START, conf_text, inside, wait_for_members
 
-# Without SysV's part, which reloads systemd twice more and changes nothing where systemd runs.
 WIPE = """
-SYSTEMCTL_SKIP_SYSV=1 systemctl disable --now corosync >/dev/null 2>&1 || true
+systemctl stop corosync || true
 while mountpoint -q /etc/corosync; do umount /etc/corosync; done
 rm -rf /etc/corosync/* /var/lib/corosync/* /var/log/corosync/*
 systemctl reset-failed corosync 2>/dev/null || true
@@ -52,7 +51,7 @@ def on_all(practice: PracticeCluster, script: str) -> dict[str, str]:
 
 def wipe(practice: PracticeCluster) -> None:
     """corosync's package is there, nothing is configured, nothing runs."""
-    on_all(practice, WIPE)
+    on_all(practice, f"{WIPE}! systemctl -q is-enabled corosync || systemctl disable corosync")
 
 
 def fingerprint(practice: PracticeCluster) -> dict[str, str]:
@@ -157,8 +156,8 @@ def rolled_out(practice: PracticeCluster, where: Path) -> Path:
         on_all(practice, f"tar -cf {KEPT} -C / etc/corosync var/lib/corosync")
         shutil.copytree(made, kept)
         return made
-    on_all(practice, f"{WIPE}\ntar -xf {KEPT} -C /; SYSTEMCTL_SKIP_SYSV=1 systemctl -q enable corosync")
-    on_all(practice, "systemctl start corosync")
+    on_all(practice, f"{WIPE}tar -xf {KEPT} -C /")
+    on_all(practice, START)
     shutil.copytree(kept, where)
     wait_for_members(practice, {node.name: len(practice.nodes) for node in practice.nodes})
     return where

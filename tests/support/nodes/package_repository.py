@@ -1,8 +1,4 @@
-"""A repository on each practice node that offers another version of Debian's packages of corosync.
-
-Meanwhile it is the only one that apt reads there: with the 60,000 packages of Debian each call of apt takes seconds of
-processor time.
-"""
+"""A repository on each practice node that offers another version of Debian's packages of corosync."""
 
 from __future__ import annotations
 
@@ -37,15 +33,7 @@ for file in *.deb; do
     echo
 done >Packages
 echo "$old" >old-version
-echo "deb [trusted=yes] file:$repository ./" >sources.list
-mkdir -p lists/partial
-cat >/etc/apt/apt.conf.d/99corosync-repository <<END
-Dir::Etc::sourcelist "$repository/sources.list";
-Dir::Etc::sourceparts "/dev/null";
-Dir::State::lists "$repository/lists";
-Dir::Cache::pkgcache "$repository/pkgcache.bin";
-Dir::Cache::srcpkgcache "$repository/srcpkgcache.bin";
-END
+echo "deb [trusted=yes] file:$repository ./" >/etc/apt/sources.list.d/offered.list
 apt-get -q update >/dev/null
 """
 _WITHDRAW = r"""
@@ -53,7 +41,7 @@ systemctl stop corosync
 version=$(cat /var/local/corosync-repository/old-version)
 packages=$(dpkg-query -W -f '${source:Package} ${Package}\n' | sed -n "s/^corosync \(.*\)/\1=$version/p")
 DEBIAN_FRONTEND=noninteractive apt-get -q -y --allow-downgrades install $packages >/dev/null
-rm -rf /var/local/corosync-repository /etc/apt/apt.conf.d/99corosync-repository
+rm -rf /var/local/corosync-repository /etc/apt/sources.list.d/offered.list
 systemctl reset-failed corosync
 systemctl restart corosync
 """

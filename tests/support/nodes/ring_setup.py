@@ -10,6 +10,8 @@ from corotui.practice import PracticeCluster, execute
 
 CONF = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
+START = "systemctl start corosync; systemctl -q is-enabled corosync || systemctl -q enable corosync"
+"""`enable` reloads systemd even where it changes nothing."""
 
 
 def inside(practice: PracticeCluster, node: str, script: str, *, stdin: str | bytes = b"") -> str:
@@ -53,7 +55,7 @@ def form_ring(practice: PracticeCluster, conf: str = "") -> None:
         inside(practice, node, "systemctl reset-failed corosync 2>/dev/null || true")
 
     def start(node: str) -> None:
-        inside(practice, node, "systemctl start corosync; SYSTEMCTL_SKIP_SYSV=1 systemctl -q enable corosync")
+        inside(practice, node, START)
 
     names = [node.name for node in practice.nodes]
     with ThreadPoolExecutor(len(names)) as pool:
