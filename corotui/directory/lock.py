@@ -142,7 +142,7 @@ def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -
     that holds it and since when. Raises WorkError if the file cannot be written.
     """
     try:
-        handle = _lock_patiently(path)
+        handle = lock_patiently(path)
     except BlockingIOError:
         holder = LockHolder.parse(read_file(path))
         who = f": {holder.sentence}" if holder else ""
@@ -166,11 +166,14 @@ def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -
         os.close(handle)
 
 
-def _lock_patiently(path: Path) -> int:
-    """Does what `lock_file` does. `is_locked` of another process holds the lock for an instant, which is waited for."""
+def lock_patiently(path: Path, seconds: float = _INSTANT) -> int:
+    """Does what `lock_file` does, and tries once more after `seconds`: a lock may be held for an instant only.
+
+    `is_locked` of another process holds it so. So does the child of a killed holder, until it becomes its program.
+    """
     with suppress(BlockingIOError):
         return lock_file(path)
-    time.sleep(_INSTANT)
+    time.sleep(seconds)
     return lock_file(path)
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from corotui.directory.files import write_atomic
-from corotui.directory.lock import lock_file
+from corotui.directory.lock import lock_file, lock_patiently
 from corotui.errors import LockedError, RefusedError, WorkError
 from corotui.practice.model import PracticeCluster, PracticeNode, Shape
 
@@ -74,8 +74,9 @@ def lock(name: str, *, wait: bool = True) -> Iterator[None]:
     Raises LockedError if another process holds it and `wait` is False.
     """
     make_folders()
+    path = root() / "locks" / name
     try:
-        handle = lock_file(root() / "locks" / name, wait=wait)
+        handle = lock_file(path, wait=True) if wait else lock_patiently(path, 1.0)
     except BlockingIOError as error:
         raise LockedError(
             f"Another corotui works on {name.removeprefix('instance-')} at this moment.",

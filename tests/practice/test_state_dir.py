@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -66,3 +67,13 @@ def test_a_slot_is_one_that_nobody_has_and_this_machine_does_not_know(monkeypatc
 
 def test_interface_names_fit_the_kernel() -> None:
     assert max(len(network.veth(255, 48, 7)), len(network.bridge(255, 7))) <= 15
+
+
+def test_a_lock_that_is_freed_in_a_moment_is_no_refusal(monkeypatch):
+    """The child of a corotui that was killed has the lock until it becomes its own program."""
+    with ExitStack() as holder:
+        holder.enter_context(instances.lock("instance-db"))
+        pauses = []
+        monkeypatch.setattr("time.sleep", lambda seconds: (pauses.append(seconds), holder.close()))
+        with instances.lock("instance-db", wait=False):
+            assert pauses == [1.0]
