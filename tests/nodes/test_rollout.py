@@ -24,6 +24,7 @@ from tests.support.nodes.cli_runner import (
     without_ringids,
 )
 from tests.support.nodes.ring_setup import inside
+from tests.support.nodes.start_faults import start_fails
 
 pytestmark = pytest.mark.nodes
 
@@ -106,10 +107,7 @@ def test_a_node_that_joins_a_ring_restarts_nobody(quick: Path, practice: Practic
 
 
 def test_a_start_that_fails_on_one_node_is_undone_on_all(quick: Path, practice: PracticeCluster) -> None:
-    unit = "/run/systemd/system/corosync.service.d"
-    broken = f"mkdir -p {unit}; printf '[Service]\\nExecStartPre=/bin/false\\n' >{unit}/broken.conf"
-    inside(practice, "node2", f"{broken}; systemctl daemon-reload")
-    try:
+    with start_fails(practice, "node2"):
         before = fingerprint(practice)
         done = corotui("apply", quick, "--yes")
         assert done.returncode == 1, done.stderr
@@ -117,18 +115,13 @@ def test_a_start_that_fails_on_one_node_is_undone_on_all(quick: Path, practice: 
         quoted = next(line for line in done.stderr.splitlines() if line.startswith("  node2: "))
         assert "Control process exited" in quoted
         assert without_ringids(fingerprint(practice)) == without_ringids(before)
-    finally:
-        inside(practice, "node2", f"rm -r {unit}; systemctl daemon-reload")
     assert corotui("apply", quick, "--yes").returncode == 0
 
 
 def test_a_rolling_restart_that_fails_is_undone_and_the_ring_is_back(ringed: Path, practice: PracticeCluster) -> None:
     conf = ringed / "corosync.conf"
     before, files = conf.read_text(), set(on_all(practice, "sha256sum /etc/corosync/corosync.conf").values())
-    unit = "/run/systemd/system/corosync.service.d"
-    refuses = '[Service]\\nExecStartPre=/bin/sh -c "! grep -q priority /etc/corosync/corosync.conf"\\n'
-    inside(practice, "node2", f"mkdir -p {unit}; printf '{refuses}' >{unit}/broken.conf; systemctl daemon-reload")
-    try:
+    with start_fails(practice, "node2", "! grep -q priority /etc/corosync/corosync.conf"):
         conf.write_text(before + "system {\n\tpriority: 90\n}\n")
         done = corotui("apply", ringed, "--yes")
         assert done.returncode == 1, done.stderr
@@ -139,8 +132,6 @@ def test_a_rolling_restart_that_fails_is_undone_and_the_ring_is_back(ringed: Pat
         healthy(ringed)
         kept = corotui("apply", ringed, "--yes", "--keep")
         assert "Nothing to change." in kept.stderr
-    finally:
-        inside(practice, "node2", f"rm -r {unit}; systemctl daemon-reload")
 
 
 def test_a_node_that_is_lost_after_the_commit_is_a_note(ringed: Path, practice: PracticeCluster) -> None:
