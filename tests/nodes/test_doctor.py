@@ -138,7 +138,12 @@ async def in_force(ring: PracticeCluster, fault: str) -> AsyncIterator[Shells]:
     assert [(item.fault, item.node) for item in healed] == [(fault, VICTIM)]
     assert {node.name: members(ring, node.name) for node in ring.nodes} == {"node1": 3, "node2": 3, "node3": 3}
     for node, now in picture(ring).items():
-        assert {*now.splitlines()} ^ {*before[node].splitlines()} <= {expected.left_by_fix}, node
+        lines, earlier = now.splitlines(), before[node].splitlines()
+        if expected.left_by_fix in lines and expected.left_by_fix not in earlier:
+            lines.remove(expected.left_by_fix)
+        if fault == "name-on-loopback":  # its fix moves the node's line to the end of /etc/hosts
+            lines, earlier = sorted(lines), sorted(earlier)
+        assert lines == earlier, node
 
 
 async def whole(practice: PracticeCluster, shells: Shells, *, limit: float = 180.0) -> None:
