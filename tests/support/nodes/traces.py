@@ -24,9 +24,12 @@ def of_instance(name: str, slots: Iterable[int]) -> list[str]:
         found += [f"cgroup {path}" for path in hierarchy.glob(f"corotui-{name}-node*")]
     mounts = Path("/proc/self/mountinfo").read_text().splitlines()
     found += [f"mount {line}" for line in mounts if f"{instances.instance(name)}/" in line]
-    tables = run(["nft", "list", "tables"]).stdout.decode().splitlines()
-    for slot in slots:
+    # Another worker may take a slot the moment that it is free. None can while the lock is held.
+    with instances.lock("instances"):
+        taken = {record.slot for record in instances.readable_records() if record.name != name}
         links = [path.name for path in Path("/sys/class/net").iterdir()]
+        tables = run(["nft", "list", "tables"]).stdout.decode().splitlines()
+    for slot in set(slots) - taken:
         found += [f"link {link}" for link in links if link.startswith((f"cptb{slot}l", f"cptv{slot}n"))]
         found += [table for table in tables if f"{table} ".find(f" corotui_practice_{slot} ") >= 0]
         found += [table for table in tables if f" corotui_practice_{slot}_" in table]
