@@ -260,7 +260,7 @@ async def test_the_doctors_scripts_stand_in_the_log_and_polls_do_not(directory: 
     await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]))
     asked = {"routes", *(script for node in nodes.values() for script in node.scripts)}
     assert {"ring", "facts", "doctor"} <= asked
-    assert sorted(entry.nodes for entry in log.entries) == [("node1", "node2", "node3")] * len(asked)
+    assert [sorted(entry.nodes) for entry in log.entries] == [["node1", "node2", "node3"]] * len(asked)
 
     class Nodes:
         async def shell(self, name: str) -> Shell:
