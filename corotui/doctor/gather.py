@@ -229,7 +229,7 @@ async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tu
     try:
         done = await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)
     except CorotuiError:
-        return "", ("`ip route get` did not end within its time",)
+        return "", ("`ip route get` gave no answer",)
     return done.text, ()
 
 
