@@ -67,7 +67,7 @@ class SignalledWorkflow(FakeWorkflow):
 def run_console(arguments: list[str]) -> int:
     """The console as the verb starts it, on a workflow without nodes."""
     directory = arguments[0]
-    app.Workflow = lambda *_, **__: SignalledWorkflow(opened(directory))  # type: ignore[assignment, misc]
+    app.Workflow = lambda *_, **__: SignalledWorkflow(opened(directory))
     return app.run(directory, slow="--slow" in arguments)
 
 

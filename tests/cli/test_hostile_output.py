@@ -81,10 +81,11 @@ async def test_logs_questions_and_what_goes_on(
     check(capsys, times=4)
 
 
-def test_arguments_and_defects(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_arguments_and_defects(capsys, monkeypatch, tmp_path) -> None:
     async def fail(args: argparse.Namespace, out: Output) -> int:
         raise ValueError(HOSTILE)
 
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # where the details of the defect are kept
     monkeypatch.setattr("corotui.cli.commands.rollout.plan", fail)
     assert [main(["plan", "."]), main(["watch", f"--x{HOSTILE}"]), main(["watch", "--count", HOSTILE])] == [1, 2, 2]
     check(capsys, times=3)

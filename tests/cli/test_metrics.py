@@ -41,7 +41,7 @@ def text(ring: Ring, cluster: str = "db") -> str:
     """What a scrape gets."""
 
     class Seen(Collector):
-        def collect(self) -> list[object]:  # type: ignore[override] # the library's own type has no list
+        def collect(self) -> list[object]:
             return list(ring_metrics(cluster, ring, now=104.0))
 
     registry = CollectorRegistry(auto_describe=False)

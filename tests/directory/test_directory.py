@@ -359,7 +359,7 @@ def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
     target = tmp_path / "record.json"
     replace_file(target, b"old", mode=0o600)
     with pytest.raises(TypeError):
-        replace_file(target, 3)  # type: ignore[arg-type]  # fails after the new file is open
+        replace_file(target, 3)  # fails after the new file is open
     assert target.read_text() == "old"
     replace_file(target, b"new", mode=0o644, durable=False)
     assert target.read_text() == "new"

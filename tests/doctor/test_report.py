@@ -142,7 +142,7 @@ START = "Nov 22 06:38:09 node1 corosync[12]:   [MAIN  ] Corosync Cluster Engine 
 
 def archive(files: Mapping[str, str | bytes], mode: str = "w:xz") -> bytes:
     held = io.BytesIO()
-    with tarfile.open(fileobj=held, mode=mode) as tar:  # type: ignore[call-overload]  # any mode of tarfile
+    with tarfile.open(fileobj=held, mode=mode) as tar:
         for path, content in files.items():
             data = content.encode() if isinstance(content, str) else content
             member = tarfile.TarInfo(path)

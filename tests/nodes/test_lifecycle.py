@@ -90,19 +90,10 @@ def test_a_new_key_reaches_all_nodes_and_none_of_it_stays_behind(db: Path, pract
 def test_a_key_that_a_node_cannot_start_with_is_undone(db: Path, practice: PracticeCluster) -> None:
     sums = "sha256sum /etc/corosync/authkey"
     before = on_all(practice, sums)
-    inside(practice, "node2", "mkdir -p /run/systemd/system/corosync.service.d")
-    inside(
-        practice,
-        "node2",
-        "printf '[Service]\\nExecStartPre=/bin/sh -c \"sha256sum -c /run/key.sum\"\\n' "
-        ">/run/systemd/system/corosync.service.d/key.conf; sha256sum /etc/corosync/authkey >/run/key.sum; "
-        "systemctl daemon-reload",
-    )
-    try:
+    inside(practice, "node2", f"{sums} >/run/key.sum")
+    with start_fails(practice, "node2", "sha256sum -c /run/key.sum"):
         done = corotui("key", "rotate", "-C", db, "--yes", "--allow-quorum-loss")
-    finally:
-        inside(practice, "node2", "rm -r /run/systemd/system/corosync.service.d; systemctl daemon-reload")
-    assert done.returncode != 0 or "undone" in done.stderr
+    assert (done.returncode, "undone" in done.stderr) == (1, True), done.stderr
     assert on_all(practice, sums) == before
     assert healthy(db)["healthy"]
 

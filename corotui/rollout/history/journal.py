@@ -135,8 +135,9 @@ class Journal:
 
     def _update(self, run_id: int, **columns: object) -> None:
         names = ", ".join(f"{name} = ?" for name in columns)
+        statement = f"UPDATE run SET {names} WHERE id = ?"  # noqa: S608  # the names are this file's own keywords
         with self.database:
-            self.database.execute(f"UPDATE run SET {names} WHERE id = ?", (*columns.values(), run_id))  # noqa: S608
+            self.database.execute(statement, (*columns.values(), run_id))
 
     @contextmanager
     def left_open_on_error(self, run_id: int) -> Iterator[None]:
