@@ -159,7 +159,7 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "shell-line": lambda text: _SHELL.sub("", text),
     "line-marks": _without_line_marks,
     # In UTF-8, or in latin-1. The byte A0 is also the end of letters.
-    "odd-blank": _replace("\xc2\xa0|(?<![\x80-\xff])\xa0|\xe2\x80[\x80-\x8a\xaf]|\xe3\x80\x80", " "),
+    "odd-blank": _replace("\xc2\xa0|(?<![\x80-\xff])\xa0+|\xe2\x80[\x80-\x8a\xaf]|\xe3\x80\x80", " "),
     "invisible": _replace("\xe2\x80[\x8b-\x8f]|\xc2\xad|\xef\xbb\xbf", ""),
     "quotes": _replace(rf"^([ \t]*(?!exec_)\w+:[ \t]*){_QUOTE}(.*?){_QUOTE}(?=[ \t\r;,]*$)", r"\1\2"),
     "semicolons": _replace(r"(?<=[^\s;])[;,](?=[ \t\r]*$)", ""),

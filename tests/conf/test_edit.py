@@ -129,6 +129,7 @@ def _meaning(document: Document) -> dict[str, object]:
 
 @given(ANY_BYTES)
 @example(b"\n\xef\xbb\xbf")
+@example(b"\xa0\xa0\n\xa0")
 def test_laying_out_changes_no_meaning_and_is_done_once(data: bytes) -> None:
     once = edit.format_document(parse(data)).document
     assert _meaning(once) == _meaning(edit.mend_document(parse(data)).document)
