@@ -15,9 +15,9 @@ from hypothesis import settings
 from tests.support.compiled_code import keep_compiled_code
 from tests.support.fake_dependencies import use_real_ones
 
-# A time limit on each example would measure how busy the machine is. Every run draws other examples, so that half of
-# hypothesis' hundred finds the same within two runs.
-settings.register_profile("corotui", deadline=None, max_examples=50)
+# A time limit on each example would measure how busy the machine is. pyproject.toml has the seed, and
+# `--hypothesis-seed=N` draws other examples: hypothesis would ignore both in CI, where it derandomizes.
+settings.register_profile("corotui", deadline=None, max_examples=50, derandomize=False, database=None)
 settings.load_profile("corotui")
 
 # Tests open hundreds of clusters; those of the user who runs them keep their list.
