@@ -200,6 +200,13 @@ def test_a_changed_node_keeps_its_key_as_it_is_written(directory: Directory) -> 
         assert directory.cluster_toml.read_text() == text.replace('"h"', '"i"')
 
 
+def test_a_new_table_stands_after_a_blank_line(directory: Directory) -> None:
+    text = '[cluster]\nname = "x"\n\n[install]\nmethod = "package"\n# my last word\n'
+    directory.cluster_toml.write_text(text)
+    directory.add_node(Node("a", "h"))
+    assert directory.cluster_toml.read_text() == f'{text}\n[[node]]\nname = "a"\nhost = "h"\n'
+
+
 def test_a_changed_build_node_leaves_the_version_that_is_written(directory: Directory) -> None:
     install = '[install]\nmethod = "package"\nversion = "3.1.7"\nbuild_node = "a"\n'
     text = f'[cluster]\nname = "x"\n\n{install}\n[[node]]\nname = "a"\nhost = "h"\n'
@@ -247,6 +254,7 @@ def test_other_layouts(tmp_path: Path) -> None:
 
 
 names = st.from_regex(r"[a-z0-9_][a-z0-9._-]{0,8}", fullmatch=True)
+hosts = st.from_regex(r"[a-z][a-z0-9-]{0,6}[a-z]", fullmatch=True)
 
 
 @given(
@@ -254,8 +262,8 @@ names = st.from_regex(r"[a-z0-9_][a-z0-9._-]{0,8}", fullmatch=True)
         st.builds(
             Node,
             names,
-            st.from_regex(r"[a-z][a-z0-9-]{0,6}[a-z]", fullmatch=True),
-            st.builds(Ssh, st.none() | names, st.none() | st.integers(1, 65535), st.booleans(), st.none() | names),
+            hosts,
+            st.builds(Ssh, st.none() | names, st.none() | st.integers(1, 65535), st.booleans(), st.none() | hosts),
         ),
         unique_by=(lambda node: node.name, lambda node: node.host),
         max_size=5,

@@ -43,6 +43,24 @@ def test_several_faults_at_once_are_all_taken_out(ring: PracticeCluster) -> None
     assert practice_clusters.heal(name=ring.name) == ()
 
 
+@pytest.mark.parametrize(
+    "faults",
+    [
+        ("already-running", "daemon-frozen", "daemon-hung"),
+        ("name-on-loopback", "log-directory-missing", "authkey-differs"),
+    ],
+    ids=["daemons", "files"],
+)
+def test_heal_takes_out_what_the_doctor_could_have_mended(ring: PracticeCluster, faults: tuple[str, ...]) -> None:
+    """In `test_doctor` the fix comes first, and leaves `heal` little to do. A fault on each node saves two rings."""
+    before = picture(ring)
+    for fault, node in zip(faults, ring.nodes, strict=True):
+        practice_clusters.inject(fault, node.name, name=ring.name)
+    practice_clusters.heal(name=ring.name)
+    wait_for_members(ring, {node.name: 3 for node in ring.nodes})
+    assert picture(ring) == before
+
+
 def test_what_the_operator_fixed_stays_as_they_left_it(ring: PracticeCluster) -> None:
     was = inside(ring, VICTIM, f"cat {CONF}")
     practice_clusters.inject("conf-refused", VICTIM, name=ring.name)

@@ -127,6 +127,12 @@ def test_exec_hands_the_words_over_untouched(stand_in: StandIn) -> None:
     ]
 
 
+def test_exec_without_a_command_is_refused(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["practice", "exec", "node1", "--"]) == 2
+    assert "exec needs a command" in capsys.readouterr().err
+    assert not stand_in.asked
+
+
 def test_status_says_that_a_machine_lost_its_supervisor(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
     stand_in.state, stand_in.lost_supervisor = "partly", True
     assert main(["practice", "status", "--name", "db"]) == 0
@@ -177,7 +183,8 @@ def test_without_sudo_it_says_so(
     monkeypatch.setattr(os, "access", lambda path, mode: path == tmp_path and mode == os.F_OK)
     assert main(["practice", *verb.split()]) == 4
     said = capsys.readouterr().err
-    assert f"Practice clusters belong to root. Nothing was changed. Call this with sudo: sudo {sys.executable} " in said
+    python = sys.orig_argv[0]
+    assert f"Practice clusters belong to root. Nothing was changed. Call this with sudo: sudo {python} " in said
 
 
 class Opened(Exception):

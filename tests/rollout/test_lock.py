@@ -189,6 +189,14 @@ async def test_a_node_without_what_a_lock_needs_is_named(machines: Machines) -> 
             pytest.fail("it is locked through a symbolic link")
 
 
+@pytest.mark.parametrize("file", ["lock", "holder.new"])
+async def test_a_lock_that_cannot_be_written_is_not_held(machines: Machines, file: str) -> None:
+    (machines["node2"].root / "run/corotui" / file).mkdir(parents=True)
+    with pytest.raises(WorkError, match=rf"node2: the lock of the node cannot be held: .*/{file}"):
+        async with lock_nodes(Shells(machines), HOLDER):
+            pytest.fail("the change goes on without the lock")
+
+
 async def test_apply_is_refused_while_another_directory_has_the_nodes(machines: Machines, other: Directory) -> None:
     before = machines.files()
     plan = await plan_for(machines, other, CONF)
