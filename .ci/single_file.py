@@ -1,6 +1,6 @@
-"""Starts corotui.pyz. It is unpacked once for each build, since Python loads no binary library from an archive."""
+"""Entry point of corotui.pyz. Each build is unpacked once, because Python cannot load extensions from an archive."""
 
-import corotui  # isort: skip - says it where this Python is too old for the rest
+import corotui  # isort: skip - imported first, because it reports an unsupported Python version
 
 import fcntl
 import os
@@ -14,28 +14,31 @@ folder = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache").expanduser() / "co
 build = folder / f"{corotui.__version__}-{archive.stat().st_size}"
 
 
-def claim(path, how):
-    """Locks a build for as long as this process runs."""
-    fcntl.flock(os.open(path, os.O_RDONLY), how)
+def lock_build(path, mode):
+    """Lock an unpacked build until this process exits."""
+    fcntl.flock(os.open(path, os.O_RDONLY), mode)
 
 
 try:
     if not build.exists():
         folder.mkdir(0o700, parents=True, exist_ok=True)
-        with (folder / "lock").open("w") as turn:
-            fcntl.flock(turn, fcntl.LOCK_EX)
+        with (folder / "lock").open("w") as lock_file:
+            fcntl.flock(lock_file, fcntl.LOCK_EX)
             for other in set(folder.iterdir()) - {build, folder / "lock"}:
                 try:
-                    claim(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    lock_build(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     shutil.rmtree(other)
-                except BlockingIOError:  # it runs
+                except BlockingIOError:  # another process is running that build
                     pass
             if not build.exists():
                 zipfile.ZipFile(archive).extractall(folder / "part")
                 (folder / "part").rename(build)
-    claim(build, fcntl.LOCK_SH)
+    lock_build(build, fcntl.LOCK_SH)
 except OSError as error:
-    sys.exit(f"corotui.pyz cannot unpack itself ({error}): name a folder of yours, as in XDG_CACHE_HOME=/var/tmp/me")
+    sys.exit(
+        f"Could not unpack corotui.pyz: {error}. "
+        "Set XDG_CACHE_HOME to a writable directory, for example XDG_CACHE_HOME=/var/tmp/$USER."
+    )
 
 sys.path[0] = str(build)
 del sys.modules["corotui"]

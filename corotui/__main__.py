@@ -1,4 +1,4 @@
-"""`python3 -m corotui`: runs the command line, or installs its dependencies first in a fresh clone."""
+"""Entry point of `python3 -m corotui`. In a fresh clone, it installs the dependencies first."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ _PR_SET_DUMPABLE = 4  # prctl(2)
 
 
 def main() -> int:
-    """Runs the command line and returns its exit code; `corotui.cli.exit_codes` says what the codes mean."""
+    """Run the command line and return its exit code. The codes are defined in `corotui.cli.exit_codes`."""
     open_closed_streams()
     try:
-        if sys.argv[1:] == ["--version"]:  # scripts ask for it: nothing more is imported
+        if sys.argv[1:] == ["--version"]:  # fast path for scripts, without further imports
             sys.stdout.write(f"corotui {__version__}\n")
             sys.stdout.flush()
             return 0
-        if sys.argv[1:2] == ["__complete"]:  # a shell asks at each Tab
+        if sys.argv[1:2] == ["__complete"]:  # the shell runs this on every Tab key press
             from corotui.cli.completion import print_candidates
 
             return print_candidates(sys.argv[2:])
@@ -31,7 +31,7 @@ def main() -> int:
 
     forbid_core_dumps()
     if not sys.warnoptions:
-        warnings.simplefilter("ignore")  # those of libraries are for developers; cryptography 51 prints four at import
+        warnings.simplefilter("ignore")  # library warnings are for developers; cryptography 51 prints four on import
     libraries = ("asyncssh", "textual", "tomlkit", "netifaces", "prometheus_client", "_cffi_backend")
     if any(find_spec(name) is None for name in libraries):
         from corotui.bootstrap import run_in_venv
@@ -43,10 +43,10 @@ def main() -> int:
 
 
 def open_closed_streams() -> None:
-    """Opens the standard streams that the caller has closed, as some daemons do. Python has None for them, and the next
-    file that is opened would get their number.
+    """Reopen standard streams that the caller has closed, as some daemons do.
 
-    A write to such a stdout fails, so that the lost result is reported; what is said on stderr is dropped.
+    Python sets such streams to None, and the next opened file would take their descriptor. Writes to a reopened stdout
+    fail, so that the lost output is reported. Writes to a reopened stderr are discarded.
     """
     for name, flags, mode in (("stdin", os.O_RDONLY, "r"), ("stdout", os.O_RDONLY, "w"), ("stderr", os.O_WRONLY, "w")):
         if getattr(sys, name) is None:
@@ -54,16 +54,16 @@ def open_closed_streams() -> None:
 
 
 def forbid_core_dumps() -> None:
-    """Keeps passwords in memory out of core dumps: no dump of this process is written, and no other user traces it.
+    """Disable core dumps and tracing by other users, because this process holds passwords in memory.
 
-    The hard limit stays, so that programs that are started here may raise theirs.
+    The hard limit is unchanged, so child processes can raise their own limit.
     """
     import ctypes
     import resource
     from contextlib import suppress
 
     resource.setrlimit(resource.RLIMIT_CORE, (0, resource.getrlimit(resource.RLIMIT_CORE)[1]))
-    # the limit does not hold for a core_pattern that is a pipe, this does (core(5)); only Linux has it
+    # RLIMIT_CORE is ignored if core_pattern is a pipe, but PR_SET_DUMPABLE is not (core(5)). It exists only on Linux.
     with suppress(OSError, AttributeError):
         ctypes.CDLL(None).prctl(_PR_SET_DUMPABLE, 0, 0, 0, 0)
 

@@ -1,7 +1,7 @@
-"""From a fresh clone to a place where corotui runs: a virtual environment beside the code, and the system packages.
+"""Prepare a fresh clone to run: create a virtual environment in the checkout and install system packages.
 
-It uses the standard library only, since it runs before anything is installed. It never touches the system's own Python,
-which may be managed by the distribution (PEP 668).
+This module uses only the standard library, because it runs before anything is installed. It never modifies the system
+Python, which the distribution may manage (PEP 668).
 """
 
 from __future__ import annotations
@@ -23,73 +23,75 @@ from corotui.cluster.text import outgoing_text
 CHECKOUT = Path(__file__).resolve().parent.parent
 VENV = CHECKOUT / ".venv"
 SMALL_LIBRARY = "asyncssh"
-"""One that corotui needs and few folders of wheels have: whether pip gets it soon shows if a registry is in reach."""
+"""A small dependency that local wheel directories rarely have. Downloading it tests whether a registry is reachable."""
 _PIP = ("-m", "pip", "--disable-pip-version-check")
 
 
 def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packages: Sequence[str] = ()) -> NoReturn:
-    """Replaces this process by `python -m MODULE ARGUMENTS` in the checkout's .venv, which is created or updated first.
+    """Create or update the checkout's .venv, then replace this process with `python -m MODULE ARGUMENTS` in it.
 
-    `extra` is an optional group of pyproject.toml to install as well. `packages` are Debian packages that the work
-    needs; those that are missing are named, confirmed once (or by --yes among the arguments) and installed. Exits with
-    1 if an installation fails and with 4 if the operator declines.
+    `extra` is an optional dependency group of pyproject.toml. `packages` are required Debian packages. Missing ones
+    are listed and installed after one confirmation, which --yes in `arguments` skips. Exits with 1 if an installation
+    fails and with 4 if the user declines.
     """
     if not (CHECKOUT / "pyproject.toml").exists():
-        _stop(
-            1, f"corotui lacks libraries for Python {sys.version.split()[0]}: install it again from where you got it."
-        )
+        _exit(1, f"Libraries that corotui needs are missing for Python {sys.version.split()[0]}. Reinstall corotui.")
     is_ready = _is_up_to_date(extra)
-    place = VENV if VENV.exists() else CHECKOUT
-    if not is_ready and not os.access(place, os.W_OK):
-        _stop(4, f"You may not write to {place}, where the libraries go: pipx install {CHECKOUT}")
+    destination = VENV if VENV.exists() else CHECKOUT
+    if not is_ready and not os.access(destination, os.W_OK):
+        _exit(4, f"Cannot install the libraries, because {destination} is not writable. Run: pipx install {CHECKOUT}")
     if not is_ready and arguments[:1] == ["practice"] and os.geteuid() != 0:
-        _stop(4, f"Practice clusters belong to root: sudo python3 -m corotui {' '.join(arguments)}")
+        _exit(4, f"Practice clusters require root privileges. Run: sudo python3 -m corotui {' '.join(arguments)}")
     python = VENV / "bin" / "python"
-    wanted = [name for name in packages if not _installed(name)]
-    is_made = (VENV / "bin" / "pip").exists()  # pip comes last, so a half made one is made again
-    if not is_made and not _can_make_environments():
-        wanted.insert(0, "python3-venv")
-    has_pip = "python3-venv" not in wanted
+    missing = [name for name in packages if not _installed(name)]
+    venv_exists = (VENV / "bin" / "pip").exists()  # pip is installed last, so an incomplete .venv is recreated
+    if not venv_exists and not _can_make_environments():
+        missing.insert(0, "python3-venv")
+    has_pip = "python3-venv" not in missing
     if has_pip and not is_ready:
-        _require_registry(python if is_made else Path(sys.executable))
-    if wanted:
-        _install_packages(wanted, yes="--yes" in arguments)
+        _require_registry(python if venv_exists else Path(sys.executable))
+    if missing:
+        _install_packages(missing, yes="--yes" in arguments)
     if not has_pip:
         _require_registry(Path(sys.executable))
-    if not is_made:
-        _say(f"Making {VENV} …")
-        _run([sys.executable, "-m", "venv", str(VENV)], "the virtual environment could not be made")
+    if not venv_exists:
+        _print_message(f"Creating the virtual environment {VENV} …")
+        _run([sys.executable, "-m", "venv", str(VENV)], "Could not create the virtual environment")
     if not is_ready:
-        _say("Installing corotui's libraries into it; this may take a minute …")
+        _print_message("Installing corotui's libraries. This may take a minute …")
         target = f"{CHECKOUT}[{extra}]" if extra else str(CHECKOUT)
-        _run([str(python), *_PIP, "install", "-q", "-e", target], "the libraries could not be installed")
+        _run([str(python), *_PIP, "install", "-q", "-e", target], "Could not install the libraries")
         _install_stamp(extra).write_text(_pyproject_digest())
-        if os.geteuid() == 0:  # by sudo: else the owner of the clone could not update it
+        if os.geteuid() == 0:  # after sudo, the owner of the clone must still be able to update the .venv
             owner = CHECKOUT.stat()
-            _run(["chown", "-R", f"{owner.st_uid}:{owner.st_gid}", str(VENV)], "the libraries have a wrong owner")
-    os.execv(python, [str(python), "-m", module, *arguments])  # noqa: S606 - no shell is the point
+            _run(["chown", "-R", f"{owner.st_uid}:{owner.st_gid}", str(VENV)], f"Could not change the owner of {VENV}")
+    os.execv(python, [str(python), "-m", module, *arguments])  # noqa: S606 - deliberately runs without a shell
 
 
 def is_running_in_venv(extra: str = "") -> bool:
-    """Whether this Python is the checkout's .venv and has all that pyproject.toml asks for."""
+    """True if this interpreter is the checkout's .venv and its libraries match pyproject.toml."""
     return Path(sys.prefix) == VENV and _is_up_to_date(extra)
 
 
 def _require_registry(python: Path) -> None:
-    """Exits unless pip gets a small library within seconds. Only pip knows its indexes, proxies and folders.
+    """Exit unless pip can download a small library within seconds. Only pip knows its index and proxy settings.
 
-    A Python without pip runs the wheel from which it would put pip into a new environment.
+    If Python has no pip, run the bundled pip wheel that `venv` would install.
     """
     folder = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
     wheels = () if find_spec("pip") else Path(folder).glob("pip-*.whl")
-    # RES_OPTIONS: a name server that does not answer is waited for 10 s otherwise, whatever pip is told.
+    # Without RES_OPTIONS, an unresponsive name server causes a 10 s wait regardless of pip's timeout.
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, wheels)), "RES_OPTIONS": "timeout:2 attempts:1"}
     with tempfile.TemporaryDirectory() as target:
         options = ("--no-deps", "--retries=0", "--timeout=3", "--dest", target)
         words = [str(python), *_PIP, "download", *options, SMALL_LIBRARY]
         done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
     if "No matching distribution" in done.stderr:
-        _stop(1, "pip reaches no package registry: run .ci/package where it does, and bring dist/corotui.pyz here.")
+        _exit(
+            1,
+            "pip cannot reach a package registry. "
+            "Run .ci/package on a machine that has access to one, then copy dist/corotui.pyz to this machine.",
+        )
 
 
 def _is_up_to_date(extra: str) -> bool:
@@ -107,54 +109,52 @@ def _pyproject_digest() -> str:
 def _installed(package: str) -> bool:
     if shutil.which("dpkg-query") is None:
         return False
-    asked = subprocess.run(
+    result = subprocess.run(
         ["dpkg-query", "-W", "-f", "${db:Status-Status}", package], capture_output=True, text=True, check=False
     )
-    return asked.stdout.strip() == "installed"
+    return result.stdout.strip() == "installed"
 
 
 def _can_make_environments() -> bool:
-    # Debian's python3 without python3-venv has the module venv and lacks ensurepip, without which there is no pip.
+    # Without python3-venv, Debian's Python has the venv module but not ensurepip, which is needed to install pip.
     return subprocess.run([sys.executable, "-c", "import ensurepip"], capture_output=True, check=False).returncode == 0
 
 
 def _install_packages(names: Sequence[str], *, yes: bool) -> None:
     words = " ".join(names)
     if shutil.which("apt-get") is None:
-        _stop(
-            4, f"This needs {words}, and there is no apt-get here. Install what your system calls them, then try again."
-        )
-    become = [] if os.geteuid() == 0 else ["sudo"]
-    if (become and shutil.which("sudo") is None) or not (yes or sys.stdin.isatty()):
-        _stop(4, f"Packages are missing. Install them as root: apt-get install {words}")
+        _exit(4, f"apt-get is not available to install {words}. Install the equivalent packages, then try again.")
+    sudo = [] if os.geteuid() == 0 else ["sudo"]
+    if (sudo and shutil.which("sudo") is None) or not (yes or sys.stdin.isatty()):
+        _exit(4, f"Required packages are missing. Run as root: apt-get install {words}")
     if not yes:
-        _say(f"This needs {words} from your distribution.")
-        _say(f"  {' '.join([*become, 'apt-get install -y', words])}")
+        _print_message(f"These system packages are required: {words}")
+        _print_message(f"  {' '.join([*sudo, 'apt-get install -y', words])}")
         try:
             answer = input("Install them now? [y/N] ")
         except (EOFError, KeyboardInterrupt):
             answer = ""
-            _say("")
+            _print_message("")
         if answer.strip().lower() not in ("y", "yes"):
-            _stop(4, "Nothing was installed.")
-    # sudo passes no environment on, and what a package asked would not be seen.
-    apt = [*become, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-o", "DPkg::Lock::Timeout=120"]
-    _run([*apt, "update"], "apt-get update failed")
-    _run([*apt, "install", "-y", "--no-install-recommends", *names], f"{words} could not be installed")
+            _exit(4, "Nothing was installed.")
+    # sudo does not pass on the environment, and a package's prompt would be invisible because the output is captured.
+    apt = [*sudo, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", "-o", "DPkg::Lock::Timeout=120"]
+    _run([*apt, "update"], "Could not update the package lists")
+    _run([*apt, "install", "-y", "--no-install-recommends", *names], f"Could not install {words}")
 
 
 def _run(words: Sequence[str], failure: str) -> None:
     done = subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode != 0:
-        _say(done.stdout[-4000:])
-        _stop(1, f"{failure[0].upper()}{failure[1:]} (`{' '.join(words[:6])} …` returned {done.returncode}).")
+        _print_message(done.stdout[-4000:])
+        _exit(1, f"{failure}: `{' '.join(words[:6])} …` failed with exit code {done.returncode}.")
 
 
-def _say(text: str) -> None:
+def _print_message(text: str) -> None:
     sys.stderr.write(f"{outgoing_text(text)}\n")
     sys.stderr.flush()
 
 
-def _stop(code: int, text: str) -> NoReturn:
-    _say(text)
+def _exit(code: int, text: str) -> NoReturn:
+    _print_message(text)
     sys.exit(code)

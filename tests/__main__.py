@@ -1,8 +1,8 @@
-"""`python3 -m tests [--yes] [--fast | --builds] [pytest's arguments]`: sets up what the tests need, then runs them.
+"""`python3 -m tests [--yes] [--fast | --builds] [PYTEST_ARGUMENTS]`: install the test dependencies and run the tests.
 
---fast leaves out the tests that need practice nodes and those that take long. --builds runs those that build corosync
-from release archives, and nothing else; without it they run only if their code is not what they last passed with.
-Anything else goes to pytest.
+--fast skips slow tests and tests that need practice nodes. --builds runs only the tests that build corosync from
+release archives. Without --builds, those tests run only if the build code has changed since they last passed. All other
+arguments are passed to pytest.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import sys
 
 from corotui import bootstrap
 
-# What the tests need of Debian: nodes, ssh's own server, a terminal to type into, and what reads manual pages and
+# Debian packages that the tests need: for practice nodes, an SSH server, terminal sessions, manual pages and shell
 # completion.
 PACKAGES = (
     "debootstrap",
@@ -30,49 +30,53 @@ PACKAGES = (
     "zsh",
     "fish",
 )
-WORKERS = 6  # at most; each has three nodes and more
-CODE_OF_BUILDS = (
+WORKERS = 6  # upper limit, because each worker runs three or more nodes
+BUILD_CODE_PATTERNS = (
     "corotui/source",
     "tests/nodes/test_source*.py",
     "tests/support/source",
     "tests/support/nodes/*build*",
 )
 BUILT = bootstrap.CHECKOUT / "tests" / "built.sha256"
-"""The digest of that code as it was when `--builds` last passed."""
+"""The digest of the build code when `--builds` last passed."""
 
 
 def main() -> int:
-    """pytest's exit code."""
+    """Run the tests and return pytest's exit code."""
     arguments = sys.argv[1:]
-    fast, builds = "--fast" in arguments, "--builds" in arguments
+    fast = "--fast" in arguments
+    builds = "--builds" in arguments
     if not bootstrap.is_running_in_venv("dev"):
         bootstrap.run_in_venv("tests", arguments, extra="dev", packages=() if fast else PACKAGES)
     import pytest
 
-    words = [word for word in arguments if word not in ("--fast", "--builds", "--yes")]
-    if not any(word.startswith("-n") for word in words):
-        # Nodes wait for each other: three workers left two processors idle at times, and five were too many.
-        # Each worker has practice clusters of its own.
+    pytest_arguments = [argument for argument in arguments if argument not in ("--fast", "--builds", "--yes")]
+    if not any(argument.startswith("-n") for argument in pytest_arguments):
+        # Tests spend much time waiting for nodes, so two more workers than CPUs keep the CPUs busy without overload.
+        # Each worker has its own practice clusters.
         workers = min((os.cpu_count() or 1) + 2, WORKERS)
-        words += ["-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"]
+        pytest_arguments += ["-n", str(workers), "--dist", "loadfile", "--no-loadscope-reorder"]
     os.chdir(bootstrap.CHECKOUT)
     if fast:
-        words += ["-m", "not nodes and not slow"]
+        pytest_arguments += ["-m", "not nodes and not slow"]
     elif builds:
-        words += ["-m", "builds"]
-    elif BUILT.exists() and BUILT.read_text() == digest_of_builds():
-        print("Builds from release archives are left out: they passed with this code. --builds runs them.", flush=True)
-        words += ["-m", "not builds"]
-    code = int(pytest.main(words))
+        pytest_arguments += ["-m", "builds"]
+    elif BUILT.exists() and BUILT.read_text() == build_code_digest():
+        print(
+            "Skipping the source build tests, which already passed with this code. Use --builds to run them.",
+            flush=True,
+        )
+        pytest_arguments += ["-m", "not builds"]
+    code = int(pytest.main(pytest_arguments))
     if builds and code == pytest.ExitCode.OK:
-        BUILT.write_text(digest_of_builds())
+        BUILT.write_text(build_code_digest())
     return code
 
 
-def digest_of_builds() -> str:
-    """Changes with every file that builds are made by."""
+def build_code_digest() -> str:
+    """Return a digest of the names and contents of all files that match BUILD_CODE_PATTERNS."""
     digest = hashlib.sha256()
-    for pattern in CODE_OF_BUILDS:
+    for pattern in BUILD_CODE_PATTERNS:
         for top in sorted(bootstrap.CHECKOUT.glob(pattern)):
             for path in sorted(top.rglob("*")) if top.is_dir() else [top]:
                 if path.is_file() and path.suffix != ".pyc":

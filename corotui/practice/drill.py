@@ -1,4 +1,4 @@
-"""Drills: a fault is put into a practice cluster unseen, and the operator finds out which one it is."""
+"""Drills: corotui injects a hidden fault into a practice cluster, and the user identifies it."""
 
 from __future__ import annotations
 
@@ -41,60 +41,60 @@ DRILL_FAULTS = (
     "already-running",
     "unit-masked",
 )
-"""Faults that hit one node, show in the ring, and can be told apart from each other."""
-_CHOICES = 6  # faults that the operator chooses from
-_JOIN_LIMIT = 30.0  # seconds that a node has to join the ring after it booted
+"""Faults that affect one node, are visible in the cluster, and can be distinguished from each other."""
+_CHOICES = 6  # number of faults offered as possible answers
+_JOIN_LIMIT = 30.0  # seconds to wait for a node to join the cluster after booting
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What came of an answer, or of the drill that was given up."""
+    """The result of answering a drill."""
 
     drill: Drill
-    """The drill."""
     seconds: float
-    """Time since it began."""
+    """Time since the drill began."""
     right_fault: bool
-    """Whether the fault was named."""
+    """True if the answer has the correct fault."""
     right_node: bool
-    """Whether its node was named."""
+    """True if the answer has the correct node."""
 
     @property
     def is_right(self) -> bool:
-        """Whether fault and node were named."""
+        """True if both the fault and the node are correct."""
         return self.right_fault and self.right_node
 
 
 def begin(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> Drill:
-    """Heals what is in force, boots what is off, then puts one fault in without saying which.
+    """Heal all active faults, boot nodes that are powered off, and inject one random fault without revealing it.
 
-    Nodes that cluster.toml does not name are left out. Raises RefusedError if a drill is under way, and where the
-    others have no ring.
+    Nodes that are not in cluster.toml are ignored. Raises RefusedError if a drill is already in progress or if the
+    nodes in cluster.toml are not all members of one cluster.
     """
     record = lifecycle.load_running(name)
     if record.drill is not None:
         raise RefusedError(
-            f"A drill is under way on {name}.", next_step=f"End it: corotui practice drill{name_flag(name)} --reveal"
+            f"A drill is already in progress on {name}.",
+            next_step=f"To end it, run: corotui practice drill{name_flag(name)} --reveal",
         )
     heal(name=name, report=report)
     healed = lifecycle.load_running(name)
     hosts = {node.host for node in Directory(Path(record.directory)).read_cluster().nodes}
     members = [node.name for node in record.nodes if node.host in hosts]
     was_booted = healed.processes != record.processes
-    if not _is_whole(healed, members, limit=_JOIN_LIMIT if was_booted else 0.0):
+    if not _wait_for_full_membership(healed, members, limit=_JOIN_LIMIT if was_booted else 0.0):
         raise RefusedError(
-            f"{name} has no ring of all its nodes; a drill disturbs one.",
-            next_step=f"Make it: corotui apply {quote(record.directory)} --yes",
+            f"A drill requires all nodes of {name} to be members of a running cluster.",
+            next_step=f"To start the cluster, run: corotui apply {quote(record.directory)} --yes",
         )
-    report(Note(text="Putting a fault in."))
-    chance = secrets.SystemRandom()
+    report(Note(text="Injecting a fault."))
+    rng = secrets.SystemRandom()
     refusal: RefusedError | None = None
-    for fault in chance.sample(DRILL_FAULTS, len(DRILL_FAULTS)):
-        others = chance.sample([other for other in DRILL_FAULTS if other != fault], _CHOICES - 1)
-        choices = tuple(chance.sample([fault, *others], _CHOICES))
+    for fault in rng.sample(DRILL_FAULTS, len(DRILL_FAULTS)):
+        others = rng.sample([other for other in DRILL_FAULTS if other != fault], _CHOICES - 1)
+        choices = tuple(rng.sample([fault, *others], _CHOICES))
         try:
-            inject(fault, chance.choice(members), name=name, choices=choices)  # the choices make it a drill
-        except RefusedError as error:  # this cluster cannot have it
+            inject(fault, rng.choice(members), name=name, choices=choices)  # passing choices starts the drill
+        except RefusedError as error:  # this cluster does not meet the fault's requirements
             refusal = error
         else:
             return current(name)
@@ -103,29 +103,29 @@ def begin(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> Dril
 
 
 def current(name: str = DEFAULT_NAME) -> Drill:
-    """The drill under way. Raises RefusedError if there is none."""
+    """Return the drill in progress. Raises RefusedError if there is none."""
     return _drill(lifecycle.load_running(name))
 
 
 def answer(fault: str, node: str, *, name: str = DEFAULT_NAME) -> Answer:
-    """Compares an answer with what was put in. A right one ends the drill; the fault stays.
+    """Check an answer against the injected fault. A correct answer ends the drill but does not heal the fault.
 
-    Raises UsageError for a fault or a node that is none.
+    Raises UsageError for an unknown fault or node.
     """
     if fault not in FAULTS_BY_NAME:
-        raise UsageError(f"There is no fault {fault!r}.", changed="")
+        raise UsageError(f"Unknown fault {fault!r}.", changed="")
     with instances.lock(f"instance-{name}", wait=False):
         record = lifecycle.load_running(name)
-        record.to_practice().node(node)  # raises UsageError if there is none
+        record.to_practice().node(node)  # raises UsageError for an unknown node
         drill = _drill(record)
-        given = Answer(drill, time.time() - drill.began, fault == drill.fault.fault, node == drill.fault.node)
-        left = None if given.is_right else replace(drill, wrong_answers=drill.wrong_answers + 1)
-        instances.save(replace(record, drill=left))
-    return given
+        result = Answer(drill, time.time() - drill.began, fault == drill.fault.fault, node == drill.fault.node)
+        remaining = None if result.is_right else replace(drill, wrong_answers=drill.wrong_answers + 1)
+        instances.save(replace(record, drill=remaining))
+    return result
 
 
 def reveal(*, name: str = DEFAULT_NAME) -> ActiveFault:
-    """Ends the drill and returns its fault, which stays."""
+    """End the drill and return its fault. The fault stays active."""
     with instances.lock(f"instance-{name}", wait=False):
         record = lifecycle.load_running(name)
         drill = _drill(record)
@@ -133,8 +133,8 @@ def reveal(*, name: str = DEFAULT_NAME) -> ActiveFault:
     return drill.fault
 
 
-def _is_whole(record: InstanceRecord, members: list[str], *, limit: float) -> bool:
-    """Whether these nodes are in one ring, at the latest after `limit` seconds."""
+def _wait_for_full_membership(record: InstanceRecord, members: list[str], *, limit: float) -> bool:
+    """Wait up to `limit` seconds for all `members` to be in one membership. Return True if they are."""
     deadline = time.monotonic() + limit
     while True:
         views = ring_views(record)
@@ -148,7 +148,7 @@ def _is_whole(record: InstanceRecord, members: list[str], *, limit: float) -> bo
 def _drill(record: InstanceRecord) -> Drill:
     if record.drill is None:
         raise RefusedError(
-            f"No drill is under way on {record.name}.",
-            next_step=f"Begin one: corotui practice drill{name_flag(record.name)}",
+            f"No drill is in progress on {record.name}.",
+            next_step=f"To start a drill, run: corotui practice drill{name_flag(record.name)}",
         )
     return record.drill

@@ -1,9 +1,17 @@
-"""The faults that can be put into a practice cluster: sh scripts in nodes, nft rules on links, and their undoing.
+"""The catalog of practice faults: shell scripts and nft rules that inject each fault and heal it.
 
-The scripts find in their environment: NODE and ADDRESS (the node's name and its address on link 0), PEER (that of the
-node after it), SPARE (an address there that no node has), GATEWAY, PORTS (knet's, one per link: `5405` or `5405-5406`),
-LAST (the device of the last link), NODES (`address=name` of every node on link 0), KEEP (a folder of this fault in the
-node, for heal) and FILES (the paths of files that are backed up and restored).
+The scripts receive these environment variables:
+
+    NODE     the name of the target node
+    ADDRESS  the target node's address on link 0
+    PEER     the next node's address on link 0
+    SPARE    an unused address on link 0
+    GATEWAY  the gateway's address on link 0
+    PORTS    the knet ports, one per link (`5405` or `5405-5406`)
+    LAST     the network device of the last link
+    NODES    `address=name` of every node on link 0
+    KEEP     a directory on the node in which the fault saves data for healing
+    FILES    the paths of the files that are backed up and restored
 """
 
 from __future__ import annotations
@@ -16,7 +24,7 @@ from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 
 
 class NodeScope(StrEnum):
-    """The nodes that a step concerns, relative to the node that the fault is injected into."""
+    """The nodes that a step applies to, relative to the target node of the fault."""
 
     NONE = "none"
     NODE = "node"
@@ -26,61 +34,59 @@ class NodeScope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FaultStep:
-    """One sh script, run as root."""
+    """A shell script that runs as root."""
 
     scope: NodeScope
-    """The nodes it runs on."""
     script: str
-    """The script. It runs with `sh -eu`; what may fail in it ends with `|| true`."""
+    """Runs with `sh -eu`, so commands that are allowed to fail must end with `|| true`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault, and how it is healed."""
+    """A fault, with the steps that inject and heal it."""
 
     name: str
     """Name in kebab-case."""
     title: str
-    """What it does, as a clause ("the node has no power")."""
+    """A description in the form of a lowercase clause, such as "the node is powered off"."""
     inject_steps: tuple[FaultStep, ...] = ()
-    """Scripts that inject it."""
     heal_steps: tuple[FaultStep, ...] = ()
-    """Scripts that heal it, after the files are restored.
+    """Scripts that heal the fault. They run after the edited files are restored.
 
-    They may run again, and after an injection that was interrupted.
+    They must be idempotent and must also work after an interrupted injection.
     """
     edited_files: tuple[str, ...] = ()
-    """Files that it edits. They are backed up before, and restored by heal unless somebody changed them since."""
+    """Files that the fault edits. They are backed up first, and healing restores those not modified since."""
     edited_nodes: NodeScope = NodeScope.NODE
-    """The nodes whose files it edits."""
+    """The nodes on which the files are edited."""
     restarted_nodes: NodeScope = NodeScope.NONE
-    """The nodes where heal restarts corosync."""
+    """The nodes on which healing restarts corosync."""
     nft_table: tuple[str, str] | None = None
-    """Family and body of an nft table on this machine, beside the node's links.
+    """The family and body of an nft table on the host, which filters traffic outside the nodes.
 
-    $VETHS, $PEER_VETHS, $ADDRESS, $SPARE, $PEER and $PORTS are filled in.
+    $VETHS, $PEER_VETHS, $ADDRESS, $SPARE, $PEER and $PORTS are substituted.
     """
     needs_corosync: bool = True
-    """Whether corosync must run on the node."""
+    """Whether corosync must be running on the node."""
     needs_file: str = ""
     """A file that must exist on the node, or ""."""
     needs_links: int = 1
-    """Least number of links."""
+    """The minimum number of links."""
     needs_nodes: int = 1
-    """Least number of nodes."""
+    """The minimum number of nodes."""
     powers_off: bool = False
-    """Whether the node is switched off."""
+    """Whether the fault powers off the node."""
     needs_unit: str = ""
     """A systemd unit that must be active on the node, or ""."""
 
 
 def on_node(script: str) -> tuple[FaultStep, ...]:
-    """One script on the node that has the fault."""
+    """Return a step that runs the script on the target node."""
     return (FaultStep(NodeScope.NODE, script),)
 
 
 def on_all(script: str) -> tuple[FaultStep, ...]:
-    """One script on every node at once."""
+    """Return a step that runs the script on all nodes concurrently."""
     return (FaultStep(NodeScope.ALL, script),)
 
 
@@ -89,16 +95,16 @@ mkdir -p "$KEEP/was" "$KEEP/left"
 for file in $FILES; do [ ! -e "$file" ] || cp -a --parents "$file" "$KEEP/was"; done
 touch "$KEEP/backed-up"
 """
-"""Runs before the fault edits anything."""
+"""Backs up the files before the fault edits them."""
 
 NOTE_EDITED = """\
 for file in $FILES; do [ ! -e "$file" ] || cp -a --parents "$file" "$KEEP/left"; done
 touch "$KEEP/edited"
 """
-"""Runs after the fault has edited files, so that a later change can be told from the fault's own."""
+"""Saves the files as the fault left them, so that later modifications can be detected."""
 
 RESTORE = """\
-[ -e "$KEEP/backed-up" ] || exit 0  # nothing was edited on this node, or all is restored already
+[ -e "$KEEP/backed-up" ] || exit 0  # nothing was edited on this node, or the files are already restored
 is_changed() {
   [ -e "$KEEP/edited" ] || return 1
   [ -e "$1" ] || [ -e "$KEEP/left$1" ] || return 1
@@ -112,17 +118,17 @@ for file in $FILES; do
 done
 rm "$KEEP/backed-up"
 """
-"""Prints the files that somebody has changed, created or removed since; they stay as they are."""
+"""Restores the files. Those modified, created or removed after the injection are printed and left unchanged."""
 
 
 HOSTS = "/etc/hosts"
-RESTART = f"{ServiceManager.SYSTEMD.command('restart')} || true\n"  # it may fail to start
+RESTART = f"{ServiceManager.SYSTEMD.command('restart')} || true\n"  # the fault may prevent corosync from starting
 STOP = f"{ServiceManager.SYSTEMD.command('stop')}\n"
 RELOAD = "corosync-cfgtool -R >/dev/null || true\n"
 
 
 def add_firewall(hook: str) -> str:
-    """Drops the ring's ports in a hook ("input" or "output") of the node's own firewall."""
+    """Return a script that drops corosync's ports in the "input" or "output" hook of the node's firewall."""
     return (
         "nft add table inet host_firewall\n"
         f"nft add chain inet host_firewall {hook}"
@@ -132,7 +138,7 @@ def add_firewall(hook: str) -> str:
 
 
 def remove_firewall(hook: str) -> str:
-    """Removes what `add_firewall` added."""
+    """Return a script that reverts `add_firewall`."""
     return (
         f"nft delete chain inet host_firewall {hook} 2>/dev/null || true\n"
         "nft list table inet host_firewall 2>/dev/null | grep -q chain ||"
@@ -141,7 +147,7 @@ def remove_firewall(hook: str) -> str:
 
 
 def add_table(name: str, chains: str, hook: str, rules: str) -> str:
-    """Adds an nft table to the node's firewall: more chains, and one on a hook ("input priority 0") with rules."""
+    """Return a script that adds an nft table with `chains` and a base chain for `hook` ("input priority 0")."""
     return (
         f"nft -f - <<-END\ntable inet practice_{name} {{\n{chains}\n"
         f"chain hooked {{ type filter hook {hook}; {rules}; }}\n}}\nEND\n"
@@ -149,7 +155,7 @@ def add_table(name: str, chains: str, hook: str, rules: str) -> str:
 
 
 def remove_table(name: str) -> str:
-    """Removes what `add_table` added."""
+    """Return a script that reverts `add_table`."""
     return f"nft delete table inet practice_{name} 2>/dev/null || true\n"
 
 
@@ -169,7 +175,7 @@ END
 
 
 def set_option(section: str, key: str, value: str) -> str:
-    """Gives an option of corosync.conf a value, once, in the first section of that name or in a new one."""
+    """Return a script that sets a corosync.conf option in the first matching section, or in a new section."""
     return edit_conf(
         rf"""
 /^[ \t]*{section}[ \t]*[{{]/ && !seen {{ print; print "\t{key}: {value}"; seen = 1; next }}
@@ -180,7 +186,7 @@ END {{ if (!seen) print "{section} {{\n\t{key}: {value}\n}}" }}"""
 
 
 def fill_disk(path: str) -> str:
-    """Puts a small full disk with the same files in the place of a folder."""
+    """Return a script that mounts a small, full tmpfs with the same files over a directory."""
     return (
         f"cp -a {path} $KEEP/copy\nmount -t tmpfs -o size=256k,mode=755 practice {path}\n"
         f"cp -a $KEEP/copy/. {path}/ || true\nhead -c 1m /dev/zero >{path}/filler 2>/dev/null || true\n"
@@ -188,12 +194,12 @@ def fill_disk(path: str) -> str:
 
 
 def unfill_disk(path: str) -> str:
-    """Takes the disk of `fill_disk` away."""
+    """Return a script that reverts `fill_disk`."""
     return f"systemctl stop corosync || true\numount {path} || umount -l {path} || true\n"
 
 
 def edit_conf(awk: str) -> str:
-    """Passes corosync.conf through an awk program; owner and mode of the file stay."""
+    """Return a script that filters corosync.conf through an awk program, keeping the file's owner and mode."""
     return f"awk '{awk}' {CONF_PATH} >$KEEP/conf\ncat $KEEP/conf >{CONF_PATH}\nrm $KEEP/conf\n"
 
 
@@ -230,12 +236,12 @@ seen && /^[ \t]*(to_logfile|logfile):/ { next }
 { print }
 END { if (!seen) print "logging {\n\tto_logfile: yes\n\tlogfile: /var/log/cluster/corosync.log\n}" }"""
 )
-START_BY_HAND = """\
+START_MANUALLY = """\
 systemctl stop corosync
 systemd-run --quiet --scope --collect corosync
 systemctl start corosync || true
 """
-STOP_STARTED_BY_HAND = """\
+STOP_MANUALLY_STARTED = """\
 main=$(systemctl show corosync -p MainPID --value)
 for pid in $(pidof corosync); do [ "$pid" = "$main" ] || kill "$pid"; done
 for turn in $(seq 100); do
@@ -257,8 +263,8 @@ ip address show dev eth0 | grep -q " $ADDRESS/" || ip address add $ADDRESS/24 br
 ip route replace default via $GATEWAY
 """
 TAKE_ADDRESS = "echo $PEER >$KEEP/taken\nip address add $PEER/32 dev eth0\n"
-# The address was noted: if the cluster has grown since, PEER is another node.
-GIVE_ADDRESS_BACK = "[ ! -e $KEEP/taken ] || ip address delete $(cat $KEEP/taken)/32 dev eth0 || true\n"
+# Use the saved address, because PEER refers to a different node if the cluster has grown since the injection.
+RELEASE_ADDRESS = "[ ! -e $KEEP/taken ] || ip address delete $(cat $KEEP/taken)/32 dev eth0 || true\n"
 MAKE_LOG_FOLDER = "[ -d /var/log/cluster ] || { mkdir /var/log/cluster; touch $KEEP/made-folder; }\n"
 REMOVE_LOG_FOLDER = "[ ! -d /var/log/cluster ] || mv /var/log/cluster $KEEP/folder\n"
 RESTORE_LOG_FOLDER = """\
@@ -282,7 +288,7 @@ for address in $(sed -n 's/^[[:space:]]*ring[0-7]_addr:[[:space:]]*//p' {CONF_PA
   ip -o address show | grep -q " $address/" || ip route add blackhole "$address"
 done
 """
-LEAD_ROUTES_ASTRAY = "ip tuntap add dev tun0 mode tun\nip link set tun0 up\n" + BLOCK_ROUTES.replace(
+ROUTE_THROUGH_TUNNEL = "ip tuntap add dev tun0 mode tun\nip link set tun0 up\n" + BLOCK_ROUTES.replace(
     'blackhole "$address"', '"$address" dev tun0'
 )
 UNBLOCK_ROUTES = """\
@@ -298,7 +304,7 @@ totem {{
 }}
 END
 """
-# A limit below what is in use already: nothing can be added.
+# Shrink /dev/shm to just above its current usage, then fill the remaining space.
 FILL_SHM = """\
 findmnt -no OPTIONS /dev/shm | tr , '\\n' | sed -n 's/^size=//p' >$KEEP/size
 mount -o remount,size=$(($(df -k --output=used /dev/shm | tail -n 1) + 100))k /dev/shm
@@ -312,15 +318,15 @@ if [ -e $KEEP/size ]; then
 fi
 """
 _LIBRARY = "$(ldd /usr/sbin/corosync | sed -n 's/.*libqb[^ ]* => \\([^ ]*\\) .*/\\1/p')"
-# The file itself: ldconfig takes away a link that leads nowhere, and makes it again where there is a library.
+# Move the library file, not its link: ldconfig removes a dangling link and recreates the link if the file exists.
 REMOVE_LIBRARY = f"library=$(readlink -f {_LIBRARY})\necho $library >$KEEP/path\nmv $library $KEEP/library\n"
 RESTORE_LIBRARY = "[ ! -e $KEEP/library ] || mv $KEEP/library $(cat $KEEP/path)\nldconfig\n"
 CHANGE_HOST_KEYS = """\
 cp -a /etc/ssh $KEEP/copy
-mv $KEEP/copy $KEEP/ssh  # a copy that was interrupted must not be restored
+mv $KEEP/copy $KEEP/ssh  # never restore an incomplete copy
 rm /etc/ssh/ssh_host_*
 ssh-keygen -q -A
-systemctl reload ssh  # since OpenSSH 9.8 its listener keeps the keys that it began with
+systemctl reload ssh  # since OpenSSH 9.8, the listener keeps the keys that it loaded at startup
 """
 RESTORE_HOST_KEYS = """\
 [ ! -d $KEEP/ssh ] || { rm -f /etc/ssh/ssh_host_*; cp -a $KEEP/ssh/ssh_host_* /etc/ssh; systemctl reload ssh; }
@@ -329,13 +335,13 @@ HOLD_PORT = """\
 systemd-run --quiet --collect --unit=practice-port perl -MIO::Socket::INET -e \\
   "push @held, IO::Socket::INET->new(LocalAddr => '$ADDRESS', LocalPort => 5405, Proto => 'udp') || die; sleep"
 for turn in $(seq 50); do ss -Huan 'sport = :5405' | grep -q . && break; sleep 0.1; done
-ss -Huan 'sport = :5405' | grep -q .  # else there is no fault: systemd replaces a variable of Perl by nothing
+ss -Huan 'sport = :5405' | grep -q .  # verify the fault: systemd would expand a Perl scalar variable to nothing
 """
 REMOVE_UNIT = """\
 path=$(systemctl show corosync -p FragmentPath --value)
 echo "$path" >$KEEP/path
 mv "$path" $KEEP/unit
-[ ! -e /etc/init.d/corosync ] || mv /etc/init.d/corosync $KEEP/init  # systemd would make a service of it
+[ ! -e /etc/init.d/corosync ] || mv /etc/init.d/corosync $KEEP/init  # systemd would generate a unit from it
 systemctl daemon-reload
 """
 RESTORE_UNIT = """\
@@ -346,14 +352,14 @@ systemctl daemon-reload
 
 
 def on_wire(rules: str) -> tuple[str, str]:
-    """An nft table that sees what the nodes send each other, outside of them."""
+    """Return an nft bridge table that filters the traffic between the nodes on the host."""
     return ("bridge", f"chain path {{ type filter hook forward priority 0; policy accept;\n{rules}}}\n")
 
 
 NETWORK_FAULTS = (
     Fault(
         "security-group",
-        "the network drops the ring's UDP ports to and from the node, outside of it",
+        "the network drops corosync's UDP traffic to and from the node",
         nft_table=on_wire(
             "oifname { $VETHS } udp dport $PORTS counter drop;\niifname { $VETHS } udp dport $PORTS counter drop;\n"
         ),
@@ -361,7 +367,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "pair-cut",
-        "the node and the one after it do not reach each other; both reach all others",
+        "the node and the next node cannot reach each other, but both reach all other nodes",
         nft_table=on_wire(
             "iifname { $VETHS } oifname { $PEER_VETHS } counter drop;\n"
             "iifname { $PEER_VETHS } oifname { $VETHS } counter drop;\n"
@@ -371,26 +377,26 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "packet-loss",
-        "the network loses 30 % of the ring's packets to the node",
+        "the network drops 30 % of the corosync packets sent to the node",
         nft_table=on_wire("oifname { $VETHS } udp dport $PORTS numgen random mod 100 < 30 counter drop;\n"),
         needs_corosync=False,
     ),
     Fault(
         "packet-loss-heavy",
-        "the network loses 60 % of the ring's packets to the node",
+        "the network drops 60 % of the corosync packets sent to the node",
         nft_table=on_wire("oifname { $VETHS } udp dport $PORTS numgen random mod 100 < 60 counter drop;\n"),
         needs_corosync=False,
     ),
     Fault(
         "packet-loss-link",
-        "the network loses 30 % of the ring's packets to the node on link 0",
+        "the network drops 30 % of the corosync packets sent to the node on link 0",
         nft_table=on_wire("ip daddr $ADDRESS udp dport $PORTS numgen random mod 100 < 30 counter drop;\n"),
         needs_corosync=False,
         needs_links=2,
     ),
     Fault(
         "packet-size",
-        "the network loses every packet to and from the node that is longer than 600 bytes",
+        "the network drops UDP packets larger than 600 bytes to and from the node",
         nft_table=on_wire(
             "oifname { $VETHS } meta l4proto udp meta length > 600 counter drop;\n"
             "iifname { $VETHS } meta l4proto udp meta length > 600 counter drop;\n"
@@ -399,7 +405,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "link-down",
-        "the node's last link has no carrier; link 0 stays",
+        "the node's last link is down, while link 0 stays up",
         inject_steps=on_node("ip link set $LAST down"),
         heal_steps=on_node("ip link set $LAST up"),
         needs_corosync=False,
@@ -407,7 +413,7 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "queue-limited",
-        "the node sends 500 bytes a second on its last link, and drops the rest",
+        "the node's last link is limited to 500 bytes per second, and excess packets are dropped",
         inject_steps=on_node("tc qdisc replace dev $LAST root tbf rate 4kbit burst 1540 latency 50ms"),
         heal_steps=on_node("tc qdisc del dev $LAST root 2>/dev/null || true"),
         needs_corosync=False,
@@ -415,21 +421,21 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "interface-down",
-        "the node's interface of link 0 is down; ssh goes that way, too",
+        "the node's link 0 interface is down, which also cuts off SSH",
         inject_steps=on_node("ip link set eth0 down"),
         heal_steps=on_node("ip link set eth0 up\nip route replace default via $GATEWAY\n"),
         needs_corosync=False,
     ),
     Fault(
         "mtu-differs",
-        "the node's interface of link 0 sends packets of 9000 bytes, the network carries 1500",
+        "the node's link 0 interface has an MTU of 9000, but the network has an MTU of 1500",
         inject_steps=on_node("ip link set eth0 mtu 9000"),
         heal_steps=on_node("ip link set eth0 mtu 1500\nsystemctl kill -s KILL corosync || true\n"),
         restarted_nodes=NodeScope.ALL,
     ),
     Fault(
         "route-missing",
-        "the node's kernel sends nothing to the other nodes: a route of type blackhole for each",
+        "the node has a blackhole route to every other node",
         inject_steps=on_node(BLOCK_ROUTES),
         heal_steps=on_node(UNBLOCK_ROUTES),
         needs_corosync=False,
@@ -437,15 +443,15 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "route-wrong",
-        "a VPN on the node takes what it sends to the other nodes",
-        inject_steps=on_node(LEAD_ROUTES_ASTRAY),
+        "the node routes traffic for the other nodes into a VPN tunnel",
+        inject_steps=on_node(ROUTE_THROUGH_TUNNEL),
         heal_steps=on_node("ip link del tun0 2>/dev/null || true"),
         needs_corosync=False,
         needs_nodes=2,
     ),
     Fault(
         "address-gone",
-        "the node's address on link 0 is another one now; ssh still gets through to it",
+        "the node's address on link 0 has changed, but SSH still reaches the node",
         inject_steps=on_node(CHANGE_ADDRESS),
         heal_steps=on_node(RESTORE_ADDRESS),
         nft_table=(
@@ -456,41 +462,41 @@ NETWORK_FAULTS = (
     ),
     Fault(
         "address-taken",
-        "the node has the address of the node after it, too",
+        "the node also has the IP address of the next node",
         inject_steps=on_node(TAKE_ADDRESS),
-        heal_steps=on_node(GIVE_ADDRESS_BACK),
+        heal_steps=on_node(RELEASE_ADDRESS),
         needs_corosync=False,
         needs_nodes=2,
     ),
-    Fault("node-off", "the node has no power", needs_corosync=False, powers_off=True),
+    Fault("node-off", "the node is powered off", needs_corosync=False, powers_off=True),
 )
 
 
 FIREWALL_FAULTS = (
     Fault(
         "host-firewall",
-        "the node's firewall drops the ring's UDP ports coming in",
+        "the node's firewall drops incoming corosync traffic",
         inject_steps=on_node(add_firewall("input")),
         heal_steps=on_node(remove_firewall("input")),
         needs_corosync=False,
     ),
     Fault(
         "host-firewall-out",
-        "the node's firewall drops the ring's UDP ports going out",
+        "the node's firewall drops outgoing corosync traffic",
         inject_steps=on_node(add_firewall("output")),
         heal_steps=on_node(remove_firewall("output")),
         needs_corosync=False,
     ),
     Fault(
         "firewall-all-nodes",
-        "every node's firewall drops the ring's UDP ports coming in",
+        "every node's firewall drops incoming corosync traffic",
         inject_steps=on_all(add_firewall("input")),
         heal_steps=on_all(remove_firewall("input")),
         needs_corosync=False,
     ),
     Fault(
         "firewall-jump",
-        "the node's firewall drops the ring's UDP ports in a chain that another one jumps to",
+        "the node's firewall drops corosync traffic in a chain that is reached by a jump rule",
         inject_steps=on_node(
             add_table("jump", "chain ring { udp dport $PORTS counter drop; }", "input priority 0", "jump ring")
         ),
@@ -499,21 +505,21 @@ FIREWALL_FAULTS = (
     ),
     Fault(
         "firewall-raw",
-        "the node drops the ring's UDP ports before its firewall filters",
+        "the node drops corosync traffic in the prerouting hook, before the filter rules",
         inject_steps=on_node(add_table("raw", "", "prerouting priority -300", "udp dport $PORTS counter drop")),
         heal_steps=on_node(remove_table("raw")),
         needs_corosync=False,
     ),
     Fault(
         "firewall-ingress",
-        "the node drops the ring's UDP ports as they come from the wire, before all other rules",
+        "the node drops corosync traffic in the ingress hook, before all other rules",
         inject_steps=on_node(DROP_AT_INGRESS),
         heal_steps=on_node("nft delete table netdev practice_ingress 2>/dev/null || true"),
         needs_corosync=False,
     ),
     Fault(
         "firewall-answers-only",
-        "the node's firewall lets in only ssh and answers; the ring holds as long as it remembers who talks to whom",
+        "the node's firewall allows only SSH and replies, so corosync depends on connection tracking entries",
         inject_steps=on_node(
             add_table(
                 "answers",
@@ -527,7 +533,7 @@ FIREWALL_FAULTS = (
     ),
     Fault(
         "firewall-peer",
-        "the node's firewall drops what comes from the node after it, on link 0",
+        "the node's firewall drops traffic from the next node on link 0",
         inject_steps=on_node(
             add_table(
                 "peer",
@@ -542,7 +548,7 @@ FIREWALL_FAULTS = (
     ),
     Fault(
         "firewall-link",
-        "the node's firewall drops the UDP port of the last link only",
+        "the node's firewall drops corosync traffic on the last link only",
         inject_steps=on_node(add_table("link", "", "input priority 0", "udp dport ${PORTS#*-} counter drop")),
         heal_steps=on_node(remove_table("link")),
         needs_corosync=False,
@@ -554,7 +560,7 @@ FIREWALL_FAULTS = (
 def _edited_conf(
     name: str, title: str, edit: str, *, needs_file: str = "", needs_links: int = 1, needs_nodes: int = 1
 ) -> Fault:
-    """Corosync is restarted on the node with an edited corosync.conf; the others keep theirs. `edit`: a script."""
+    """Return a fault that edits corosync.conf on the target node with the script `edit` and restarts corosync."""
     return Fault(
         name,
         title,
@@ -570,7 +576,7 @@ def _edited_conf(
 CONFIGURATION_FAULTS = (
     Fault(
         "authkey-differs",
-        "the node has another authkey than the rest",
+        "the node's authkey differs from that of the other nodes",
         inject_steps=(FaultStep(NodeScope.NODE, f"head -c 256 /dev/urandom >{AUTHKEY_PATH}"), *on_node(RESTART)),
         edited_files=(AUTHKEY_PATH,),
         needs_file=AUTHKEY_PATH,
@@ -578,7 +584,7 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "authkeys-all-differ",
-        "every node has an authkey of its own",
+        "every node has a different authkey",
         inject_steps=(*on_all(f"head -c 256 /dev/urandom >{AUTHKEY_PATH}"), *on_all(RESTART)),
         edited_files=(AUTHKEY_PATH,),
         edited_nodes=NodeScope.ALL,
@@ -595,30 +601,30 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "authkey-readable",
-        "everybody on the node can read its authkey",
+        "the node's authkey is readable by all users",
         inject_steps=on_node(f"chmod 644 {AUTHKEY_PATH}"),
         edited_files=(AUTHKEY_PATH,),
         needs_file=AUTHKEY_PATH,
     ),
     _edited_conf(
         "conf-differs",
-        "the node's corosync.conf has another token than the rest",
+        "the node's corosync.conf has a different token timeout from the other nodes",
         CHANGE_TOKEN,
     ),
     _edited_conf(
         "crypto-differs",
-        "the node encrypts in another way than the rest",
+        "the node uses a different cipher from the other nodes",
         set_option("totem", "crypto_cipher", "aes128"),
         needs_file=AUTHKEY_PATH,
     ),
     _edited_conf(
         "port-differs",
-        "the node's corosync.conf has another UDP port for link 0",
+        "the node's corosync.conf has a different UDP port for link 0",
         OTHER_PORT,
     ),
     Fault(
         "conf-older",
-        "the others have a newer corosync.conf than the node, which therefore may not join",
+        "the node cannot join because its config_version is lower than that of the other nodes",
         inject_steps=(
             *on_node(STOP),
             FaultStep(NodeScope.OTHERS, set_option("totem", "config_version", "90") + RELOAD),
@@ -632,7 +638,7 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "half-added",
-        "the others' corosync.conf does not list the node, though its own does",
+        "the node is listed in its own corosync.conf, but not in that of the other nodes",
         inject_steps=(FaultStep(NodeScope.OTHERS, REMOVE_OWN_NODE + RELOAD), *on_node(RESTART)),
         heal_steps=(FaultStep(NodeScope.OTHERS, RELOAD),),
         edited_files=(CONF_PATH,),
@@ -652,30 +658,30 @@ CONFIGURATION_FAULTS = (
     ),
     _edited_conf(
         "links-crossed",
-        "the node's corosync.conf has the addresses of the first two links crossed",
+        "the node's corosync.conf has the addresses of link 0 and link 1 swapped",
         f"sed -i 's/ring0_addr/ringx_addr/; s/ring1_addr/ring0_addr/; s/ringx_addr/ring1_addr/' {CONF_PATH}\n",
         needs_links=2,
     ),
     _edited_conf(
         "conf-refused",
-        "the node's corosync.conf has a line that corosync cannot read",
+        "the node's corosync.conf has a syntax error",
         f"echo 'this line is neither a section nor a key' >>{CONF_PATH}",
     ),
     _edited_conf(
         "node-id-twice",
-        "the node's corosync.conf gives two nodes the same id",
+        "the node's corosync.conf has duplicate node IDs",
         f"sed -i 's/nodeid: .*/nodeid: 1/' {CONF_PATH}\n",
         needs_nodes=2,
     ),
     Fault(
         "conf-missing",
-        "the node has lost its corosync.conf; corosync runs on",
+        "the node's corosync.conf was deleted while corosync is running",
         inject_steps=on_node(f"rm {CONF_PATH}"),
         edited_files=(CONF_PATH,),
     ),
     Fault(
         "expected-votes",
-        "corosync.conf expects more votes than the nodes have",
+        "expected_votes in corosync.conf is higher than the total votes of the nodes",
         inject_steps=(*on_all(set_option("quorum", "expected_votes", "7")), *on_all(RESTART)),
         edited_files=(CONF_PATH,),
         edited_nodes=NodeScope.ALL,
@@ -683,7 +689,7 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "two-node",
-        "corosync.conf has two_node, made for two nodes, and there are more",
+        "corosync.conf enables two_node, but the cluster has more than two nodes",
         inject_steps=(*on_all(set_option("quorum", "two_node", "1")), *on_all(RESTART)),
         edited_files=(CONF_PATH,),
         edited_nodes=NodeScope.ALL,
@@ -692,7 +698,7 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "wait-for-all",
-        "all nodes were stopped and only this one started again, with wait_for_all",
+        "wait_for_all is enabled, and only this node was started after all nodes were stopped",
         inject_steps=(
             *on_all(set_option("quorum", "wait_for_all", "1")),
             *on_all(STOP),
@@ -705,7 +711,7 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "split-brain",
-        "one vote is enough for quorum, and the network is cut before the node",
+        "one vote is enough for quorum, and the node is cut off from the other nodes",
         inject_steps=(*on_all(set_option("quorum", "expected_votes", "1")), *on_all(RESTART)),
         nft_table=on_wire("oifname { $VETHS } udp dport $PORTS drop;\niifname { $VETHS } udp dport $PORTS drop;\n"),
         edited_files=(CONF_PATH,),
@@ -720,7 +726,7 @@ CONFIGURATION_FAULTS = (
     ),
     Fault(
         "value-by-hand",
-        "corosync runs on the node with a token timeout that somebody set by hand",
+        "the token timeout was changed manually in the running corosync on the node",
         inject_steps=on_node("corosync-cmapctl -s totem.token u32 4321"),
         restarted_nodes=NodeScope.NODE,
     ),
@@ -736,7 +742,7 @@ DAEMON_FAULTS = (
     ),
     Fault(
         "daemon-crashed",
-        "corosync ended on the node by a bug (SIGSEGV)",
+        "corosync crashed on the node (SIGSEGV)",
         inject_steps=on_node("systemctl kill -s SEGV corosync"),
         heal_steps=on_node("rm -f /var/lib/corosync/core* /var/lib/corosync/fdata*"),
         restarted_nodes=NodeScope.NODE,
@@ -749,66 +755,66 @@ DAEMON_FAULTS = (
     ),
     Fault(
         "daemon-hung",
-        "corosync is there on the node and does not run on (SIGSTOP)",
+        "the corosync process on the node is suspended (SIGSTOP)",
         inject_steps=on_node("kill -STOP $(pidof corosync)"),
         heal_steps=on_node("kill -CONT $(pidof corosync) || true"),
     ),
     Fault(
         "daemon-frozen",
-        "corosync's control group is frozen on the node, as a backup may do",
+        "corosync's control group is frozen on the node, as can happen during a backup",
         inject_steps=on_node("systemctl freeze corosync"),
         heal_steps=on_node("systemctl thaw corosync || true"),
     ),
     Fault(
         "daemon-paused",
-        "corosync did not run on the node for 8 s, as if its machine had been moved",
+        "corosync was paused on the node for 8 s, as can happen during a live migration",
         inject_steps=on_node("kill -STOP $(pidof corosync)\nsleep 8\nkill -CONT $(pidof corosync)\n"),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "already-running",
-        "corosync was started by hand on the node, so its service fails",
-        inject_steps=on_node(START_BY_HAND),
-        heal_steps=on_node(STOP_STARTED_BY_HAND),
+        "corosync was started manually on the node, so its service fails to start",
+        inject_steps=on_node(START_MANUALLY),
+        heal_steps=on_node(STOP_MANUALLY_STARTED),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "port-held",
-        "another program on the node holds the UDP port of link 0",
+        "another program on the node is using the UDP port of link 0",
         inject_steps=on_node(STOP + HOLD_PORT + RESTART),
         heal_steps=on_node("systemctl stop practice-port || true"),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "unit-masked",
-        "the service corosync is masked on the node",
+        "the corosync service is masked on the node",
         inject_steps=on_node(STOP + "systemctl -q mask corosync\n"),
         heal_steps=on_node("systemctl -q unmask corosync"),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "unit-condition",
-        "a drop-in lets the service corosync start only where a file exists",
+        "a systemd drop-in lets corosync start only if a file exists, and that file is missing",
         inject_steps=on_node(ADD_CONDITION + RESTART),
         heal_steps=on_node("rm -rf /run/systemd/system/corosync.service.d; systemctl daemon-reload"),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "unit-missing",
-        "the node has no service corosync",
+        "the corosync service unit is missing on the node",
         inject_steps=on_node(STOP + REMOVE_UNIT),
         heal_steps=on_node(RESTORE_UNIT),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "not-enabled",
-        "corosync does not start with the node's machine",
+        "corosync is not enabled to start at boot on the node",
         inject_steps=on_node(ServiceManager.SYSTEMD.disable_command),
         heal_steps=on_node(ServiceManager.SYSTEMD.enable_command),
     ),
     Fault(
         "majority-lost",
-        "corosync is stopped on all nodes but this one",
+        "corosync is stopped on all other nodes",
         inject_steps=(FaultStep(NodeScope.OTHERS, ServiceManager.SYSTEMD.command("stop")),),
         restarted_nodes=NodeScope.OTHERS,
         needs_nodes=2,
@@ -823,7 +829,7 @@ DAEMON_FAULTS = (
     ),
     Fault(
         "qnetd-port-closed",
-        "the qnetd host's firewall drops TCP port 5403 coming in",
+        "the qnetd host's firewall drops incoming traffic on TCP port 5403",
         inject_steps=on_node(CLOSE_QNETD_PORT),
         heal_steps=on_node(OPEN_QNETD_PORT),
         needs_corosync=False,
@@ -842,7 +848,7 @@ DAEMON_FAULTS = (
 MACHINE_FAULTS = (
     Fault(
         "name-on-loopback",
-        "the ring goes by names, and the node's own name means 127.0.1.1 there",
+        "corosync.conf uses host names, and the node resolves its own name to 127.0.1.1",
         inject_steps=(
             FaultStep(NodeScope.ALL, NAMES_AS_ADDRESSES),
             FaultStep(NodeScope.NODE, NAME_ON_LOOPBACK),
@@ -854,7 +860,7 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "name-wrong",
-        "the ring goes by names, and the node's own name means an address there that it does not have",
+        "corosync.conf uses host names, and the node resolves its own name to an address that it does not have",
         inject_steps=(
             FaultStep(NodeScope.ALL, NAMES_AS_ADDRESSES),
             *on_node(f'sed -i "s/^$ADDRESS[[:space:]].*/$SPARE $NODE/" {HOSTS}\n{RESTART}'),
@@ -865,7 +871,7 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "name-unresolved",
-        "the ring goes by names, and the node does not know that of the node after it",
+        "corosync.conf uses host names, and the node cannot resolve the name of the next node",
         inject_steps=(
             FaultStep(NodeScope.ALL, NAMES_AS_ADDRESSES),
             *on_node(f'sed -i "/^$PEER[[:space:]]/d" {HOSTS}\n{RESTART}'),
@@ -877,7 +883,7 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "log-directory-missing",
-        "corosync.conf logs to /var/log/cluster, which the node does not have",
+        "corosync is configured to log to /var/log/cluster, which does not exist on the node",
         inject_steps=(
             FaultStep(NodeScope.ALL, LOG_TO_FILE),
             FaultStep(NodeScope.OTHERS, MAKE_LOG_FOLDER),
@@ -891,7 +897,7 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "log-disk-full",
-        "the disk is full where corosync writes its log on the node",
+        "the file system that holds corosync's log is full on the node",
         inject_steps=on_node(LOG_TO_FILE + "mkdir -p /var/log/cluster\n" + fill_disk("/var/log/cluster") + RESTART),
         heal_steps=on_node(unfill_disk("/var/log/cluster") + "rmdir /var/log/cluster || true\n"),
         edited_files=(CONF_PATH,),
@@ -899,27 +905,27 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "state-dir-read-only",
-        "the node cannot write to /var/lib/corosync",
+        "/var/lib/corosync is read-only on the node",
         inject_steps=on_node("mount -t tmpfs -o ro,size=64k practice /var/lib/corosync\n" + RESTART),
         heal_steps=on_node(RESTORE_STATE_DIR),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "state-disk-full",
-        "the disk is full under /var/lib/corosync; corosync runs on",
+        "the file system that holds /var/lib/corosync filled up while corosync is running",
         inject_steps=on_node(fill_disk("/var/lib/corosync")),
         heal_steps=on_node(unfill_disk("/var/lib/corosync")),
         restarted_nodes=NodeScope.NODE,
     ),
     Fault(
         "shm-full",
-        "the node has no room left in /dev/shm; corosync runs on",
+        "shared memory (/dev/shm) filled up on the node while corosync is running",
         inject_steps=on_node(FILL_SHM),
         heal_steps=on_node(FREE_SHM),
     ),
     Fault(
         "shm-full-at-start",
-        "the node had no room left in /dev/shm when corosync started",
+        "shared memory (/dev/shm) was full on the node when corosync started",
         inject_steps=on_node(STOP + FILL_SHM + RESTART),
         heal_steps=on_node(FREE_SHM),
         restarted_nodes=NodeScope.NODE,
@@ -933,21 +939,21 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "sshd-hung",
-        "the node's sshd does not run on (SIGSTOP): it takes connections and says nothing",
+        "sshd on the node is suspended (SIGSTOP), so connections open but get no response",
         inject_steps=on_node("kill -STOP $(pidof sshd)"),
         heal_steps=on_node("kill -CONT $(pidof sshd)"),
         needs_corosync=False,
     ),
     Fault(
         "sudo-broken",
-        "sudo does not make anybody root on the node",
+        "sudo cannot gain root privileges on the node",
         inject_steps=on_node('chmod u-s "$(command -v sudo)"'),
         heal_steps=on_node('chmod u+s "$(command -v sudo)"'),
         needs_corosync=False,
     ),
     Fault(
         "host-key-changed",
-        "the node has another ssh host key than before",
+        "the node's SSH host key has changed",
         inject_steps=on_node(CHANGE_HOST_KEYS),
         heal_steps=on_node(RESTORE_HOST_KEYS),
         needs_corosync=False,
@@ -961,14 +967,14 @@ FENCE_AGENT = "/usr/sbin/fence_practice"
 PACEMAKER_FAULTS = (
     Fault(
         "pacemaker-stopped",
-        "Pacemaker is stopped on the node, and corosync runs on",
+        "Pacemaker is stopped on the node while corosync is running",
         inject_steps=on_node("systemctl stop pacemaker"),
         heal_steps=on_node("systemctl start pacemaker"),
         needs_unit="pacemaker",
     ),
     Fault(
         "standby-left",
-        "somebody put the node in standby and forgot it",
+        "the node was left in standby mode",
         inject_steps=on_node('crm_standby -v on -N "$NODE"'),
         heal_steps=on_node('crm_standby -D -N "$NODE" || true'),
         needs_unit="pacemaker",
@@ -987,7 +993,7 @@ PACEMAKER_FAULTS = (
     ),
     Fault(
         "fencing-fails",
-        "the node is cut off, and its power switch does not answer",
+        "the node is cut off from the other nodes, and its fence device fails",
         inject_steps=(
             FaultStep(NodeScope.ALL, f"printf '#!/bin/sh\\nexit 1\\n' >{FENCE_AGENT}"),
             *on_node(add_firewall("input")),

@@ -1,4 +1,4 @@
-"""Checks whether practice nodes can run on this machine, and installs missing system packages with apt."""
+"""Check whether practice nodes can run on this machine, and install missing system packages with apt."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from corotui.errors import RefusedError
 from corotui.practice import instances, processes
 from corotui.practice.subprocesses import run, search_path
 
-_PROGRAMS = {  # program: the package of Debian and Ubuntu that has it
+_PROGRAMS = {  # maps each program to its Debian and Ubuntu package
     "debootstrap": "debootstrap",
     "ip": "iproute2",
     "mount": "mount",
@@ -23,8 +23,8 @@ _PROGRAMS = {  # program: the package of Debian and Ubuntu that has it
     "unshare": "util-linux",
 }
 _PRIVATE = ["unshare", "--mount", "--uts", "--ipc", "--net", "--pid", "--fork"]
-# What practice nodes are made of. The tools for networks may have to be installed first.
-_TRY = """
+# Tests the kernel features that practice nodes need. The network tests are skipped if ip or nft is not installed yet.
+_PROBE = """
 [ $# -gt 0 ] || { echo "no control groups are mounted" >&2; exit 1; }
 for hierarchy; do rmdir "$(mktemp -d "$hierarchy/corotui.probe.XXXXXX")"; done
 mount -t tmpfs tmpfs /mnt
@@ -39,52 +39,56 @@ nft 'add rule ip probe out ip saddr 10.0.0.0/8 masquerade'
 
 
 def obstacles() -> list[str]:
-    """Reasons why practice nodes cannot run on this machine, as sentences; empty if they can.
+    """Return the reasons why practice nodes cannot run on this machine, or [] if they can.
 
-    `missing_packages` names missing packages. What the kernel has to do is tried out in private namespaces.
+    Kernel features are tested in private namespaces. Missing packages are reported by `missing_packages` instead.
     """
     if reason := instances.system_obstacle():
         return [reason]
     if os.geteuid() != 0:
-        return ["Practice nodes are made by root; call this with sudo."]
-    tried = run([*_PRIVATE, "sh", "-exc", _TRY, "try", *map(str, processes.cgroup_hierarchies())], check=False)
-    if tried.returncode != 0:
-        said = " ".join(tried.stderr.decode("utf-8", "replace").splitlines()[-2:])
-        return [f"This machine does not let root make practice nodes (a container without the right to?): {said}."]
+        return ["Creating practice nodes requires root. Run the command with sudo."]
+    result = run([*_PRIVATE, "sh", "-exc", _PROBE, "try", *map(str, processes.cgroup_hierarchies())], check=False)
+    if result.returncode != 0:
+        output = " ".join(result.stderr.decode("utf-8", "replace").splitlines()[-2:])
+        reason = (
+            f"Cannot create practice nodes on this machine, even as root: {output}. "
+            "This machine may be a container without the required privileges."
+        )
+        return [reason]
     return []
 
 
 def find_program(program: str) -> str | None:
-    """The path of a program of this machine, also of those in /sbin."""
+    """Return the path of a local program, also searching the sbin directories, or None."""
     return shutil.which(program, path=search_path(os.environ.get("PATH", "")))
 
 
 def missing_packages() -> list[str]:
-    """Debian packages of the programs that this machine lacks."""
+    """Return the Debian packages of the required programs that are not installed."""
     return sorted({package for program, package in _PROGRAMS.items() if not find_program(program)})
 
 
 def unmet_requirements() -> list[str]:
-    """All that keeps practice nodes from running here now: obstacles, or missing packages, as sentences."""
+    """Return the obstacles or, if there are none, one message for each missing package."""
     return obstacles() or [f"The package {package} is missing." for package in missing_packages()]
 
 
 def ensure_requirements(*, ask: Callable[[str], bool], report: EventSink = ignore_event) -> None:
-    """Makes sure that practice nodes can run here. Installs missing packages if `ask`, called with a question, agrees.
+    """Check that practice nodes can run here, and install missing packages if the `ask` prompt is confirmed.
 
-    Raises RefusedError with all reasons if they cannot run or the packages may not be installed.
+    Raises RefusedError if practice nodes cannot run or if the packages may not be installed.
     """
-    instances.root()  # says it first to those who need sudo
+    instances.root()  # fail first with the error that shows the sudo command
     if reasons := obstacles():
         raise RefusedError(" ".join(reasons))
     packages = missing_packages()
     if not packages:
         return
     names = " ".join(packages)
-    if not find_program("apt-get") or not ask(f"Practice nodes need {names}. Install with apt-get?"):
+    if not find_program("apt-get") or not ask(f"Practice nodes need the packages {names}. Install them with apt-get?"):
         raise RefusedError(
             f"Practice nodes need these packages: {names}.",
-            next_step=f"Install them (`apt-get install {names}`), or call this again with --yes.",
+            next_step=f"Install them with `apt-get install {names}`, or run the command again with --yes.",
         )
     report(Note(text=f"Installing {names}."))
     environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
@@ -95,4 +99,4 @@ def ensure_requirements(*, ask: Callable[[str], bool], report: EventSink = ignor
             run(["apt-get", "-q", "update"], timeout=900, environment=environment)
             run(install, timeout=900, environment=environment)
     if reasons := obstacles():
-        raise RefusedError(" ".join(reasons), changed=f"Installed: {names}.")
+        raise RefusedError(" ".join(reasons), changed=f"These packages were installed: {names}.")

@@ -1,7 +1,7 @@
-"""The images that nodes start from: a bare Debian, and the same with corosync, Pacemaker or corosync-qnetd.
+"""Build the root file system images of practice nodes: plain Debian, or with corosync, Pacemaker or corosync-qnetd.
 
-An image is built once, from this machine's own apt sources, under another name, and renamed when the image is complete.
-What is particular to a node is written into its root directory before the node boots.
+Each image is built once from the host's apt sources. It is built under a temporary name and renamed when complete.
+Node-specific files are written into the node's root directory before it boots.
 """
 
 from __future__ import annotations
@@ -32,22 +32,21 @@ from corotui.practice.subprocesses import die_with_parent, run, run_streaming
 
 @dataclass(frozen=True, slots=True)
 class AptArchive:
-    """One of the distribution's own package archives."""
+    """An official package archive of the distribution."""
 
     uri: str
-    """URI of the archive."""
     pocket: str
-    """What follows the codename in its suite, such as "security"; "" for the release itself."""
+    """The suffix of the suite name, such as "security", or "" for the main suite."""
     components: str
-    """Components, separated by blanks."""
+    """Space-separated archive components."""
 
     def line(self, release: str) -> str:
-        """The line of sources.list that has packages for a release."""
+        """Return the sources.list line for a release."""
         return f"deb {self.uri} {release}{self.pocket and '-'}{self.pocket} {self.components}\n"
 
 
 def distribution_archives() -> list[AptArchive]:
-    """The archives of this machine's distribution, as apt lists them. Those of third parties have other suites."""
+    """Return the distribution archives that the host's apt uses. Third-party archives are excluded by their suite."""
     words = "$(SITE) $(RELEASE) $(CODENAME) $(COMPONENT)"
     listed = run(["apt-get", "indextargets", "--format", words, "Created-By: Packages"]).stdout.decode()
     components: dict[tuple[str, str], list[str]] = {}
@@ -58,7 +57,7 @@ def distribution_archives() -> list[AptArchive]:
     return [AptArchive(*archive, " ".join(names)) for archive, names in components.items() if "main" in names]
 
 
-VERSION = 4  # raise it when this module makes another image out of the same specification
+VERSION = 4  # increment this when the same specification would produce a different image
 PACKAGES = (
     "ca-certificates",
     "dbus",
@@ -72,16 +71,16 @@ PACKAGES = (
     "systemd",
     "systemd-sysv",
 )
-_DEBIAN = ("trixie", "bookworm", "forky")  # today's stable first
-_POCKETS = ("", "security", "updates")  # the archives that each release has
+_DEBIAN = ("trixie", "bookworm", "forky")  # the current stable release comes first
+_POCKETS = ("", "security", "updates")  # the archives that exist for every release
 _SETTINGS = ("Acquire::http", "Acquire::Check", "Acquire::Languages", "APT::Get::AllowUnauthenticated")
-"""Beginnings of the settings of apt that decide whether and how packages come."""
+"""Prefixes of the apt settings that affect package downloads. They are copied from the host into the image."""
 _KEYRINGS = ("/etc/apt/trusted.gpg.d", "/etc/apt/keyrings")
 
 
 @dataclass(frozen=True, slots=True)
 class ImageSpec:
-    """All that decides how the base image is built."""
+    """All inputs that determine the base image."""
 
     release: str
     """Codename of the release."""
@@ -92,7 +91,7 @@ class ImageSpec:
 
     @property
     def digest(self) -> str:
-        """Twelve hex digits that change whenever the image would be a different one."""
+        """A 12-digit hexadecimal hash that changes whenever the image contents would change."""
         parts = {
             "version": VERSION,
             "packages": PACKAGES,
@@ -105,17 +104,17 @@ class ImageSpec:
 
 
 def releases() -> tuple[str, ...]:
-    """Releases that nodes can have on this machine, the default first: Debian's on Debian, elsewhere its own."""
+    """Return the releases available for nodes, default first. A host other than Debian offers only its own release."""
     return _DEBIAN if _os_release("ID") == "debian" else (_os_release("VERSION_CODENAME"),)
 
 
 def spec_of_this_machine(release: str) -> ImageSpec:
-    """What a node of `release` gets from this machine: its archives with their keys and logins, and apt's settings.
+    """Return the image specification for `release`, using the host's apt archives, keys, credentials and settings.
 
-    Raises UsageError for a release that nodes cannot have here, RefusedError if apt knows no archive.
+    Raises UsageError for an unavailable release, and RefusedError if apt has no suitable archive.
     """
     if release not in releases():
-        raise UsageError(f"--release takes {', '.join(releases())}, not {release!r}.", changed="")
+        raise UsageError(f"Invalid --release {release!r}. Choose from {', '.join(releases())}.", changed="")
     archives = distribution_archives()
     if not archives:  # a fresh machine may not have fetched the package lists yet
         run(["apt-get", "-q", "update"], timeout=900, check=False)
@@ -123,16 +122,17 @@ def spec_of_this_machine(release: str) -> ImageSpec:
     mirror = next((archive.uri for archive in archives if not archive.pocket), "")
     if not mirror:
         raise RefusedError(
-            "apt on this machine knows no Debian or Ubuntu archive to build practice nodes from.",
-            next_step="Name one in /etc/apt/sources.list.d, run `apt-get update`, then call this again.",
+            "Cannot build practice nodes, because apt on this machine has no Debian or Ubuntu archive.",
+            next_step="Add an archive in /etc/apt/sources.list.d, run `apt-get update`, then run the command again.",
         )
-    keys = [
-        pair for each in _KEYRINGS for kind in ("gpg", "asc") for pair in _read_files(Path(each), f"*.{kind}").items()
-    ]
+    keys: dict[str, bytes] = {}
+    for keyring in _KEYRINGS:
+        for pattern in ("*.gpg", "*.asc"):
+            keys |= _read_files(Path(keyring), pattern)
     files = {
         "/etc/apt/sources.list": "".join(archive.line(release) for archive in archives).encode(),
         "/etc/apt/apt.conf.d/90machine": _apt_settings().encode(),
-        **{f"/etc/apt/trusted.gpg.d/{Path(path).name}": data for path, data in keys},
+        **{f"/etc/apt/trusted.gpg.d/{Path(path).name}": data for path, data in keys.items()},
         **_read_files(Path("/etc/apt/auth.conf.d"), "*.conf"),
         **_read_files(Path("/usr/local/share/ca-certificates"), "**/*.crt"),
     }
@@ -162,8 +162,8 @@ def _read_files(folder: Path, pattern: str) -> dict[str, bytes]:
 
 
 _BUILD_LIMIT = 3600.0
-_KEPT_UNUSED = 7 * 24 * 3600.0  # seconds for which an image is kept that no cluster uses
-_MASKED = (  # units that would hold dpkg's lock or the processor while somebody practises
+_KEPT_UNUSED = 7 * 24 * 3600.0  # seconds to keep an image that no cluster uses
+_MASKED = (  # units that would hold the dpkg lock or use CPU time during practice
     "apt-daily.timer",
     "apt-daily-upgrade.timer",
     "dpkg-db-backup.timer",
@@ -171,10 +171,10 @@ _MASKED = (  # units that would hold dpkg's lock or the processor while somebody
     "e2scrub_all.timer",
     "console-getty.service",
     "systemd-networkd-wait-online.service",
-    "systemd-modules-load.service",  # fails in a container from trixie on
+    "systemd-modules-load.service",  # fails in a container on trixie and later
 )
-# systemd runs all its generators at each reload, and `systemctl enable corosync` alone reloads three times. The others
-# look for disks, consoles and kernel options, which a node has none of.
+# systemd runs all generators on every reload, and `systemctl enable corosync` alone reloads three times. Only this
+# generator is needed. The others look for disks, consoles and kernel options, which a container does not have.
 _USED_GENERATOR = "systemd-sysv-generator"
 _SCRIPTS = Path("/usr/share/debootstrap/scripts")
 RESOLVERS = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
@@ -187,16 +187,16 @@ _ENVIRONMENT = {
 
 
 class Image(StrEnum):
-    """The images, by the name that their folders begin with."""
+    """The image types. Each value is the prefix of the image's directory name."""
 
     BASE = "base"
-    """Debian with systemd and sshd, and the packages of the others in apt's cache."""
+    """Debian with systemd and sshd. The corosync packages are in the apt cache but not installed."""
     INSTALLED = "installed"
-    """The base with corosync installed."""
+    """The base image with corosync installed."""
     PACEMAKER = "pacemaker"
-    """The base with corosync and Pacemaker installed."""
+    """The base image with corosync and Pacemaker installed."""
     QNETD = "qnetd"
-    """The base with corosync-qnetd installed."""
+    """The base image with corosync-qnetd installed."""
 
 
 _PACKAGES = {
@@ -208,35 +208,45 @@ _CACHED = ("corosync", "corosync-qdevice", "corosync-qnetd")
 
 
 def ensure_image(image: Image, release: str, *, report: EventSink = ignore_event) -> Path:
-    """Root directory of the image; builds it first if needed. Several processes may call this at once."""
+    """Return the root directory of an image, building it if necessary. Safe to call from concurrent processes."""
     image_spec = spec_of_this_machine(release)
     base = instances.images() / f"{Image.BASE}-{image_spec.digest}"
     target = instances.images() / f"{image}-{image_spec.digest}"
     with suppress(FileNotFoundError):
-        os.utime(target)  # it is in use: see _remove_unused
+        os.utime(target)  # mark the image as recently used for _remove_unused
         return target
     with instances.lock("images"):
         with suppress(FileNotFoundError):
-            os.utime(base)  # the image is made from it
+            os.utime(base)  # the new image is derived from the base image, so keep that too
         _remove_unused()
         if not base.is_dir():
-            report(Note(text=f"Building the base image ({image_spec.release}), once: this takes about a minute."))
+            report(
+                Note(
+                    text=f"Building the base image ({image_spec.release}). This is done once and takes about a minute."
+                )
+            )
             _publish_image(_build_base(image_spec, report), base)
         if not target.is_dir():
             packages = _PACKAGES[image]
-            report(Note(text=f"Building the image with {packages[0]} installed, once: this takes some seconds."))
+            report(Note(text=f"Building the {packages[0]} image. This is done once and takes a few seconds."))
             _publish_image(_build_installed(base, packages), target)
     return target
 
 
 def ensure_images(shape: Shape, *, report: EventSink = ignore_event) -> list[tuple[str, Path]]:
-    """Release and image of each machine of this shape, the qnetd host last; see `ensure_image`."""
-    image = Image.PACEMAKER if shape.pacemaker else Image.INSTALLED if shape.installed else Image.BASE
+    """Return the release and the image of each machine, with the qnetd host last. Build missing images."""
+    if shape.pacemaker:
+        node_image = Image.PACEMAKER
+    elif shape.installed:
+        node_image = Image.INSTALLED
+    else:
+        node_image = Image.BASE
     releases = shape.release.split(",")
-    wanted = [(image, releases[index % len(releases)]) for index in range(shape.nodes)]
-    wanted += [(Image.QNETD, releases[0])] * shape.qnetd
-    images = {each: ensure_image(*each, report=report) for each in dict.fromkeys(wanted)}
-    return [(each[1], images[each]) for each in wanted]
+    wanted = [(node_image, releases[index % len(releases)]) for index in range(shape.nodes)]
+    if shape.qnetd:
+        wanted.append((Image.QNETD, releases[0]))
+    paths = {(image, release): ensure_image(image, release, report=report) for image, release in dict.fromkeys(wanted)}
+    return [(release, paths[image, release]) for image, release in wanted]
 
 
 def _publish_image(built: Path, final: Path) -> None:
@@ -245,7 +255,7 @@ def _publish_image(built: Path, final: Path) -> None:
 
 
 def _remove_unused() -> None:
-    """Removes half-built images, and images that no cluster uses and nobody has asked for in a week."""
+    """Remove incomplete images, and images that no cluster uses and that have not been requested for a week."""
     records = instances.readable_records()
     used = {resources.image for record in records for resources in record.things}
     all_known = len(records) == len(instances.all_names())
@@ -273,9 +283,9 @@ def _build_base(image_spec: ImageSpec, report: EventSink) -> Path:
             run_streaming(die_with_parent(words), report_line, environment=environment)
     except CorotuiError as error:
         raise WorkError(
-            f"The base image could not be built. {error.what}",
+            f"Could not build the base image. {error.what}",
             changed="No image was kept.",
-            next_step="See that this machine reaches its package archive (`apt-get update`), then call this again.",
+            next_step="Check that `apt-get update` works on this machine, then run the command again.",
         ) from error
     _configure_image(building, image_spec)
     run_in_image(building, ["apt-get", "clean"])
@@ -285,25 +295,29 @@ def _build_base(image_spec: ImageSpec, report: EventSink) -> Path:
 
 
 def _login_environment(mirror: str, home: Path) -> dict[str, str]:
-    """Returns what gives debootstrap's wget the login in the URI of a mirror: all users of this machine see arguments.
+    """Return environment variables that pass the mirror's credentials to debootstrap's wget.
 
-    wget reads `.netrc` in the folder `home`, to which nobody else has access.
+    Command-line arguments are visible to all local users, so the credentials go into `.netrc` in the private directory
+    `home`.
     """
     parts = urlsplit(mirror)
     if parts.username is None:
         return {}
-    user, password = (
-        unquote(word or "").replace("\\", r"\\").replace('"', r"\"") for word in (parts.username, parts.password)
-    )
+    user = _netrc_escaped(parts.username)
+    password = _netrc_escaped(parts.password or "")
     (home / ".netrc").write_text(f'machine {parts.hostname} login "{user}" password "{password}"\n', "utf-8")
     return {"HOME": str(home)}
+
+
+def _netrc_escaped(url_part: str) -> str:
+    return unquote(url_part).replace("\\", r"\\").replace('"', r"\"")
 
 
 def _build_installed(base: Path, packages: Sequence[str]) -> Path:
     building = instances.images() / "building-installed"
     run(["cp", "-a", "--reflink=auto", str(base), str(building)], timeout=_BUILD_LIMIT)
     policy = building / "usr/sbin/policy-rc.d"
-    policy.write_text("#!/bin/sh\nexit 101\n")  # packages start no service
+    policy.write_text("#!/bin/sh\nexit 101\n")  # prevent packages from starting services
     policy.chmod(0o755)
     run_in_image(building, ["apt-get", "-q", "-y", "install", *packages], attempts=2)
     policy.unlink()
@@ -311,17 +325,17 @@ def _build_installed(base: Path, packages: Sequence[str]) -> Path:
 
 
 def run_in_image(image: Path, words: list[str], *, attempts: int = 1) -> None:
-    """Runs a program as root inside an image that no node uses yet, up to `attempts` times until it returns 0."""
+    """Run a program as root in an image that is not in use yet. Try up to `attempts` times until it succeeds."""
     proc = f"--mount-proc={image / 'proc'}"
     arguments = [proc if word == "--mount-proc" else word for word in die_with_parent(["chroot", str(image), *words])]
-    for left in range(attempts - 1, -1, -1):
-        done = run(arguments, timeout=_BUILD_LIMIT, check=left == 0, environment=_ENVIRONMENT)
+    for attempt in range(1, attempts + 1):
+        done = run(arguments, timeout=_BUILD_LIMIT, check=attempt == attempts, environment=_ENVIRONMENT)
         if done.returncode == 0:
             return
 
 
 def _configure_image(image: Path, image_spec: ImageSpec) -> None:
-    """Writes what all nodes share besides packages: archives and keys. Removes what belongs to one machine only."""
+    """Write the configuration that all nodes share, such as apt sources and keys. Remove machine-specific files."""
     for path, data in image_spec.files.items():
         place_file(image, path, data, 0o600 if path.startswith("/etc/apt/auth.conf.d/") else 0o644)
     place_file(image, "/etc/apt/apt.conf.d/91practice", b'APT::Keep-Downloaded-Packages "true";\n')
@@ -340,14 +354,14 @@ def _configure_image(image: Path, image_spec: ImageSpec) -> None:
 
 
 def _mask(link: Path) -> None:
-    """Makes systemd take a unit or a generator of this name for absent."""
+    """Mask a systemd unit or generator."""
     link.parent.mkdir(parents=True, exist_ok=True)
     link.unlink(missing_ok=True)
     link.symlink_to("/dev/null")
 
 
 def resolver() -> str:
-    """A resolv.conf that works inside a node too. If this machine asks itself, the servers behind it are used."""
+    """Return a resolv.conf that works inside a node. If the host uses a local resolver, use its upstream servers."""
     for path in RESOLVERS:
         text = path.read_text(errors="replace") if path.is_file() else ""
         servers = [line.split()[1] for line in text.splitlines() if line.startswith("nameserver") and line.split()[1:]]
@@ -366,7 +380,7 @@ AuthorizedKeysFile .ssh/authorized_keys /etc/ssh/practice_key.pub
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
-    """An ed25519 key pair as OpenSSH writes it."""
+    """An ed25519 key pair in OpenSSH format."""
 
     private: bytes = field(repr=False)
     """Content of the private key file."""
@@ -375,7 +389,7 @@ class KeyPair:
 
 
 def key_pairs(names: list[str], folder: Path) -> list[KeyPair]:
-    """Creates key pairs with `names` as their comments. `folder` must be empty and root's own."""
+    """Create one key pair per name, with the name as its comment. `folder` must be empty and private to root."""
     pairs = []
     for number, name in enumerate(names):
         path = folder / f"key{number}"
@@ -385,8 +399,9 @@ def key_pairs(names: list[str], folder: Path) -> list[KeyPair]:
 
 
 def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) -> None:
-    """Writes all files of one node into its root directory."""
-    root, shape = Path(cluster.resources_of(node.name).root), cluster.shape
+    """Write the node-specific files into a node's root directory."""
+    root = Path(cluster.resources_of(node.name).root)
+    shape = cluster.shape
     place_file(root, "/etc/hostname", f"{node.name}\n".encode())
     place_file(root, "/etc/hosts", hosts(cluster.machines).encode())
     place_file(root, "/etc/machine-id", f"{uuid.uuid4().hex}\n".encode(), 0o444)
@@ -404,9 +419,9 @@ def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) 
         return
     words = ["useradd", "--create-home", "--shell", "/bin/bash", "--password", "*", shape.user]
     if run(["chroot", str(root), *words], check=False).returncode != 0:
-        raise UsageError(f"{shape.user!r} is a user or group of the system itself; take another --user.", changed="")
+        raise UsageError(f"{shape.user!r} is an existing system user or group. Choose another --user.", changed="")
     rule = "ALL" if shape.password_sudo else "NOPASSWD:ALL"
-    # PAM's check of the account is a process for each command, and sshd has made that check.
+    # Skip PAM account management. It starts a process for every command, and sshd has already done the check.
     rules = f"Defaults !pam_acct_mgmt\n{shape.user} ALL=(ALL:ALL) {rule}\n"
     place_file(root, "/etc/sudoers.d/practice", rules.encode(), 0o440)
     if shape.password_sudo:
@@ -414,7 +429,7 @@ def set_up_node(cluster: InstanceRecord, node: PracticeNode, host_key: KeyPair) 
 
 
 def hosts(all_nodes: tuple[PracticeNode, ...]) -> str:
-    """An /etc/hosts in which each node's name resolves to its address on link 0."""
+    """Return an /etc/hosts that resolves each node's name to its address on link 0."""
     lines = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"]
     lines += [f"{node.host}\t{node.name}" for node in all_nodes]
     return "\n".join(lines) + "\n"

@@ -1,10 +1,10 @@
-"""Puts faults into a practice cluster and heals them. The record of the cluster lists the faults in force."""
+"""Inject faults into a practice cluster and heal them. The cluster's record lists the active faults."""
 
 from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from string import Template
@@ -15,7 +15,7 @@ from corotui.cluster.text import bounded_text, lines_of
 from corotui.conf.constants import BASE_PORT
 from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.practice import faults, instances, lifecycle, network, nspawn
-from corotui.practice.faults import FAULTS, FAULTS_BY_NAME, Fault, FaultStep, NodeScope
+from corotui.practice.faults import FAULTS_BY_NAME, Fault, FaultStep, NodeScope
 from corotui.practice.instances import ActiveFault, Drill, InstanceRecord
 from corotui.practice.model import DEFAULT_NAME, name_flag
 from corotui.practice.subprocesses import run
@@ -27,25 +27,25 @@ timeout 5 corosync-cmapctl runtime.config.totem.token
 timeout 5 corosync-cmapctl -m stats stats.srp.time_since_token_last_received
 true
 """
-"""Asks a node for its view of the ring; `parse` reads the output."""
+"""Prints a node's view of the membership, for `parse`."""
 
 
 @dataclass(frozen=True, slots=True)
 class RingView:
-    """One node's view of the ring."""
+    """One node's view of the cluster membership."""
 
     members: int = 0
-    """Number of members; 0 if corosync does not answer."""
+    """The number of members, or 0 if corosync does not respond."""
     ring: str = ""
-    """Ring id, "" if corosync does not answer."""
+    """The ring ID, or "" if corosync does not respond."""
     disconnected_links: int = 0
     """Number of links that are not connected."""
     token_late: bool = False
-    """Whether the token has not arrived for half its timeout."""
+    """True if the token has not arrived for more than half of the token timeout."""
 
 
 def parse(text: str) -> RingView:
-    """Parses the output of SCRIPT. Missing values get their defaults. Never raises."""
+    """Parse the output of SCRIPT, using defaults for missing values. Never raises."""
     token = _number(r"^runtime\.config\.totem\.token .*= (\d+)", text)
     age = _number(r"^stats\.srp\.time_since_token_last_received .*= (\d+)", text)
     ring = re.search(r"^Ring ID:\s+(\S+)", text, re.MULTILINE)
@@ -57,17 +57,18 @@ def parse(text: str) -> RingView:
     )
 
 
-def ring_restored(before: dict[str, int], now: dict[str, RingView]) -> bool:
-    """Whether every node that counted members before counts as many again, and the ring has settled.
+def ring_restored(before: Mapping[str, int], now: dict[str, RingView]) -> bool:
+    """True if the membership is stable and every node sees at least as many members as it did `before`.
 
-    Nodes that saw the whole ring before must be in one ring again, with all links connected.
+    Nodes that saw all running nodes before must share one ring ID again and have all their links connected.
     """
-    whole = {name for name, members in before.items() if members == sum(1 for count in before.values() if count)}
-    rings = {now[name].ring for name in whole}
+    running = sum(1 for members in before.values() if members)
+    in_full_ring = {name for name, members in before.items() if members == running}
+    rings = {now[name].ring for name in in_full_ring}
     return len(rings) <= 1 and all(
         now[name].members >= members
         and not now[name].token_late
-        and (name not in whole or not now[name].disconnected_links)
+        and (name not in in_full_ring or not now[name].disconnected_links)
         for name, members in before.items()
         if members
     )
@@ -78,7 +79,7 @@ def _number(pattern: str, text: str) -> int:
     return int(match[1]) if match else 0
 
 
-_RING_LIMIT = 180.0  # seconds; on a busy machine each look at the ring may take 20
+_RING_LIMIT = 180.0  # seconds; on a busy machine, one poll of the membership can take 20 s
 _BACKUP_DIR = "/var/lib/corotui-practice"
 
 
@@ -90,52 +91,60 @@ def inject(
     report: EventSink = ignore_event,
     choices: tuple[str, ...] = (),
 ) -> None:
-    """Injects a fault into a node. With `choices` that begins a drill: the operator has to find out which it is.
+    """Inject a fault into a node. Passing `choices` starts a drill with these possible answers.
 
-    Raises RefusedError if it is in force already or the cluster cannot have it, UsageError for an unknown fault.
+    Raises RefusedError if the fault is already active or the cluster does not meet its requirements, and UsageError for
+    an unknown fault.
     """
     chosen = FAULTS_BY_NAME.get(fault)
     if chosen is None:
-        raise UsageError(f"There is no fault {fault!r}. Known: {', '.join(item.name for item in FAULTS)}.", changed="")
+        known = ", ".join(FAULTS_BY_NAME)
+        raise UsageError(f"Unknown fault {fault!r}. The available faults are {known}.", changed="")
     with instances.lock(f"instance-{name}", wait=False):
         record = lifecycle.load_running(name)
         _check_injectable(record, chosen, node)
         before = record.before if record.faults else {}
-        if not all(before.get(each.name) for each in record.nodes):  # a ring may have formed since the first fault
+        # The cluster may have been started after the first fault was injected.
+        if not all(before.get(member.name) for member in record.nodes):
             members = {name: before.get(name) or view.members for name, view in ring_views(record).items()}
             record = replace(record, before=members)
         idle = [other for other in sorted(_affected_nodes(chosen, record, node)) if not record.before.get(other)]
         if chosen.needs_corosync and idle:
             raise RefusedError(
-                f"corosync does not run on {', '.join(idle)}; {fault} needs a ring to disturb.",
-                next_step="Bring the ring up first.",
+                f"The fault {fault} requires a running cluster, but corosync is not running on {', '.join(idle)}.",
+                next_step="Start the cluster first.",
             )
         active = ActiveFault(fault, node)
         drill = Drill(active, choices, time.time()) if choices else record.drill
         record = replace(record, faults=(*record.faults, active), drill=drill)
         instances.save(record)
-        report(Note(text=f"Now {chosen.title}.", node=node))
+        report(Note(text=f"Injecting {fault}: {chosen.title}.", node=node))
         try:
             _inject(record, chosen, node)
         except WorkError as error:
-            error.changed = f"{fault} may be half in force; `corotui practice heal{name_flag(name)}` removes it."
+            error.changed = (
+                f"The fault {fault} may be partly active. Run `corotui practice heal{name_flag(name)}` to remove it."
+            )
             raise
 
 
 def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple[ActiveFault, ...]:
-    """Heals all faults, the last one first, and waits until the ring is what it was before the first.
+    """Heal all faults in reverse order, wait until the previous membership is restored, and return the faults.
 
-    Files that somebody changed while the fault was in force stay as they are. Returns the faults that were healed.
+    Files that were modified while a fault was active are not restored.
     """
     with instances.lock(f"instance-{name}", wait=False):
         record = lifecycle.load_running(name)
         off = [node.name for node in record.machines if not nspawn.is_running(record, node.name)]
         for node_off in off:
-            lost = nspawn.has_lost_supervisor(record, node_off)
-            report(Note(text="Ending what lives on of it, and booting it." if lost else "Booting it.", node=node_off))
+            if nspawn.has_lost_supervisor(record, node_off):
+                report(Note(text="Killing leftover processes and booting the node.", node=node_off))
+            else:
+                report(Note(text="Booting the node.", node=node_off))
         record = nspawn.start(record, off)
         nspawn.wait_for_ssh(record, off)
-        healed, restarted = record.faults, set[str]()
+        healed = record.faults
+        restarted: set[str] = set()
         for item in reversed(healed):
             fault = FAULTS_BY_NAME[item.fault]
             report(Note(text=f"Removing {item.fault}.", node=item.node))
@@ -147,19 +156,19 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
                 [name for name, members in record.before.items() if members],
                 lambda record, node: _service(record, node, "restart" if node in restarted else "start"),
             )
-            # The faults are forgotten only here, so that the next heal repeats one that was interrupted.
+            # Clear the faults only now, so that the next heal repeats an interrupted one.
             record = replace(record, faults=(), drill=None)
             instances.save(record)
-            report(Note(text="Waiting until the ring is what it was."))
+            report(Note(text="Waiting for the cluster membership to recover."))
             _wait_for_ring(record)
         return healed
 
 
-def _service(record: InstanceRecord, node: str, verb: ServiceVerb) -> None:
-    # A unit that never failed since the node booted may be unknown to reset-failed.
+def _service(record: InstanceRecord, node: str, action: ServiceVerb) -> None:
+    # reset-failed can fail for a unit that has not failed since boot, because systemd may not have loaded it.
     manager = ServiceManager.SYSTEMD
-    line = f"{manager.reset_failed_command} 2>&- || :; {manager.command(verb)}"
-    # The quorum device and Pacemaker stopped with corosync, and do not start with it.
+    line = f"{manager.reset_failed_command} 2>&- || :; {manager.command(action)}"
+    # corosync-qdevice and Pacemaker stop together with corosync, but do not start with it.
     line += "; for unit in corosync-qdevice pacemaker; do ! systemctl -q is-enabled $unit 2>&- || "
     line += "systemctl start $unit; done"
     _run_script(record, node, line, {}, timeout=120)
@@ -170,25 +179,29 @@ def _check_injectable(record: InstanceRecord, fault: Fault, node: str) -> None:
     flag = name_flag(record.name)
     if any(item.fault == fault.name and item.node == node for item in record.faults):
         raise RefusedError(
-            f"{fault.name} is in force on {node} already.", next_step=f"Remove it: corotui practice heal{flag}"
+            f"The fault {fault.name} is already active on {node}.",
+            next_step=f"To remove it, run: corotui practice heal{flag}",
         )
     if record.shape.links < fault.needs_links:
         raise RefusedError(
-            f"{fault.name} needs {fault.needs_links} links; {record.name} has {record.shape.links}.",
-            next_step=f"Bring another one up with them: corotui practice up --name NAME --links {fault.needs_links}",
+            f"The fault {fault.name} requires {fault.needs_links} links, but {record.name} has {record.shape.links}.",
+            next_step=f"To create another cluster, run: corotui practice up --name NAME --links {fault.needs_links}",
         )
     if record.shape.nodes < fault.needs_nodes:
-        raise RefusedError(f"{fault.name} needs {fault.needs_nodes} nodes; {record.name} has {record.shape.nodes}.")
+        raise RefusedError(
+            f"The fault {fault.name} requires {fault.needs_nodes} nodes, but {record.name} has {record.shape.nodes}."
+        )
     for other in sorted(_affected_nodes(fault, record, node)):
         if not nspawn.is_running(record, other):
             raise RefusedError(
-                f"{other} is off, and {fault.name} concerns it.", next_step=f"corotui practice heal{flag}"
+                f"The fault {fault.name} involves {other}, which is powered off.",
+                next_step=f"To boot the node, run: corotui practice heal{flag}",
             )
     is_active = ["systemctl", "--quiet", "is-active", fault.needs_unit]
     if fault.needs_unit and lifecycle.run_in_node(record, node, is_active).returncode != 0:
-        raise RefusedError(f"{fault.needs_unit} does not run on {node}; {fault.name} needs it.")
+        raise RefusedError(f"The fault {fault.name} requires {fault.needs_unit}, which is not running on {node}.")
     if fault.needs_file and lifecycle.run_in_node(record, node, ["test", "-s", fault.needs_file]).returncode != 0:
-        raise RefusedError(f"{node} has no {fault.needs_file}; {fault.name} needs one.")
+        raise RefusedError(f"The fault {fault.name} requires {fault.needs_file}, which is missing or empty on {node}.")
 
 
 def _inject(record: InstanceRecord, fault: Fault, node: str) -> None:
@@ -216,7 +229,7 @@ def _heal(record: InstanceRecord, fault: Fault, node: str, report: EventSink) ->
     if fault.edited_files:
         for other in _nodes_in_scope(record, fault.edited_nodes, node):
             for path in lines_of(_run_script(record, other, faults.RESTORE, _variables(record, fault, node))):
-                report(Note(text=f"{path} was changed since; it stays as it is.", node=other))
+                report(Note(text=f"Not restoring {path}, because it was modified after the injection.", node=other))
     for step in fault.heal_steps:
         _run_step(record, step, fault, node)
     for other in sorted(_affected_nodes(fault, record, node)):
@@ -234,9 +247,9 @@ def _run_step(record: InstanceRecord, step: FaultStep, fault: Fault, node: str) 
     )
 
 
-def _nodes_in_scope(record: InstanceRecord, where: NodeScope, node: str) -> tuple[str, ...]:
+def _nodes_in_scope(record: InstanceRecord, scope: NodeScope, node: str) -> tuple[str, ...]:
     all_nodes = tuple(item.name for item in record.nodes)
-    match where:
+    match scope:
         case NodeScope.NONE:
             return ()
         case NodeScope.NODE:
@@ -279,14 +292,14 @@ def _quoted(names: Iterable[str]) -> str:
 def _run_script(
     record: InstanceRecord, node: str, script: str, variables: dict[str, str], *, timeout: float = 60.0
 ) -> str:
-    """Runs an sh script in a node and returns its output.
+    """Run a shell script on a node and return its output.
 
-    Raises WorkError with the end of that output if it fails.
+    Raises WorkError with the last part of the output if the script fails.
     """
     done = lifecycle.run_in_node(record, node, ["sh", "-euc", script], timeout=timeout, variables=variables)
     if done.returncode != 0:
         output = bounded_text(done.stderr or done.stdout).strip()[-600:]
-        raise WorkError(f"A command of the fault returned {done.returncode}: {output}", node=node, changed="")
+        raise WorkError(f"A fault script failed with exit code {done.returncode}: {output}", node=node, changed="")
     return bounded_text(done.stdout)
 
 
@@ -298,7 +311,7 @@ def _parallel(record: InstanceRecord, nodes: Iterable[str], work: Callable[[Inst
 
 
 def ring_views(record: InstanceRecord) -> dict[str, RingView]:
-    """How each node sees its ring, by node."""
+    """Return each node's view of the membership, by node name."""
     names = [node.name for node in record.nodes]
     with ThreadPoolExecutor(len(names)) as pool:
         return dict(zip(names, pool.map(lambda name: _query_ring_view(record, name), names), strict=True))
@@ -311,21 +324,21 @@ def _query_ring_view(record: InstanceRecord, node: str) -> RingView:
 
 
 def _wait_for_ring(record: InstanceRecord) -> None:
-    """Waits until the ring is what it was before the first fault.
+    """Wait until the membership from before the first fault is restored.
 
     Raises WorkError after _RING_LIMIT seconds.
     """
     began = time.monotonic()
-    while not ring_restored(record.before, seen := ring_views(record)):
+    while not ring_restored(record.before, views := ring_views(record)):
         if (seconds := time.monotonic() - began) > _RING_LIMIT:
             counts = ", ".join(
-                f"{name} counts {seen[name].members} of {members} members"
+                f"{name} sees {views[name].members} of {members} members"
                 for name, members in record.before.items()
                 if members
             )
             raise WorkError(
-                f"The faults are removed, and after {seconds:.0f} s the ring is not what it was: {counts}.",
+                f"The faults were removed, but the membership did not recover within {seconds:.0f} s: {counts}.",
                 changed="",
-                next_step="`corotui doctor` on its directory says why.",
+                next_step="Run `corotui doctor` on the cluster directory to find the cause.",
             )
         time.sleep(0.5)

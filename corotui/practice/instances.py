@@ -1,6 +1,6 @@
-"""The records on disk of what practice clusters occupy on this machine, written before it is created.
+"""On-disk records of the host resources that each practice cluster uses.
 
-`down` removes what the record names and nothing else, whether `up` finished or was killed half way.
+A resource is recorded before it is created. `down` removes exactly the recorded resources, even if `up` was killed.
 """
 
 from __future__ import annotations
@@ -9,12 +9,13 @@ import json
 import os
 import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, field, fields, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from corotui.cluster.dataclass_json import decode
 from corotui.directory.files import write_atomic
 from corotui.directory.lock import lock_file, lock_patiently
 from corotui.errors import LockedError, RefusedError, WorkError
@@ -24,15 +25,15 @@ _DEFAULT = "/var/lib/corotui/practice"
 
 
 def system_obstacle() -> str:
-    """Why this operating system cannot run practice nodes, as a sentence; "" on Linux."""
-    return "" if sys.platform == "linux" else f"Practice nodes need Linux; this is {sys.platform}."
+    """Return the reason why this operating system cannot run practice nodes, or "" on Linux."""
+    return "" if sys.platform == "linux" else f"Practice nodes require Linux, but this system is {sys.platform}."
 
 
 def root() -> Path:
-    """The state directory: COROTUI_PRACTICE_STATE, or /var/lib/corotui/practice.
+    """Return the state directory: COROTUI_PRACTICE_STATE, or /var/lib/corotui/practice.
 
-    Its path has no links, as the kernel lists mounts. Raises RefusedError for a user who cannot use it, and on a system
-    other than Linux.
+    Symbolic links are resolved, so that the path matches the kernel's mount list. Raises RefusedError if the user
+    cannot write to the directory or if the system is not Linux.
     """
     if reason := system_obstacle():
         raise RefusedError(reason)
@@ -40,36 +41,36 @@ def root() -> Path:
     if os.geteuid() != 0:
         nearest = next(folder for folder in (path, *path.parents) if os.access(folder, os.F_OK))
         if not os.access(nearest, os.W_OK | os.X_OK):
-            # by the full path: sudo does not look into ~/.local/bin
-            next_step = f"Call this with sudo: sudo {shlex.join(sys.orig_argv)}"
-            raise RefusedError("Practice clusters belong to root.", next_step=next_step)
+            # Use the full path, because sudo does not search ~/.local/bin.
+            next_step = f"Run: sudo {shlex.join(sys.orig_argv)}"
+            raise RefusedError("Practice clusters require root privileges.", next_step=next_step)
     return path
 
 
 def images() -> Path:
-    """Folder of the images that nodes start from."""
+    """Return the directory of the node images."""
     return root() / "images"
 
 
 def instances() -> Path:
-    """Folder that holds one folder for each practice cluster."""
+    """Return the directory that has one subdirectory per practice cluster."""
     return root() / "instances"
 
 
 def instance(name: str) -> Path:
-    """Folder of one practice cluster."""
+    """Return the state directory of one practice cluster."""
     return instances() / name
 
 
 def make_folders() -> None:
-    """Creates the state directory. Only root can read it, since it holds practice keys and passwords."""
+    """Create the state directory. Only root can read it, because it contains keys and passwords."""
     for path in (root(), images(), instances(), root() / "locks"):
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
 
 
 @contextmanager
 def lock(name: str, *, wait: bool = True) -> Iterator[None]:
-    """Holds the lock file of that name. The kernel frees it when this process ends, even by SIGKILL.
+    """Hold the named lock. The kernel releases it when this process exits, even after SIGKILL.
 
     Raises LockedError if another process holds it and `wait` is False.
     """
@@ -79,8 +80,8 @@ def lock(name: str, *, wait: bool = True) -> Iterator[None]:
         handle = lock_file(path, wait=True) if wait else lock_patiently(path, 1.0)
     except BlockingIOError as error:
         raise LockedError(
-            f"Another corotui works on {name.removeprefix('instance-')} at this moment.",
-            next_step="Wait until it has ended, then call this again.",
+            f"Another corotui process is working on {name.removeprefix('instance-')}.",
+            next_step="Wait for that process to finish, then run the command again.",
         ) from error
     try:
         yield
@@ -93,105 +94,99 @@ _FORMAT = 1
 
 @dataclass(frozen=True, slots=True)
 class NodeProcess:
-    """The process that runs a node. Pid and start time together identify it."""
+    """The process that runs a node, identified by its PID and start time."""
 
     node: str
-    """Name of the node."""
     pid: int
-    """Process id."""
     start: int
     """Start time in clock ticks since boot: field 22 of /proc/PID/stat."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeResources:
-    """What one node occupies on this machine."""
+    """The host resources that one node uses."""
 
     node: str
-    """Name of the node."""
     namespace: str
-    """Name of its network namespace."""
+    """The name of the network namespace."""
     veths: tuple[str, ...]
-    """Outer ends of its links."""
+    """The host ends of the node's veth pairs."""
     root: str
-    """Path of its root directory."""
+    """The path of the root directory."""
     cgroups: tuple[str, ...]
-    """Paths of its control groups."""
+    """The paths of the control groups."""
     machine: str
-    """Machine name that systemd-nspawn is given."""
+    """The machine name passed to systemd-nspawn."""
     console: str
-    """Path of the log of its console."""
+    """The path of the console log."""
     image: str = ""
-    """Path of the image that it starts from; "" in records of earlier versions, where the cluster has one."""
+    """The path of the node's image."""
 
 
 @dataclass(frozen=True, slots=True)
 class ActiveFault:
-    """A fault that is in force on a node."""
+    """A fault that is active on a node."""
 
     fault: str
     """Name of the fault."""
     node: str
-    """Name of the node it was injected into."""
+    """Name of the target node."""
 
 
 @dataclass(frozen=True, slots=True)
 class Drill:
-    """A fault that was put in unseen, and that the operator looks for."""
+    """A hidden fault that the user has to identify."""
 
     fault: ActiveFault
-    """The fault."""
     choices: tuple[str, ...]
-    """Names of the faults that it may be, in the order in which they are shown."""
+    """The names of the faults offered as answers, in display order."""
     began: float
-    """When it was put in, in Unix seconds."""
+    """The Unix time of the injection."""
     wrong_answers: int = 0
-    """How often the operator has named another one."""
 
 
 @dataclass(frozen=True, slots=True)
 class InstanceRecord:
-    """All that one practice cluster occupies on this machine."""
+    """The host resources and the state of one practice cluster. The field names are the stored JSON keys."""
 
     name: str
-    """Name of the practice cluster."""
     slot: int
-    """Number that its networks and interface names are made from."""
+    """The number from which the network addresses and interface names are derived."""
     shape: Shape
-    """What `up` was asked for."""
     boot: str
-    """Boot id of the kernel. After a restart of the machine only files are left."""
+    """The host's boot ID. After a reboot of the host, only the files remain."""
     directory: str
     """Path of the cluster directory."""
     given: bool
-    """Whether the operator named the directory; `down` then removes only what corotui put there."""
+    """True if the user chose the directory. `down` then removes only the files that corotui created."""
     key: str
     """Path of the private ssh key."""
     bridges: tuple[str, ...]
-    """Names of the bridges, one a link."""
+    """The names of the bridges, one per link."""
     table: str
-    """Name of the nft table with its masquerade rule."""
+    """The name of the nft table that holds the masquerade rule."""
     tmpfs: str
-    """Where the tmpfs with the nodes' changes is mounted."""
+    """The mount point of the tmpfs that holds the nodes' writable layers."""
     nodes: tuple[PracticeNode, ...]
-    """The nodes."""
     things: tuple[NodeResources, ...]
-    """What each machine occupies."""
+    """The host resources of each machine."""
     processes: tuple[NodeProcess, ...] = ()
     """The processes that run the nodes."""
     faults: tuple[ActiveFault, ...] = ()
-    """Faults in force, oldest first."""
+    """The active faults, oldest first."""
     drill: Drill | None = None
-    """The drill under way; its fault is one of `faults`."""
-    before: dict[str, int] = field(default_factory=dict)
-    """Members that each node counted in its ring before the first of `faults`, by node; where there was no ring yet,
-    before a later one."""
+    """The drill in progress. Its fault is included in `faults`."""
+    before: Mapping[str, int] = field(default_factory=dict)
+    """The number of members that each node saw before the first active fault, by node.
+
+    If corosync was not running on a node at that time, the count is taken before a later fault.
+    """
     password: str = field(default="", repr=False)
-    """Password of the user with `password_sudo`, else ""."""
+    """The user's password if `password_sudo` is set, otherwise ""."""
     complete: bool = False
     """Whether `up` finished."""
     qnetd: PracticeNode | None = None
-    """The machine that runs corosync-qnetd, if there is one."""
+    """The corosync-qnetd host, if any."""
 
     @property
     def machines(self) -> tuple[PracticeNode, ...]:
@@ -199,7 +194,7 @@ class InstanceRecord:
         return (*self.nodes, self.qnetd) if self.qnetd else self.nodes
 
     def to_practice(self) -> PracticeCluster:
-        """The practice cluster as the rest of corotui sees it."""
+        """Return the public description of the practice cluster."""
         return PracticeCluster(
             self.name,
             Path(self.directory),
@@ -211,32 +206,31 @@ class InstanceRecord:
         )
 
     def resources_of(self, node: str) -> NodeResources:
-        """What a node occupies. Raises KeyError if there is no such node."""
+        """Return the host resources of a node. Raises KeyError for an unknown node."""
         for resources in self.things:
             if resources.node == node:
                 return resources
         raise KeyError(node)
 
     def with_process(self, process: NodeProcess) -> InstanceRecord:
-        """A copy of the record with this process as the only one of its node."""
+        """Return a copy of the record in which `process` replaces any earlier process of the same node."""
         others = tuple(item for item in self.processes if item.node != process.node)
         return replace(self, processes=(*others, process))
 
 
 def record_path(name: str) -> Path:
-    """Path of the record of a practice cluster."""
     return instance(name) / "record.json"
 
 
 def save(record: InstanceRecord) -> None:
-    """Writes the record with fsync in place of the older one."""
+    """Replace the record file atomically, with fsync."""
     record_path(record.name).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     text = json.dumps({"format": _FORMAT, **asdict(record)}, indent=1)
     write_atomic(record_path(record.name), text.encode(), mode=0o600)
 
 
 def load(name: str) -> InstanceRecord | None:
-    """The record of a practice cluster, None if there is none. Raises WorkError if it cannot be read."""
+    """Return the record of a practice cluster, or None if there is none. Raises WorkError if it cannot be read."""
     try:
         text = record_path(name).read_bytes()
     except FileNotFoundError:
@@ -245,20 +239,20 @@ def load(name: str) -> InstanceRecord | None:
         return _record(json.loads(text))
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise WorkError(
-            f"The record {record_path(name)} cannot be read: {error}.",
+            f"Cannot read the practice cluster record {record_path(name)}: {error}.",
             changed="",
-            next_step="Another version of corotui may read it. If none does, restart this machine, "
-            f"which ends the nodes, and delete {instance(name)}.",
+            next_step="Try the version of corotui that created the cluster. Otherwise, reboot this machine "
+            f"to stop the nodes, then delete {instance(name)}.",
         ) from error
 
 
 def all_names() -> list[str]:
-    """Names of the practice clusters on this machine, also of those whose record cannot be read."""
+    """Return the names of all practice clusters on this machine, including those with unreadable records."""
     return sorted(path.parent.name for path in instances().glob("*/record.json"))
 
 
 def readable_records() -> list[InstanceRecord]:
-    """The records on this machine, by name. One that cannot be read is in the way of its own cluster only."""
+    """Return all readable records, sorted by name. An unreadable record must not block other clusters."""
     records = []
     for name in all_names():
         with suppress(WorkError):
@@ -267,63 +261,32 @@ def readable_records() -> list[InstanceRecord]:
 
 
 def name_of_directory(directory: str) -> str:
-    """Name of the practice cluster with this cluster directory. Raises RefusedError if there is none."""
+    """Return the name of the practice cluster that uses this directory. Raises RefusedError if there is none."""
     for record in readable_records():
         if Path(record.directory).resolve() == Path(directory).resolve():
             return record.name
-    raise RefusedError(f"{directory} is no practice cluster.", next_step="Start the tour: corotui practice tour")
-
-
-def boot_id() -> str:
-    """Boot id of the running kernel."""
-    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-
-
-def _record(data: dict[str, Any]) -> InstanceRecord:  # Any: JSON that `save` wrote; a wrong type raises in `load`
-    if data.pop("format") != _FORMAT:
-        raise ValueError("unknown format")
-    return InstanceRecord(
-        **{
-            **_known(InstanceRecord, data),
-            "shape": Shape(**_known(Shape, data["shape"])),
-            "bridges": tuple(data["bridges"]),
-            "nodes": tuple(_machine(item) for item in data["nodes"]),
-            "qnetd": _machine(data["qnetd"]) if data.get("qnetd") else None,
-            # Records of older versions have one image for all nodes.
-            "things": tuple(
-                NodeResources(
-                    **{
-                        "image": data.get("image"),
-                        **item,
-                        "veths": tuple(item["veths"]),
-                        "cgroups": tuple(item["cgroups"]),
-                    }
-                )
-                for item in data["things"]
-            ),
-            "processes": tuple(NodeProcess(**item) for item in data["processes"]),
-            "faults": tuple(ActiveFault(**item) for item in data["faults"]),
-            "drill": _drill(data["drill"]) if data.get("drill") else None,
-        }
+    raise RefusedError(
+        f"{directory} is not a practice cluster.", next_step="To start the tour, run: corotui practice tour"
     )
 
 
-def _machine(data: dict[str, Any]) -> PracticeNode:  # Any: as in `_record`
-    return PracticeNode(data["name"], tuple(data["addresses"]), data["user"], data.get("release", ""))
+def boot_id() -> str:
+    """Return the boot ID of the running kernel."""
+    return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def _drill(data: dict[str, Any]) -> Drill:  # Any: as in `_record`
-    return Drill(**{**data, "fault": ActiveFault(**data["fault"]), "choices": tuple(data["choices"])})
-
-
-def _known(kind: type[InstanceRecord | Shape], data: dict[str, Any]) -> dict[str, Any]:  # Any: as in `_record`
-    """Leaves out fields that a newer version wrote: an instance of its own must not be in the way of others."""
-    names = {each.name for each in fields(kind)}
-    return {name: value for name, value in data.items() if name in names}
+def _record(data: dict[str, Any]) -> InstanceRecord:  # Any: JSON written by `save`; `load` handles wrong types
+    """Decode a record. Fields that a newer version added are ignored."""
+    if data["format"] != _FORMAT:
+        raise ValueError("unknown format")
+    # Older versions recorded one image for the whole cluster.
+    for resources in data["things"]:
+        resources.setdefault("image", data.get("image", ""))
+    return decode(InstanceRecord, data)
 
 
 def place_file(image: Path, path: str, data: bytes, mode: int = 0o644, *, uid: int = 0, gid: int = 0) -> None:
-    """Writes a file into a root directory. A link in its place is replaced, not followed."""
+    """Write a file into a root directory. An existing symbolic link is replaced, not followed."""
     target = image / path.lstrip("/")
     target.parent.mkdir(parents=True, exist_ok=True)
     if target.is_symlink():

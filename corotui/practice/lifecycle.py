@@ -1,4 +1,4 @@
-"""Brings practice clusters up and down, adds nodes, reports their state, and runs programs inside a node."""
+"""Create, extend, inspect and remove practice clusters, and run programs on their nodes."""
 
 from __future__ import annotations
 
@@ -25,32 +25,33 @@ from corotui.practice.model import DEFAULT_NAME, QNETD, PracticeCluster, Practic
 from corotui.practice.network import address, veth
 
 _KEY = "practice_key"
-_PASSWORD = "practice_password"  # noqa: S105 - a file's name
+_PASSWORD = "practice_password"  # noqa: S105 - this is a file name
 _CREATED = ("cluster.toml", "corosync.conf", _KEY, f"{_KEY}.pub", _PASSWORD)
 
 
 def refuse_occupied(directory: Path) -> None:
-    """Raises RefusedError if the operator's directory is not empty, UsageError if it cannot be created."""
+    """Raise RefusedError if the chosen directory is not empty, and UsageError if its parent does not exist."""
     if not directory.absolute().parent.is_dir():
-        raise UsageError(f"{directory.absolute().parent} is no directory to make {directory.name} in.", changed="")
+        raise UsageError(
+            f"Cannot create {directory.name}, because {directory.absolute().parent} is not a directory.", changed=""
+        )
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
-        raise RefusedError(f"{directory} exists and is not empty.", next_step="Name another --directory.")
+        raise RefusedError(f"{directory} exists and is not empty.", next_step="Choose another --directory.")
 
 
-def write(cluster: InstanceRecord, operator: KeyPair) -> None:
-    """Writes all files of the directory but the nodes' host keys. Only this user can read the private key."""
+def write_cluster_directory(cluster: InstanceRecord, login_key: KeyPair) -> None:
+    """Write all files of the cluster directory except known_hosts. The private key is readable only by its owner."""
     directory = Path(cluster.directory)
     make_folder(directory, mode=0o700)
     make_folder(directory / ".corotui", mode=0o700)
-    write_atomic(directory / _KEY, operator.private, mode=0o600)
-    write_atomic(directory / f"{_KEY}.pub", operator.public, mode=0o644)
+    write_atomic(directory / _KEY, login_key.private, mode=0o600)
+    write_atomic(directory / f"{_KEY}.pub", login_key.public, mode=0o644)
     if cluster.password:
         write_atomic(directory / _PASSWORD, f"{cluster.password}\n".encode(), mode=0o600)
     write_atomic(directory / "cluster.toml", cluster_toml(cluster).encode(), mode=0o644)
 
 
 def cluster_toml(cluster: InstanceRecord) -> str:
-    """The text of cluster.toml."""
     user = cluster.shape.user
     nodes = "".join(f'[[node]]\nname = "{node.name}"\nhost = "{node.host}"\n\n' for node in cluster.nodes)
     return (
@@ -60,8 +61,8 @@ def cluster_toml(cluster: InstanceRecord) -> str:
     )
 
 
-def remove(cluster: InstanceRecord) -> None:
-    """Removes the directory. Of one that the operator named, only the files that corotui created are removed."""
+def remove_cluster_directory(cluster: InstanceRecord) -> None:
+    """Remove the cluster directory. If the user chose the directory, remove only the files that corotui created."""
     directory = Path(cluster.directory)
     if not cluster.given:
         shutil.rmtree(directory, ignore_errors=True)
@@ -75,12 +76,14 @@ def remove(cluster: InstanceRecord) -> None:
 
 
 def add_nodes(record: InstanceRecord, shape: Shape, report: EventSink) -> InstanceRecord:
-    """Boots nodes until the cluster has as many as `shape`, and returns its new record.
+    """Boot additional nodes until the cluster has `shape.nodes`, and return the updated record.
 
-    They can be reached as the others are. cluster.toml does not name them: whether they join the ring is the operator's
-    decision. Where `shape` names no release they are like the last node. If one does not boot, no new one stays.
+    The new nodes use the same SSH login. They are not added to cluster.toml, because the user decides whether they
+    join the cluster. If `shape` has no release, they use the image of the last node. If any new node fails to boot, all
+    new nodes are removed.
     """
-    last, count = record.nodes[-1], len(record.nodes)
+    last = record.nodes[-1]
+    count = len(record.nodes)
     images = [(last.release, Path(record.resources_of(last.name).image))] * (shape.nodes - count)
     if shape.release:
         images = image.ensure_images(shape, report=report)[count : shape.nodes]
@@ -95,7 +98,7 @@ def add_nodes(record: InstanceRecord, shape: Shape, report: EventSink) -> Instan
         shape=replace(record.shape, nodes=shape.nodes, release=release),
         nodes=(*record.nodes, *new),
         things=(*record.things, *resources),
-        complete=False,  # if this process is killed, the next `up` clears all of it
+        complete=False,  # if this process is killed, the next `up` removes the whole cluster
     )
     instances.save(grown)
     try:
@@ -110,7 +113,7 @@ def add_nodes(record: InstanceRecord, shape: Shape, report: EventSink) -> Instan
     grown = replace(grown, complete=True)
     instances.save(grown)
     for machine in new:
-        report(Note(text=f"{machine.name} is up at {machine.user}@{machine.host}, and in no cluster yet."))
+        report(Note(text=f"{machine.name} is up at {machine.user}@{machine.host}. It is not a cluster member yet."))
     return grown
 
 
@@ -118,22 +121,21 @@ class PracticeState(StrEnum):
     """Whether a practice cluster can be used."""
 
     UP = "up"
-    PARTLY = "partly"  # a node is off, or has lost its supervisor
-    STALE = "stale"  # this machine was restarted since, or `up` did not come to its end
+    PARTLY = "partly"  # a node is powered off or has lost its supervisor
+    STALE = "stale"  # the host has rebooted, or `up` did not finish
 
 
 @dataclass(frozen=True, slots=True)
 class NodeActivity:
-    """What a node does now."""
+    """The current state of a node."""
 
     node: PracticeNode
-    """The node."""
     running: bool
-    """Whether its machine runs, under the systemd-nspawn that was started for it."""
+    """True if the node's systemd-nspawn process is running."""
     ssh: bool
-    """Whether its sshd answers."""
+    """True if the node's sshd responds."""
     lost_supervisor: bool = False
-    """Whether its systemd-nspawn has ended while processes of the node live on; `heal` boots it anew."""
+    """True if systemd-nspawn has exited but node processes are still running. `heal` reboots such a node."""
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -149,15 +151,13 @@ class PracticeStatus:
     """A practice cluster with the state of its nodes."""
 
     cluster: PracticeCluster
-    """The practice cluster."""
     state: PracticeState
-    """Its state as a whole."""
     nodes: tuple[NodeActivity, ...]
-    """Its nodes in the order of the cluster."""
+    """The state of each machine, in cluster order."""
     faults: tuple[ActiveFault, ...]
-    """Faults that are in force, oldest first; the one of a drill is not told."""
+    """The active faults, oldest first, without the hidden fault of a drill."""
     drill_began: float | None = None
-    """Since when a drill is under way, in Unix seconds; None for none."""
+    """The Unix time at which the current drill began, or None."""
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -170,7 +170,7 @@ class PracticeStatus:
 
 
 def decline(question: str) -> bool:
-    """Answers every question with no."""
+    """Answer no to every prompt."""
     return False
 
 
@@ -182,11 +182,13 @@ def up(
     ask: Callable[[str], bool] = decline,
     report: EventSink = ignore_event,
 ) -> PracticeCluster:
-    """Brings a practice cluster up; changes nothing if it is up in that shape already, and adds nodes that it lacks.
+    """Create a practice cluster, or add missing nodes to a running one. Do nothing if it already matches `shape`.
 
-    `directory` is the folder for its cluster directory, new or empty; by default one below the state directory. `ask`
-    is called before system packages are installed. Raises RefusedError if a cluster of that name runs with another
-    shape, or if this machine cannot run practice nodes. If it is stopped half way, nothing of it stays.
+    `directory` is the cluster directory and must be new or empty. By default it is created under the state directory.
+    `ask` is called to confirm the installation of system packages. If creation is interrupted, everything is removed.
+
+    Raises RefusedError if a cluster with this name is running with a different shape, or if the host cannot run
+    practice nodes.
     """
     validate_name(name)
     shape = (shape or Shape()).validated()
@@ -200,7 +202,7 @@ def up(
                 record = add_nodes(record, shape, report)
             return record.to_practice()
         if record is not None:
-            report(Note(text=f"Clearing what an earlier {name} left behind."))
+            report(Note(text=f"Removing the leftovers of an earlier practice cluster named {name}."))
             _take_down(record)
         shape = replace(shape, release=shape.release or image.releases()[0])
         record = _allocate(name, shape, image.ensure_images(shape, report=report), directory)
@@ -213,36 +215,39 @@ def up(
 
 
 def down(name: str = DEFAULT_NAME, *, report: EventSink = ignore_event) -> bool:
-    """Removes all that a practice cluster occupies, and only that. Returns False if there is none of that name."""
+    """Remove a practice cluster and exactly its recorded resources. Return False if it does not exist."""
     validate_name(name)
     if not instances.instance(name).is_dir():
         return False
     with instances.lock(f"instance-{name}", wait=False):
         record = instances.load(name)
-        if record is None:  # and perhaps no folder any more: another process took it down meanwhile
+        if record is None:  # another process may have removed the cluster and its directory in the meantime
             shutil.rmtree(instances.instance(name), ignore_errors=True)
             return False
-        report(Note(text=f"Taking {name} down: {record.shape.describe()}."))
+        report(Note(text=f"Removing the practice cluster {name}: {record.shape.describe()}."))
         _take_down(record)
         return True
 
 
 def load_running(name: str = DEFAULT_NAME) -> InstanceRecord:
-    """The record of a practice cluster that is up. Raises RefusedError if it is not."""
+    """Return the record of a running practice cluster. Raises RefusedError if the cluster is not running."""
     record = instances.load(validate_name(name))
     flag = name_flag(name)
     if record is None:
-        raise RefusedError(f"There is no practice cluster {name}.", next_step=f"Bring it up: corotui practice up{flag}")
+        raise RefusedError(
+            f"There is no practice cluster named {name}.", next_step=f"To create it, run: corotui practice up{flag}"
+        )
     if not record.complete or record.boot != instances.boot_id():
         raise RefusedError(
-            f"The practice cluster {name} is not up; an earlier one left traces.",
-            next_step=f"Clear them: corotui practice down{flag}. Or bring it up anew: corotui practice up{flag}",
+            f"The practice cluster {name} is not running. Only leftovers of an earlier run exist.",
+            next_step=f"Run `corotui practice down{flag}` to remove them, "
+            f"or `corotui practice up{flag}` to create the cluster again.",
         )
     return record
 
 
 def status(name: str = DEFAULT_NAME) -> PracticeStatus | None:
-    """What a practice cluster is and does now, None if there is none of that name."""
+    """Return the current status of a practice cluster, or None if it does not exist."""
     record = instances.load(validate_name(name))
     if record is None:
         return None
@@ -258,8 +263,8 @@ def status(name: str = DEFAULT_NAME) -> PracticeStatus | None:
     else:
         state = PracticeState.UP if all(node.running for node in nodes) else PracticeState.PARTLY
     drill = record.drill
-    told = tuple(item for item in record.faults if drill is None or item != drill.fault)
-    return PracticeStatus(record.to_practice(), state, tuple(nodes), told, drill.began if drill else None)
+    visible_faults = tuple(item for item in record.faults if drill is None or item != drill.fault)
+    return PracticeStatus(record.to_practice(), state, tuple(nodes), visible_faults, drill.began if drill else None)
 
 
 def _is_up(record: InstanceRecord) -> bool:
@@ -271,43 +276,45 @@ def _is_up(record: InstanceRecord) -> bool:
 
 
 def _check_same(record: InstanceRecord, shape: Shape, directory: Path | None) -> None:
-    """Raises RefusedError if the cluster is not whole, or differs in more than nodes that it lacks."""
+    """Raise RefusedError if a node is powered off, or if the request differs by more than additional nodes."""
     grown = replace(record.shape, nodes=max(shape.nodes, record.shape.nodes), release=shape.release)
-    asked = itertools.cycle(shape.release.split(",") if shape.release and shape.nodes <= len(record.nodes) else [])
-    other_release = any(node.release != release for node, release in zip(record.nodes, asked, strict=False))
+    requested = itertools.cycle(shape.release.split(",") if shape.release and shape.nodes <= len(record.nodes) else [])
+    other_release = any(node.release != release for node, release in zip(record.nodes, requested, strict=False))
     if grown != shape or other_release or (directory is not None and str(directory.absolute()) != record.directory):
         raise RefusedError(
-            f"The practice cluster {record.name} is up with {record.shape.describe()} in {record.directory}.",
-            next_step=f"Take it down first (`corotui practice down{name_flag(record.name)}`), or use another --name.",
+            f"The practice cluster {record.name} is already running with different settings: "
+            f"{record.shape.describe()}, directory {record.directory}.",
+            next_step=f"Remove it with `corotui practice down{name_flag(record.name)}`, or use another --name.",
         )
     off = [node.name for node in record.machines if not nspawn.is_running(record, node.name)]
     if off:
         raise RefusedError(
-            f"The practice cluster {record.name} is up, but {', '.join(off)} is off.",
-            next_step=f"`corotui practice heal{name_flag(record.name)}` boots it again.",
+            f"The practice cluster {record.name} is running, but these nodes are powered off: {', '.join(off)}.",
+            next_step=f"Run `corotui practice heal{name_flag(record.name)}` to boot them.",
         )
 
 
 def _allocate(name: str, shape: Shape, images: Sequence[tuple[str, Path]], directory: Path | None) -> InstanceRecord:
-    """Chooses networks and names and writes the record. Nothing is created before that.
+    """Choose the networks and names of a new cluster, and save its record before anything is created.
 
-    `images` are release and image of each machine.
+    `images` has the release and the image of each machine.
     """
     with instances.lock("instances"):
-        others = instances.readable_records()  # the network of any other one that runs is seen, too
+        # A running cluster with an unreadable record is still detected, by its routes.
+        others = instances.readable_records()
         slot = network.free_slot((other.slot for other in others), first=0 if name == DEFAULT_NAME else 1)
         home = instances.instance(name)
         names = [f"node{number}" for number in range(1, shape.nodes + 1)] + [QNETD] * shape.qnetd
         machines, resources = allocate_machines(name, slot, shape, names, images)
-        at = (directory or home / "cluster").absolute()
+        cluster_directory = (directory or home / "cluster").absolute()
         record = InstanceRecord(
             name=name,
             slot=slot,
             shape=shape,
             boot=instances.boot_id(),
-            directory=str(at),
+            directory=str(cluster_directory),
             given=directory is not None,
-            key=str(at / _KEY),
+            key=str(cluster_directory / _KEY),
             bridges=tuple(network.bridge(slot, link) for link in range(shape.links)),
             table=network.table(slot),
             tmpfs=str(home / "memory"),
@@ -324,12 +331,12 @@ def _allocate(name: str, shape: Shape, images: Sequence[tuple[str, Path]], direc
 
 
 def _bring_up(record: InstanceRecord, report: EventSink) -> InstanceRecord:
-    report(Note(text=f"Bringing up {record.shape.describe()}."))
+    report(Note(text=f"Starting {record.shape.describe()}."))
     _raise_limits()
     network.create_network(record)
     nspawn.mount_memory(record)
     with tempfile.TemporaryDirectory(dir=record.tmpfs) as folder:
-        write(record, *image.key_pairs([f"{record.name} practice"], Path(folder)))
+        write_cluster_directory(record, *image.key_pairs([f"{record.name} practice"], Path(folder)))
     if record.shape.pacemaker:
         record = pacemaker.start_fence_device(record)
     record = replace(_boot(record, record.machines), complete=True)
@@ -338,7 +345,7 @@ def _bring_up(record: InstanceRecord, report: EventSink) -> InstanceRecord:
 
 
 def _boot(record: InstanceRecord, machines: Sequence[PracticeNode]) -> InstanceRecord:
-    """Sets machines up and boots them. Their host keys are known in the cluster directory."""
+    """Set up and boot machines, and add their host keys to known_hosts in the cluster directory."""
     names = [machine.name for machine in machines]
     nspawn.mount_roots(record, names)
     with tempfile.TemporaryDirectory(dir=record.tmpfs) as folder:
@@ -356,20 +363,20 @@ def _boot(record: InstanceRecord, machines: Sequence[PracticeNode]) -> InstanceR
     return record
 
 
-def _raise_limits(more: int = 0) -> None:
-    """Raises the settings of the kernel to what all practice clusters need, and `more` nodes."""
+def _raise_limits(extra_nodes: int = 0) -> None:
+    """Raise the kernel settings as needed for all practice clusters plus `extra_nodes`."""
     with instances.lock("instances"):
-        network.raise_limits(more + sum(record.shape.machines for record in instances.readable_records()))
+        network.raise_limits(extra_nodes + sum(record.shape.machines for record in instances.readable_records()))
 
 
 def _take_down(record: InstanceRecord) -> None:
-    """Removes all that exists of the cluster, in the order in which it can be removed. The record goes last."""
+    """Remove all resources of the cluster in dependency order, and the record last."""
     if record.boot == instances.boot_id():
-        processes.kill_all((), record.processes, "")  # the process of the fence device is in no control group
+        processes.kill_all((), record.processes, "")  # the fence device process is not in any node's control group
         nspawn.stop(record, [node.name for node in record.machines])
         nspawn.unmount(record)
         network.remove_network(record)
-    remove(record)
+    remove_cluster_directory(record)
     with instances.lock("instances"):
         home = instances.instance(record.name)
         instances.record_path(record.name).unlink(missing_ok=True)
@@ -379,13 +386,13 @@ def _take_down(record: InstanceRecord) -> None:
 
 
 def nsenter_command(cluster: InstanceRecord, node: str, argv: Sequence[str]) -> list[str]:
-    """The argument list that runs `argv` in the node's namespaces. Raises RefusedError if the node is off."""
+    """Return the command that runs `argv` in the node's namespaces. Raises RefusedError if the node is off."""
     cluster.to_practice().node(node)
     init = processes.init_pid(cluster.resources_of(node).cgroups)
     if init is None:
         raise RefusedError(
-            f"{node} of the practice cluster {cluster.name} is off.",
-            next_step=f"`corotui practice heal{name_flag(cluster.name)}` turns it on again if a fault turned it off.",
+            f"{node} of the practice cluster {cluster.name} is powered off.",
+            next_step=f"Run `corotui practice heal{name_flag(cluster.name)}` to boot it.",
         )
     return ["nsenter", "-t", str(init), "-m", "-u", "-i", "-n", "-p", "-C", "--", *argv]
 
@@ -399,9 +406,9 @@ def run_in_node(
     timeout: float = 60.0,
     variables: Mapping[str, str] = MappingProxyType({}),
 ) -> subprocess.CompletedProcess[bytes]:
-    """Runs a program in a node, with more variables in its environment, and returns its output.
+    """Run a program on a node with additional environment variables, and return the result.
 
-    No exit code is an error. `timeout` is in seconds.
+    A nonzero exit code does not raise an error. `timeout` is in seconds.
     """
     environment = {**node_environment(), **variables}
     words = nsenter_command(cluster, node, argv)
@@ -411,14 +418,14 @@ def run_in_node(
 def execute(
     name: str, node: str, argv: Sequence[str], *, stdin: str | bytes = b"", timeout: float = 60.0
 ) -> subprocess.CompletedProcess[bytes]:
-    """Does what `run_in_node` does, for the practice cluster of that name."""
+    """Call `run_in_node` for the practice cluster with this name."""
     return run_in_node(load_running(name), node, argv, stdin=stdin, timeout=timeout)
 
 
 def attached(name: str, node: str, argv: Sequence[str]) -> int:
-    """Runs a program in a node on this process's stdin, stdout and stderr.
+    """Run a program on a node, attached to this process's stdin, stdout and stderr.
 
-    Returns its exit code, or 128+N if signal N ended it.
+    Return its exit code, or 128+N if it was killed by signal N.
     """
     record = load_running(name)
     returned = subprocess.run(nsenter_command(record, node, argv), env=node_environment(), check=False).returncode
@@ -426,7 +433,7 @@ def attached(name: str, node: str, argv: Sequence[str]) -> int:
 
 
 def node_environment() -> dict[str, str]:
-    """The environment of a program that runs in a node."""
+    """Return the environment for programs that run on a node."""
     return {
         "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         "HOME": "/root",
@@ -438,12 +445,14 @@ def node_environment() -> dict[str, str]:
 def allocate_machines(
     cluster: str, slot: int, shape: Shape, names: list[str], images: Sequence[tuple[str, Path]], *, first: int = 1
 ) -> tuple[list[PracticeNode], list[NodeResources]]:
-    """Returns machines and what they will occupy.
+    """Return new machines and the host resources that they will use.
 
-    `images`: release and image of each. `first`: the last part of the addresses of the first one.
+    `images` has the release and the image of each machine. `first` is the last address octet of the first machine.
     """
-    home, hierarchies = instances.instance(cluster), processes.cgroup_hierarchies()
-    machines, resources = [], []
+    home = instances.instance(cluster)
+    hierarchies = processes.cgroup_hierarchies()
+    machines = []
+    resources = []
     for number, (name, (release, root)) in enumerate(zip(names, images, strict=True), first):
         full_name = f"corotui-{cluster}-{name}"
         addresses = tuple(address(slot, link, number) for link in range(shape.links))

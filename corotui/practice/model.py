@@ -1,4 +1,4 @@
-"""Types of practice clusters: the shape that is asked for, and the cluster that runs."""
+"""Types that describe a requested practice cluster (its shape) and a running one."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from corotui.cluster.phrasing import format_count
 from corotui.errors import UsageError
 
 MAX_NODES = 48
-MAX_LINKS = 8  # knet's own limit
+MAX_LINKS = 8  # the limit of knet
 DEFAULT_NAME = "practice"
 DEFAULT_USER = "ec2-user"
 QNETD = "qnetd"  # name of the machine that runs corosync-qnetd
@@ -20,65 +20,74 @@ _USER = re.compile(r"[a-z_][a-z0-9_-]{0,30}")
 
 
 def validate_name(name: str) -> str:
-    """Returns the name. Raises UsageError if it cannot be part of namespace and machine names."""
+    """Return the name. Raises UsageError if it cannot be used in namespace and machine names."""
     if not _NAME.fullmatch(name):
         raise UsageError(
-            f"{name!r} cannot name a practice cluster: a letter, then at most 19 of a-z, 0-9 and '-'.",
+            f"Invalid practice cluster name {name!r}. "
+            "Use at most 20 lowercase letters, digits and hyphens, starting with a letter.",
             changed="",
         )
     return name
 
 
 def name_flag(name: str) -> str:
-    """What a command of `corotui practice` needs after its verb to mean this practice cluster: "" or " --name db"."""
+    """Return the option that selects this cluster in a `corotui practice` command: "" or " --name db"."""
     return "" if name == DEFAULT_NAME else f" --name {name}"
 
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """The practice cluster that `up` is asked for."""
+    """The requested size and setup of a practice cluster."""
 
     nodes: int = 3
-    """Number of nodes."""
     links: int = 1
-    """Number of networks that connect them."""
+    """The number of networks between the nodes."""
     installed: bool = False
-    """Whether the image holds corosync's package; otherwise the nodes are bare."""
+    """Whether corosync is preinstalled on the nodes."""
     user: str = DEFAULT_USER
-    """User that logs in over ssh."""
+    """The SSH login user."""
     password_sudo: bool = False
-    """Whether sudo asks that user for a password."""
+    """Whether sudo requires a password."""
     qnetd: bool = False
-    """Whether one more machine runs corosync-qnetd."""
+    """Whether an additional machine runs corosync-qnetd."""
     release: str = ""
-    """Releases that the nodes get in turn, separated by commas; "" for the default, or for that of the node before."""
+    """Comma-separated OS releases, assigned to the nodes in turn.
+
+    If empty, a new cluster uses the default release and an added node uses the release of the last node.
+    """
     pacemaker: bool = False
-    """Whether Pacemaker runs on the ring, with two resources and a fence device."""
+    """Whether the cluster runs Pacemaker, with two resources and a fence device."""
 
     def validated(self) -> Shape:
-        """Returns itself. Raises UsageError if it cannot be built."""
+        """Return self. Raises UsageError if the shape is invalid."""
         if not 1 <= self.nodes <= MAX_NODES:
-            raise UsageError(f"--nodes takes 1 to {MAX_NODES}, not {self.nodes}.", changed="")
+            raise UsageError(f"--nodes must be between 1 and {MAX_NODES}, not {self.nodes}.", changed="")
         if not 1 <= self.links <= MAX_LINKS:
-            raise UsageError(f"--links takes 1 to {MAX_LINKS}, not {self.links}.", changed="")
+            raise UsageError(f"--links must be between 1 and {MAX_LINKS}, not {self.links}.", changed="")
         if not _USER.fullmatch(self.user):
-            raise UsageError(f"{self.user!r} cannot name a user.", changed="")
+            raise UsageError(f"Invalid user name {self.user!r}.", changed="")
         if self.user == "root" and self.password_sudo:
-            raise UsageError("root needs no sudo: leave out --password-sudo or take another --user.", changed="")
+            raise UsageError("--password-sudo cannot be used with --user root, which does not use sudo.", changed="")
         return self
 
     def describe(self) -> str:
-        """The shape in words, such as "3 bare nodes, 1 link, user ec2-user"."""
-        kind = "Pacemaker" if self.pacemaker else "installed" if self.installed else "bare"
-        nodes = f"{format_count(self.nodes, f'{kind} node')}{self.release and f' of {self.release}'}"
-        links = f"{format_count(self.links, 'link')}"
+        """Return a description such as "3 bare nodes, 1 link, user ec2-user"."""
+        if self.pacemaker:
+            nodes = format_count(self.nodes, "Pacemaker node")
+        elif self.installed:
+            nodes = f"{format_count(self.nodes, 'node')} with corosync"
+        else:
+            nodes = format_count(self.nodes, "bare node")
+        if self.release:
+            nodes += f" ({self.release})"
+        links = format_count(self.links, "link")
         sudo = ", sudo with a password" if self.password_sudo else ""
         qnetd = ", a qnetd host" if self.qnetd else ""
         return f"{nodes}, {links}, user {self.user}{sudo}{qnetd}"
 
     @property
     def machines(self) -> int:
-        """Number of machines: the nodes, and the qnetd host if there is one."""
+        """The number of nodes, plus one if there is a qnetd host."""
         return self.nodes + self.qnetd
 
 
@@ -87,22 +96,21 @@ class PracticeNode:
     """A node of a practice cluster."""
 
     name: str
-    """Name of the node."""
     addresses: tuple[str, ...]
-    """IPv4 addresses, one a link."""
+    """One IPv4 address per link."""
     user: str
-    """User that logs in over ssh."""
+    """The SSH login user."""
     release: str = ""
-    """Release of Debian that it runs; "" where the record does not say."""
+    """The node's Debian release, or "" if it was not recorded."""
 
     @property
     def host(self) -> str:
-        """The address that ssh connects to: the one on link 0."""
+        """The SSH address, which is the address on link 0."""
         return self.addresses[0]
 
     @property
     def number(self) -> int:
-        """The last part of its addresses, which stays the same while the cluster grows."""
+        """The last octet of the node's addresses. It does not change when nodes are added."""
         return int(self.host.rpartition(".")[2])
 
     def to_json(self) -> dict[str, object]:
@@ -117,34 +125,31 @@ class PracticeNode:
 
 @dataclass(frozen=True, slots=True)
 class PracticeCluster:
-    """A practice cluster that runs."""
+    """A running practice cluster."""
 
     name: str
-    """Name of the practice cluster."""
     directory: Path
-    """Its cluster directory."""
+    """The cluster directory."""
     nodes: tuple[PracticeNode, ...]
-    """Its nodes."""
     shape: Shape
-    """What `up` was asked for."""
     key: Path
-    """The private key that logs in to the nodes."""
+    """The private SSH key for the nodes."""
     password: str = ""
-    """Password of the user with `password_sudo`, else "". It stands in no repr."""
+    """The user's password if `password_sudo` is set, otherwise "". It is omitted from the repr."""
     qnetd: PracticeNode | None = None
-    """The machine that runs corosync-qnetd, if there is one. It is no node of the ring."""
+    """The corosync-qnetd host, if any. It is not a cluster member."""
 
     def __repr__(self) -> str:
         return f"PracticeCluster(name={self.name!r}, directory={str(self.directory)!r}, nodes={len(self.nodes)})"
 
     def node(self, name: str) -> PracticeNode:
-        """The node or qnetd host of that name. Raises UsageError if there is none."""
+        """Return the node or qnetd host with this name. Raises UsageError if there is none."""
         machines = (*self.nodes, self.qnetd) if self.qnetd else self.nodes
         for node in machines:
             if node.name == name:
                 return node
         known = ", ".join(node.name for node in machines)
-        raise UsageError(f"{self.name} has no node {name!r}; it has {known}.", changed="")
+        raise UsageError(f"The practice cluster {self.name} has no node {name!r}. Its nodes are {known}.", changed="")
 
     def to_json(self) -> dict[str, object]:
         out: dict[str, object] = {

@@ -1,9 +1,9 @@
-"""The network of a practice cluster: bridges, namespaces, veth pairs, and the way out through this machine.
+"""Create and remove the network of a practice cluster: bridges, namespaces, veth pairs and NAT through the host.
 
-Nodes reach the package archive through this machine, so `ip_forward` is raised and restored afterwards. Where this
-machine's own firewall (Docker's, ufw's) drops forwarded packets, a rule lets those of the cluster's bridges pass. The
-rule carries a comment with the cluster's slot, by which it is found again. Each booted system uses some of root's
-inotify instances; the default of 128 is enough for about twelve nodes.
+Nodes reach the package archive through the host, so `ip_forward` is enabled and later restored. If the host's firewall
+(Docker or ufw, for example) drops forwarded packets, rules are added to accept traffic on the cluster's bridges. These
+rules are identified by a comment that contains the cluster's slot. The inotify limit is also raised: each node uses
+some of root's inotify instances, and the default of 128 is enough for only about twelve nodes.
 """
 
 from __future__ import annotations
@@ -26,13 +26,14 @@ _FAMILIES = ("ip", "inet")
 
 
 def allow_forwarding(bridges: str, comment: str) -> None:
-    """Accepts packets that pass the bridges. `bridges` is an interface pattern such as `cptb0l*`."""
+    """Accept forwarded packets on the bridges. `bridges` is an interface pattern such as `cptb0l*`."""
     rules = []
     for chain in _chains():
         if chain.get("policy") == "drop":
             path = f"{chain['family']} {chain['table']} {chain['name']}"
             rules += [
-                f'insert rule {path} {way} "{bridges}" accept comment "{comment}"\n' for way in ("iifname", "oifname")
+                f'insert rule {path} {direction} "{bridges}" accept comment "{comment}"\n'
+                for direction in ("iifname", "oifname")
             ]
     if rules:
         run(["nft", "-f", "-"], stdin="".join(rules))
@@ -42,20 +43,21 @@ def remove_forwarding(comment: str) -> None:
     """Removes the rules with this comment."""
     for chain in _chains():
         arguments = ["list", "chain", chain["family"], chain["table"], chain["name"]]
-        for rule in _listed("rule", arguments, may_be_gone=True):  # with another practice cluster that goes down now
+        # The chain may disappear if another practice cluster is being removed at the same time.
+        for rule in _list_nft("rule", arguments, may_be_gone=True):
             if rule.get("comment") == comment:
-                where = [chain["family"], chain["table"], chain["name"]]
-                run(["nft", "delete", "rule", *where, "handle", rule["handle"]])
+                chain_path = [chain["family"], chain["table"], chain["name"]]
+                run(["nft", "delete", "rule", *chain_path, "handle", rule["handle"]])
 
 
 def _chains() -> Iterator[dict[str, str]]:
-    for chain in _listed("chain", ["list", "chains"]):
+    for chain in _list_nft("chain", ["list", "chains"]):
         if chain.get("hook") == "forward" and chain["family"] in _FAMILIES:
             yield chain
 
 
-def _listed(kind: str, arguments: list[str], *, may_be_gone: bool = False) -> list[dict[str, str]]:
-    """What nft lists of a kind ("chain", "rule"), with all values as text. `may_be_gone`: nothing of what is gone."""
+def _list_nft(kind: str, arguments: list[str], *, may_be_gone: bool = False) -> list[dict[str, str]]:
+    """Return the nft objects of a kind ("chain", "rule") with string values. `may_be_gone` turns errors into []."""
     result = run(["nft", "-j", *arguments], check=not may_be_gone)
     if result.returncode != 0:
         return []
@@ -70,84 +72,84 @@ _BRIDGES = "cptb"
 
 
 def subnet(slot: int, link: int) -> ipaddress.IPv4Network:
-    """The network of a link, a /24."""
+    """Return the /24 network of a link."""
     return ipaddress.IPv4Network(f"10.{_FIRST + link}.{slot}.0/{_PREFIX}")
 
 
 def address(slot: int, link: int, number: int) -> str:
-    """The address of node `number` (from 1) on a link; the gateway has .254 on link 0."""
+    """Return the address of node `number` (starting at 1) on a link."""
     return str(subnet(slot, link)[number])
 
 
 def gateway(slot: int) -> str:
-    """The address of this machine on link 0."""
+    """Return the host's address on link 0."""
     return str(subnet(slot, 0)[254])
 
 
 def bridge(slot: int, link: int) -> str:
-    """Name of the bridge of a link."""
+    """Return the name of the bridge for a link."""
     return f"{_BRIDGES}{slot}l{link}"
 
 
 def veth(slot: int, number: int, link: int) -> str:
-    """Name of the outer end of a node's link; at most 15 characters, the kernel's limit."""
+    """Return the name of the host end of a node's link. The kernel limits it to 15 characters."""
     return f"cptv{slot}n{number}l{link}"
 
 
 def table(slot: int) -> str:
-    """Name of the cluster's nft table, family ip."""
+    """Return the name of the cluster's nft table in the ip family."""
     return f"corotui_practice_{slot}"
 
 
 def free_slot(taken: Iterable[int], *, first: int) -> int:
-    """The lowest slot from `first` on that no cluster has and whose networks this machine does not use.
+    """Return the lowest slot, starting at `first`, that is not taken and whose networks the host does not use.
 
     Raises RefusedError if there is none.
     """
     used = set(taken)
     known = _local_networks()
     for slot in range(first, _SLOTS):
-        mine = [subnet(slot, link) for link in range(MAX_LINKS)]
-        if slot not in used and not any(ours.overlaps(theirs) for ours in mine for theirs in known):
+        subnets = [subnet(slot, link) for link in range(MAX_LINKS)]
+        if slot not in used and not any(ours.overlaps(theirs) for ours in subnets for theirs in known):
             return slot
-    raise RefusedError(f"No network 10.{_FIRST}.x.0/24 is free on this machine for another practice cluster.")
+    raise RefusedError(f"Cannot create another practice cluster, because no 10.{_FIRST}.x.0/24 network is free.")
 
 
 def refuse_existing(record: InstanceRecord) -> None:
-    """Raises RefusedError if an interface or namespace of the record exists already, since it is not ours."""
+    """Raise RefusedError if an interface or namespace in the record already exists. corotui does not own it."""
     interfaces = {path.name for path in Path("/sys/class/net").iterdir()}
     wanted = {*record.bridges, *(name for resources in record.things for name in resources.veths)}
     existing = sorted(wanted & interfaces)
     existing += [resources.namespace for resources in record.things if Path("/run/netns", resources.namespace).exists()]
     if existing:
         raise RefusedError(
-            f"{', '.join(existing)} exists on this machine and no record says that corotui made it.",
-            next_step="Remove it, or use another --name.",
+            f"These interfaces or namespaces already exist and belong to no practice cluster: {', '.join(existing)}.",
+            next_step="Remove them, or use another --name.",
         )
 
 
 def create_network(record: InstanceRecord) -> None:
-    """Creates the bridges and their rules, and connects all machines. The record must be on disk before."""
-    run(["ip", "-batch", "-"], stdin=_bridges(record))
+    """Create the bridges and nft rules, and connect all machines. The record must already be saved."""
+    run(["ip", "-batch", "-"], stdin=_bridge_commands(record))
     connect(record, record.machines)
     run(["nft", "-f", "-"], stdin=_rules(record))
     allow_forwarding(f"{_BRIDGES}{record.slot}l*", _comment(record))
 
 
 def connect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None:
-    """Gives each machine a namespace with a veth pair to each bridge."""
+    """Create a network namespace for each machine, with one veth pair per bridge."""
     for machine in machines:
         resources = record.resources_of(machine.name)
         run(["ip", "netns", "add", resources.namespace])
-        # A new namespace inherits this machine's setting. A real node would not forward.
-        still = ["sh", "-c", "echo 0 >/proc/sys/net/ipv4/ip_forward"]
-        run(["nsenter", f"--net=/run/netns/{resources.namespace}", "--", *still])
-        run(["ip", "-batch", "-"], stdin=_outside(record, machine, resources))
-        run(["ip", "-n", resources.namespace, "-batch", "-"], stdin=_inside(record, machine))
+        # A new namespace inherits the host's ip_forward setting, but a real node would not forward packets.
+        disable_forwarding = ["sh", "-c", "echo 0 >/proc/sys/net/ipv4/ip_forward"]
+        run(["nsenter", f"--net=/run/netns/{resources.namespace}", "--", *disable_forwarding])
+        run(["ip", "-batch", "-"], stdin=_host_side_commands(record, machine, resources))
+        run(["ip", "-n", resources.namespace, "-batch", "-"], stdin=_node_side_commands(record, machine))
 
 
 def remove_network(record: InstanceRecord) -> None:
-    """Removes what exists of the network."""
+    """Remove the parts of the cluster's network that exist."""
     disconnect(record, record.machines)
     _remove_interfaces(record.bridges)
     remove_forwarding(_comment(record))
@@ -158,7 +160,7 @@ def remove_network(record: InstanceRecord) -> None:
 
 
 def disconnect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None:
-    """Removes what exists of the machines' namespaces and veth pairs."""
+    """Remove the machines' namespaces and veth pairs, if they exist."""
     for machine in machines:
         resources = record.resources_of(machine.name)
         if Path("/run/netns", resources.namespace).exists():
@@ -167,16 +169,16 @@ def disconnect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None
 
 
 def switch_links(resources: NodeResources, state: Literal["up", "down"]) -> None:
-    """Switches those links of a machine that exist, outside of it.
+    """Set the host ends of a machine's links up or down, ignoring links that do not exist.
 
-    Its namespace outlives it: the kernel there would go on answering pings, and refuse connections.
+    The namespace outlives a stopped machine. With the links up, it would still answer pings and reject connections.
     """
     lines = [f"link set {veth} {state}\n" for veth in resources.veths]
     run(["ip", "-force", "-batch", "-"], stdin="".join(lines), check=False)
 
 
 def fault_table(record: InstanceRecord, fault: str, node: str) -> str:
-    """Name of the nft table that holds a fault's rules for a node's links."""
+    """Return the name of the nft table that holds a fault's rules for a node."""
     return f"{record.table}_{fault.replace('-', '_')}_{node}"
 
 
@@ -192,10 +194,10 @@ def _comment(record: InstanceRecord) -> str:
 def _remove_interfaces(names: Iterable[str]) -> None:
     for name in names:
         if Path("/sys/class/net", name).exists():
-            run(["ip", "link", "delete", name], check=False)  # it may go with its namespace meanwhile
+            run(["ip", "link", "delete", name], check=False)  # it may disappear together with its namespace
 
 
-def _bridges(record: InstanceRecord) -> str:
+def _bridge_commands(record: InstanceRecord) -> str:
     lines = []
     for link, name in enumerate(record.bridges):
         mac = f"02:c0:00:{record.slot:02x}:{link:02x}:fe"
@@ -205,7 +207,7 @@ def _bridges(record: InstanceRecord) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _outside(record: InstanceRecord, node: PracticeNode, resources: NodeResources) -> str:
+def _host_side_commands(record: InstanceRecord, node: PracticeNode, resources: NodeResources) -> str:
     lines = []
     for link, name in enumerate(resources.veths):
         mac = f"02:c0:00:{record.slot:02x}:{link:02x}:{node.number:02x}"
@@ -214,7 +216,7 @@ def _outside(record: InstanceRecord, node: PracticeNode, resources: NodeResource
     return "\n".join(lines) + "\n"
 
 
-def _inside(record: InstanceRecord, node: PracticeNode) -> str:
+def _node_side_commands(record: InstanceRecord, node: PracticeNode) -> str:
     lines = ["link set lo up"]
     for link, own in enumerate(node.addresses):
         lines.append(f"address add {own}/{_PREFIX} broadcast + dev eth{link}")
@@ -224,7 +226,7 @@ def _inside(record: InstanceRecord, node: PracticeNode) -> str:
 
 
 def _rules(record: InstanceRecord) -> str:
-    """nft rules: masquerading for link 0, and no way to the nodes of other practice clusters."""
+    """Return nft rules that masquerade link 0 and isolate the cluster from other practice clusters."""
     own = record.bridges[0]
     return (
         f"add table ip {record.table}\n"
@@ -241,7 +243,7 @@ def _local_networks() -> list[ipaddress.IPv4Network]:
     for route in json.loads(run(["ip", "-4", "-json", "route", "show", "table", "all"]).stdout or b"[]"):
         with suppress(ValueError):
             network = ipaddress.IPv4Network(route.get("dst", ""), strict=False)
-            if network.prefixlen >= 12:  # a wide route, such as a VPN's 10.0.0.0/8, leaves room beside it
+            if network.prefixlen >= 12:  # ignore broad routes, such as a VPN's 10.0.0.0/8
                 networks.append(network)
     return networks
 
@@ -253,39 +255,42 @@ _INSTANCES_PER_NODE = 12
 
 
 def raise_limits(nodes: int) -> None:
-    """Sets what `nodes` nodes need, all practice clusters together. Never lowers a value.
+    """Raise kernel settings for `nodes` nodes, the total of all practice clusters. Never lower a value.
 
-    The caller holds the lock "instances", as for `restore_limits`.
+    The caller must hold the "instances" lock. The same applies to `restore_limits`.
     """
-    _at_least(FORWARD, 1)
-    _at_least(INOTIFY, _SPARE_INSTANCES + nodes * _INSTANCES_PER_NODE)
+    _raise_setting(FORWARD, 1)
+    _raise_setting(INOTIFY, _SPARE_INSTANCES + nodes * _INSTANCES_PER_NODE)
 
 
 def restore_limits() -> None:
-    """Restores the old values, except those that somebody else has changed since. For when no cluster is left."""
-    for path, (was, set_to) in _noted().items():
+    """Restore the kernel settings after the last cluster is removed. Keep values that others have changed since."""
+    for path, (original, set_to) in _saved_settings().items():
         with suppress(OSError):
             if Path(path).read_text().strip() == str(set_to):
-                Path(path).write_text(f"{was}\n")
-    _note().unlink(missing_ok=True)
+                Path(path).write_text(f"{original}\n")
+    _settings_path().unlink(missing_ok=True)
 
 
-def _at_least(path: Path, value: int) -> None:
-    now = int(path.read_text())
-    if now >= value:
+def _raise_setting(path: Path, value: int) -> None:
+    current = int(path.read_text())
+    if current >= value:
         return
-    noted = _noted()
-    was = noted.get(str(path), (now, now))[0]
-    write_atomic(_note(), json.dumps({**noted, str(path): (was, value)}).encode(), mode=0o600)
+    saved = _saved_settings()
+    original = saved.get(str(path), (current, current))[0]
+    write_atomic(_settings_path(), json.dumps({**saved, str(path): (original, value)}).encode(), mode=0o600)
     path.write_text(f"{value}\n")
 
 
-def _noted() -> dict[str, tuple[int, int]]:
+def _saved_settings() -> dict[str, tuple[int, int]]:
     try:
-        return {path: (int(was), int(value)) for path, (was, value) in json.loads(_note().read_text()).items()}
+        return {
+            path: (int(original), int(value))
+            for path, (original, value) in json.loads(_settings_path().read_text()).items()
+        }
     except FileNotFoundError:
         return {}
 
 
-def _note() -> Path:
+def _settings_path() -> Path:
     return instances.root() / "kernel-settings.json"

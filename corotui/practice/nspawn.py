@@ -1,4 +1,4 @@
-"""Boots nodes in systemd-nspawn: mounts their root directories, starts and stops them, and waits for sshd."""
+"""Run nodes in systemd-nspawn: mount their root directories, start and stop them, and wait for sshd."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from corotui.practice.processes import GatedProcess, cgroup_pids, is_alive, join
 from corotui.practice.subprocesses import run
 
 _NSPAWN = Path("/run/systemd/nspawn")
-# Boots a node, and again when it ended with a reboot (133) or the fence device left the file "$1". Newer releases of
-# systemd run under the unified hierarchy of control groups only.
+# Boots a node, and boots it again after a reboot (exit code 133) or if the fence device has created the file "$1".
+# Recent systemd releases require the unified cgroup hierarchy.
 _SUPERVISE = """\
 reset=$1
 shift
@@ -28,19 +28,20 @@ until "$@"; do
     [ $? = 133 ] || rm "$reset" 2>&- || exit
 done
 """
-SSH_LIMIT = 60.0  # seconds; a node takes about 1 s, more on a busy machine
+SSH_LIMIT = 60.0  # seconds; a node boots in about 1 s, or longer on a busy machine
 
 
 def mount_memory(cluster: InstanceRecord) -> None:
-    """Mounts one tmpfs for what all nodes write."""
+    """Mount the tmpfs that holds the writable layers of all nodes."""
     Path(cluster.tmpfs).mkdir(mode=0o700, parents=True, exist_ok=True)
     run(["mount", "-t", "tmpfs", "-o", "mode=0700", "corotui-practice", cluster.tmpfs])
 
 
 def mount_roots(cluster: InstanceRecord, names: Iterable[str]) -> None:
-    """Mounts the root directory of each node: an overlay of its part of the tmpfs over the image."""
+    """Mount each node's root directory as an overlay of the node's tmpfs directory on its image."""
     for resources in map(cluster.resources_of, names):
-        upper, work = Path(cluster.tmpfs, resources.node, "upper"), Path(cluster.tmpfs, resources.node, "work")
+        upper = Path(cluster.tmpfs, resources.node, "upper")
+        work = Path(cluster.tmpfs, resources.node, "work")
         for folder in (upper, work, Path(resources.root)):
             folder.mkdir(parents=True)
         options = f"lowerdir={resources.image},upperdir={upper},workdir={work}"
@@ -54,7 +55,7 @@ def unmount(cluster: InstanceRecord) -> None:
 
 
 def remove_roots(cluster: InstanceRecord, names: Collection[str]) -> None:
-    """Removes what `mount_roots` created for nodes that do not run, and all that they wrote."""
+    """Unmount and delete the root directories of stopped nodes, including all data that they wrote."""
     _unmount_roots(cluster, names)
     for resources in map(cluster.resources_of, names):
         with suppress(FileNotFoundError):
@@ -64,24 +65,24 @@ def remove_roots(cluster: InstanceRecord, names: Collection[str]) -> None:
 
 
 def _unmount_roots(cluster: InstanceRecord, names: Iterable[str]) -> None:
-    """Removes the mounts of the root directories of nodes that do not run."""
+    """Unmount the root directories of stopped nodes."""
     all_resources = [cluster.resources_of(name) for name in names]
     for resources in all_resources:
         _remove_nspawn_leftovers(resources)
     _unmount_below([resources.root for resources in all_resources])
 
 
-def _unmount_below(ours: Iterable[str]) -> None:
+def _unmount_below(directories: Iterable[str]) -> None:
     """Removes all mounts at and below these directories."""
-    for path in filter(os.path.ismount, ours):
+    for path in filter(os.path.ismount, directories):
         run(["umount", "--recursive", path])
 
 
 def start(cluster: InstanceRecord, names: Iterable[str]) -> InstanceRecord:
-    """Boots nodes, which go on when this process ends. Each process is in the record before it does anything."""
+    """Boot nodes that outlive this process. Each node process is recorded before it is allowed to run."""
     for name in names:
         resources = cluster.resources_of(name)
-        if has_lost_supervisor(cluster, name):  # a second init in the same namespaces would fight the first
+        if has_lost_supervisor(cluster, name):  # a second init in the same namespaces would conflict with the first
             stop(cluster, [name])
             _remove_nspawn_leftovers(resources)
         network.switch_links(resources, "up")
@@ -94,7 +95,7 @@ def start(cluster: InstanceRecord, names: Iterable[str]) -> InstanceRecord:
 
 
 def stop(cluster: InstanceRecord, names: Iterable[str]) -> None:
-    """Ends nodes at once, as a power cut does. Their file systems are in memory, so nothing is lost."""
+    """Kill nodes immediately, as in a power failure. Their file systems stay in memory, so no data is lost."""
     for name in names:
         resources = cluster.resources_of(name)
         own = [process for process in cluster.processes if process.node == name]
@@ -104,19 +105,19 @@ def stop(cluster: InstanceRecord, names: Iterable[str]) -> None:
 
 
 def is_running(cluster: InstanceRecord, name: str) -> bool:
-    """Whether the node's machine runs, under the systemd-nspawn that was started for it."""
+    """True if the systemd-nspawn process that was started for the node is still running."""
     return any(process.node == name and is_alive(process) for process in cluster.processes)
 
 
 def has_lost_supervisor(cluster: InstanceRecord, name: str) -> bool:
-    """Whether the systemd-nspawn of a node has ended while the node's init, or a process below it, lives on."""
+    """True if the node's systemd-nspawn has exited but its init or another of its processes is still running."""
     return not is_running(cluster, name) and bool(cgroup_pids(cluster.resources_of(name).cgroups))
 
 
 def wait_for_ssh(cluster: InstanceRecord, names: Iterable[str], *, limit: float = SSH_LIMIT) -> None:
-    """Waits until sshd answers on all of them, at most `limit` seconds.
+    """Wait up to `limit` seconds until sshd responds on all the nodes.
 
-    Raises WorkError with the end of the console log if one does not answer.
+    Raises WorkError with the last lines of the console log if a node does not respond.
     """
     deadline = time.monotonic() + limit
     for name in names:
@@ -124,15 +125,15 @@ def wait_for_ssh(cluster: InstanceRecord, names: Iterable[str], *, limit: float 
         while not answers_ssh(host):
             ended = not is_running(cluster, name)
             if ended or time.monotonic() > deadline:
-                why = "ended while it booted" if ended else f"does not answer ssh after {limit:g} s"
+                problem = "exited while booting" if ended else f"did not respond to SSH within {limit:g} s"
                 raise WorkError(
-                    f"The practice node {name} {why}. {_console_tail(cluster.resources_of(name))}", changed=""
+                    f"The practice node {name} {problem}. {_console_tail(cluster.resources_of(name))}", changed=""
                 )
             time.sleep(0.02)
 
 
 def answers_ssh(host: str, *, limit: float = 1.0) -> bool:
-    """Whether an SSH server greets on port 22."""
+    """True if an SSH server sends its banner on port 22."""
     try:
         with socket.create_connection((host, 22), timeout=limit) as connection:
             return connection.recv(4) == b"SSH-"
@@ -143,7 +144,7 @@ def answers_ssh(host: str, *, limit: float = 1.0) -> bool:
 def _arguments(cluster: InstanceRecord, resources: NodeResources) -> list[str]:
     fence_device = pacemaker.device_folder(cluster)
     return [
-        "nsenter",  # with nspawn's own option the node's /sys would show this machine's interfaces
+        "nsenter",  # with nspawn's own namespace option, the node's /sys would show the host's interfaces
         f"--net=/run/netns/{resources.namespace}",
         "--",
         *("unshare", "--mount", "--propagation", "slave", "--"),
@@ -158,7 +159,7 @@ def _arguments(cluster: InstanceRecord, resources: NodeResources) -> list[str]:
         f"--machine={resources.machine}",
         f"--hostname={resources.node}",
         "--capability=all",
-        "--drop-capability=CAP_SYS_TIME",  # its clock is this machine's
+        "--drop-capability=CAP_SYS_TIME",  # the node shares the host's clock
         "--console=pipe",
         "--resolv-conf=off",
         "--link-journal=no",
@@ -172,8 +173,8 @@ def _remove_nspawn_leftovers(resources: NodeResources) -> None:
     with suppress(OSError):
         (_NSPAWN / "propagate" / resources.machine).rmdir()
     with suppress(OSError):
-        seen = Path(resources.root).stat()
-        (_NSPAWN / "locks" / f"inode-{seen.st_dev}:{seen.st_ino}").unlink()
+        root_stat = Path(resources.root).stat()
+        (_NSPAWN / "locks" / f"inode-{root_stat.st_dev}:{root_stat.st_ino}").unlink()
 
 
 def _console_tail(resources: NodeResources) -> str:
@@ -181,4 +182,4 @@ def _console_tail(resources: NodeResources) -> str:
         log = bounded_text(Path(resources.console).read_bytes()[-4000:]).strip()
     except OSError:
         return ""
-    return f"Its console ends with: {' / '.join(lines_of(log)[-5:])}" if log else ""
+    return f"The last lines of its console log are: {' / '.join(lines_of(log)[-5:])}" if log else ""

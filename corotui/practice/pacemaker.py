@@ -1,8 +1,8 @@
-"""Pacemaker on practice nodes: its first configuration, and a fence device that resets or switches off a node.
+"""Set up Pacemaker on practice nodes, with an initial configuration and a fence device.
 
-The fence device has two ends. Its agent on the nodes writes what Pacemaker asks for into a FIFO that all nodes share
-with this machine. A process on this machine reads it and ends the node's init, as a cut of the power does. It needs no
-network, as real devices have one of their own.
+The fence device has two parts. The agent on the nodes writes Pacemaker's requests to a FIFO that all nodes share with
+the host. A host process reads the FIFO and kills the node's init, which simulates a power cut. The device does not use
+the cluster network, just as real fence devices have a separate network.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from corotui.practice import instances
 from corotui.practice.instances import InstanceRecord, place_file
 from corotui.practice.processes import GatedProcess
 
-FENCE_DEVICE = "fence device"  # stands for a node's name in the record of processes
+FENCE_DEVICE = "fence device"  # used in place of a node name in the recorded processes
 DEVICE_IN_NODE = "/run/fence-device"
 
 _AGENT = f"""\
 #!/bin/sh
-# Fence agent of Pacemaker for practice nodes: options come as lines NAME=VALUE.
+# Pacemaker fence agent for practice nodes. Reads its options from stdin as NAME=VALUE lines.
 while IFS='=' read -r name value; do
     case $name in action) action=$value ;; nodename) node=$value ;; esac
 done
@@ -28,8 +28,8 @@ cd {DEVICE_IN_NODE} || exit 1
 case $action in
     metadata) cat <<'XML' ;;
 <?xml version="1.0"?>
-<resource-agent name="fence_practice" shortdesc="Power switch of practice nodes">
-  <longdesc>Resets a practice node, or switches it off.</longdesc>
+<resource-agent name="fence_practice" shortdesc="Power switch for practice nodes">
+  <longdesc>Resets or powers off a practice node.</longdesc>
   <parameters>
     <parameter name="action" required="0"><content type="string" default="reboot"/></parameter>
   </parameters>
@@ -54,7 +54,7 @@ XML
 esac
 """
 
-# The init of a node is process 1 in a namespace below this one, and in the network namespace of the node.
+# A node's init is the process that has PID 1 in a child PID namespace and is in the node's network namespace.
 _DEVICE = """\
 cd "$1" && exec 3<>requests || exit 1
 while read -r action node reply <&3; do
@@ -85,12 +85,13 @@ _RESOURCES = """\
 </resources>
 """
 
-# Debian's package of corosync runs a ring of one node on the loopback. Pacemaker waits for a real one. The resources
-# wait for its elected node: a fencer that reads of a device before nodes are known ignores that device for good. With
-# stickiness, which distributions set for new clusters, a resource stays where it is when a node comes or goes.
+# Debian's corosync package starts a single-node cluster on the loopback address, so wait for a real cluster before
+# starting Pacemaker. Add the resources only after a DC is elected, because the fencer permanently ignores a device that
+# is configured before the nodes are known. Stickiness, which distributions set for new clusters, keeps resources in
+# place when a node joins or leaves.
 _FIRST_START = """\
 [Unit]
-Description=Start Pacemaker, now and at boot, once a ring runs, with two resources and a fence device
+Description=Enable Pacemaker with two resources and a fence device when the cluster is quorate
 ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/pacemaker.service
 
 [Service]
@@ -107,7 +108,7 @@ _UNITS = "/etc/systemd/system"
 
 
 def set_up_pacemaker(root: Path) -> None:
-    """Writes what Pacemaker finds on a node when it starts first. The image has its packages."""
+    """Write the files that Pacemaker needs for its first start. The packages are already in the image."""
     place_file(root, "/usr/sbin/fence_practice", _AGENT.encode(), 0o755)
     place_file(root, "/usr/share/practice-resources.xml", _RESOURCES.encode())
     place_file(root, f"{_UNITS}/practice-pacemaker.service", _FIRST_START.encode())
@@ -118,12 +119,12 @@ def set_up_pacemaker(root: Path) -> None:
 
 
 def device_folder(cluster: InstanceRecord) -> Path:
-    """The folder with the FIFOs of the fence device, which this machine and the nodes share."""
+    """Return the directory of the fence device's FIFOs, which the host shares with the nodes."""
     return Path(cluster.tmpfs, "fence-device")
 
 
 def start_fence_device(cluster: InstanceRecord) -> InstanceRecord:
-    """Starts the process that switches nodes off, which goes on when this one ends."""
+    """Start the host process that powers off nodes. It outlives this process."""
     folder = device_folder(cluster)
     folder.mkdir()
     os.mkfifo(folder / "requests", 0o600)

@@ -1,4 +1,4 @@
-"""Starts, finds and ends the processes of a node. They are found by control group and namespace, never by name."""
+"""Start, find and kill node processes. Processes are identified by control group and namespace, never by name."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from pathlib import Path
 from corotui.errors import WorkError
 from corotui.practice.instances import NodeProcess
 
-# The program starts only when a line comes through the pipe. If this process dies first, it ends without an effect.
+# The program starts only after a line arrives on the pipe. If this process dies first, the shell exits without it.
 _GATE = 'read -r go || exit 1; exec "$@" </dev/null'
 
-_WRITABLE = {"SYSTEMD_NSPAWN_API_VFS_WRITABLE": "network"}  # a node's own net.* settings, as on a machine
+# Let each node change its own net.* sysctls, as a real machine can.
+_WRITABLE = {"SYSTEMD_NSPAWN_API_VFS_WRITABLE": "network"}
 
 
 class GatedProcess:
-    """A process in a session of its own that waits for `release()` before it becomes the program."""
+    """A process in a new session that waits for `release()` before it executes the program."""
 
     def __init__(self, node: str, arguments: Sequence[str], log: Path) -> None:
         environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", **_WRITABLE}
@@ -33,7 +34,7 @@ class GatedProcess:
                 stderr=output,
                 start_new_session=True,
             )
-        process.returncode = 0  # it goes on when this process ends, and nobody here waits for it
+        process.returncode = 0  # the process outlives this one and is never waited for
         assert process.stdin
         self._gate = process.stdin
         self.process = NodeProcess(node, process.pid, start_time(process.pid) or 0)
@@ -45,22 +46,23 @@ class GatedProcess:
 
 
 def start_time(pid: int) -> int | None:
-    """Start time of a process in clock ticks since boot; None if it does not exist or has ended."""
+    """Return the start time of a process in clock ticks since boot, or None if it does not exist or has exited."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_bytes()
     except OSError:
         return None
-    fields = stat.rpartition(b")")[2].split()  # from the third field on, see proc(5): the state; the start time is 22nd
+    # `fields` starts at field 3 of proc(5), the state. The start time is field 22.
+    fields = stat.rpartition(b")")[2].split()
     return None if fields[0] in (b"Z", b"X") else int(fields[19])
 
 
 def is_alive(process: NodeProcess) -> bool:
-    """Whether this process still runs. A later process with the same pid does not count."""
+    """True if the process is still running. A later process that reuses the PID does not count."""
     return start_time(process.pid) == process.start
 
 
 def cgroup_hierarchies() -> tuple[Path, ...]:
-    """Mount points of control groups: the unified hierarchy, and systemd's own if there is one."""
+    """Return the mount points of the unified cgroup hierarchy and, if present, the named systemd hierarchy."""
     found = []
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
         before, _, after = line.partition(" - ")
@@ -71,14 +73,14 @@ def cgroup_hierarchies() -> tuple[Path, ...]:
 
 
 def join_cgroups(cgroups: Iterable[str], pid: int) -> None:
-    """Creates the control groups and moves a process into them. Processes that it starts later belong to them too."""
+    """Create the control groups and move a process into them. Its future children inherit the groups."""
     for cgroup in cgroups:
         Path(cgroup).mkdir(exist_ok=True)
         (Path(cgroup) / "cgroup.procs").write_text(f"{pid}\n")
 
 
 def cgroup_pids(cgroups: Iterable[str]) -> set[int]:
-    """Pids of all processes in the control groups and below."""
+    """Return the PIDs of all processes in the control groups and their subgroups."""
     pids: set[int] = set()
     for cgroup in cgroups:
         for file in _below(Path(cgroup), "cgroup.procs"):
@@ -88,7 +90,7 @@ def cgroup_pids(cgroups: Iterable[str]) -> set[int]:
 
 
 def init_pid(cgroups: Iterable[str]) -> int | None:
-    """The pid of the init process in the control groups, as this machine sees it; None if there is none."""
+    """Return the host PID of the init process in the control groups, or None."""
     for pid in sorted(cgroup_pids(cgroups)):
         with suppress(OSError):
             for line in Path(f"/proc/{pid}/status").read_text().splitlines():
@@ -98,7 +100,7 @@ def init_pid(cgroups: Iterable[str]) -> int | None:
 
 
 def pids_in_namespace(netns: str) -> set[int]:
-    """Pids of all processes in the named network namespace."""
+    """Return the PIDs of all processes in the named network namespace."""
     try:
         wanted = Path("/run/netns", netns).stat()
     except OSError:
@@ -107,16 +109,16 @@ def pids_in_namespace(netns: str) -> set[int]:
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             with suppress(OSError):
-                seen = (entry / "ns/net").stat()
-                if (seen.st_dev, seen.st_ino) == (wanted.st_dev, wanted.st_ino):
+                namespace = (entry / "ns/net").stat()
+                if (namespace.st_dev, namespace.st_ino) == (wanted.st_dev, wanted.st_ino):
                     pids.add(int(entry.name))
     return pids
 
 
 def kill_all(cgroups: Sequence[str], processes: Iterable[NodeProcess], netns: str, *, limit: float = 10.0) -> None:
-    """Ends all that runs in a node at once, as a power cut does, and waits until it is gone.
+    """Kill all processes of a node, as in a power failure, and wait until they have exited.
 
-    Raises WorkError if something still runs after `limit` seconds.
+    Raises WorkError if a process is still running after `limit` seconds.
     """
     recorded = list(processes)
     deadline = time.monotonic() + limit
@@ -124,22 +126,22 @@ def kill_all(cgroups: Sequence[str], processes: Iterable[NodeProcess], netns: st
         for cgroup in cgroups:
             with suppress(OSError):
                 (Path(cgroup) / "cgroup.kill").write_text("1")
-        left = cgroup_pids(cgroups) | pids_in_namespace(netns) | {item.pid for item in recorded if is_alive(item)}
-        for pid in left:
+        remaining = cgroup_pids(cgroups) | pids_in_namespace(netns) | {item.pid for item in recorded if is_alive(item)}
+        for pid in remaining:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         for item in recorded:
             with suppress(ChildProcessError):
                 os.waitpid(item.pid, os.WNOHANG)
-        if not {pid for pid in left if start_time(pid) is not None}:
+        if not {pid for pid in remaining if start_time(pid) is not None}:
             return
         if time.monotonic() > deadline:
-            raise WorkError(f"Processes {sorted(left)} of a practice node did not end.", changed="")
+            raise WorkError(f"Could not kill the processes {sorted(remaining)} of a practice node.", changed="")
         time.sleep(0.01)
 
 
 def remove_cgroups(cgroups: Iterable[str], *, limit: float = 5.0) -> None:
-    """Removes empty control groups, deepest first. They stay busy for a moment after their processes have ended."""
+    """Remove empty control groups, deepest first. Retry, because a group stays busy briefly after it empties."""
     deadline = time.monotonic() + limit
     for cgroup in cgroups:
         while Path(cgroup).is_dir():
@@ -147,7 +149,7 @@ def remove_cgroups(cgroups: Iterable[str], *, limit: float = 5.0) -> None:
                 with suppress(OSError):
                     folder.rmdir()
             if time.monotonic() > deadline:
-                raise WorkError(f"The control group {cgroup} stays busy.", changed="")
+                raise WorkError(f"Could not remove the control group {cgroup}, because it is still busy.", changed="")
             if Path(cgroup).is_dir():
                 time.sleep(0.01)
 

@@ -1,4 +1,4 @@
-"""Runs programs of this machine with a time limit; a failure becomes an error in words."""
+"""Run local programs with a timeout, and convert failures to WorkError."""
 
 from __future__ import annotations
 
@@ -24,35 +24,36 @@ def run(
     check: bool = True,
     environment: dict[str, str] | None = None,
 ) -> subprocess.CompletedProcess[bytes]:
-    """Runs a program to its end and returns its output. `timeout` is in seconds.
+    """Run a program to completion and return the result. `timeout` is in seconds.
 
-    Raises WorkError if the program is missing, takes too long or, with `check`, does not return 0.
+    Raises WorkError if the program is missing or times out, or if `check` is set and the exit code is not 0.
     """
     environ = {**(os.environ if environment is None else environment)}
     environ["PATH"] = search_path(environ.get("PATH", ""))
     data = stdin.encode() if isinstance(stdin, str) else stdin
-    words = redact(command(*arguments))
+    command_line = redact(command(*arguments))
     try:
         result = subprocess.run(arguments, input=data, capture_output=True, timeout=timeout, env=environ, check=False)
     except FileNotFoundError as error:
-        raise WorkError(f"`{arguments[0]}` is not on this machine.", changed="") from error
+        raise WorkError(f"The program `{arguments[0]}` was not found on this machine.", changed="") from error
     except subprocess.TimeoutExpired as error:
-        raise WorkError(f"`{words}` did not end within {timeout:g} s.", changed="") from error
+        raise WorkError(f"`{command_line}` timed out after {timeout:g} s.", changed="") from error
     if check and result.returncode != 0:
         last = redact(bounded_text(result.stderr or result.stdout)).strip()[-600:]
-        raise WorkError(f"`{words}` returned {result.returncode}: {last}", changed="")
+        raise WorkError(f"`{command_line}` failed with exit code {result.returncode}: {last}", changed="")
     return result
 
 
 def run_streaming(
     arguments: Sequence[str], on_line: Callable[[str, float], None], *, environment: dict[str, str]
 ) -> None:
-    """Runs a long program. Every 10 s `on_line` gets the last line of its output and the seconds since its start.
+    """Run a long program, calling `on_line` at most every 10 s with the latest output line and the elapsed seconds.
 
-    Raises WorkError if it does not return 0.
+    Raises WorkError if the exit code is not 0.
     """
     environ = {**environment, "PATH": search_path(environment.get("PATH", ""))}
-    started, reported_at = time.monotonic(), 0.0
+    started = time.monotonic()
+    reported_at = 0.0
     last: deque[str] = deque(maxlen=5)
     with subprocess.Popen(
         arguments, env=environ, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
@@ -70,20 +71,21 @@ def run_streaming(
             raise
     if process.returncode != 0:
         raise WorkError(
-            f"`{redact(command(*arguments))}` returned {process.returncode}: {' / '.join(last)}", changed=""
+            f"`{redact(command(*arguments))}` failed with exit code {process.returncode}: {' / '.join(last)}",
+            changed="",
         )
 
 
 def search_path(path: str) -> str:
-    """PATH with the directories of root's programs, which the PATH of a plain user lacks."""
-    words = [*path.split(":"), "/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin", "/bin"]
-    return ":".join(dict.fromkeys(word for word in words if word))
+    """Return `path` extended with the system directories, such as /sbin, that an ordinary user's PATH may lack."""
+    directories = [*path.split(":"), "/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin", "/bin"]
+    return ":".join(dict.fromkeys(directory for directory in directories if directory))
 
 
 def die_with_parent(arguments: Sequence[str]) -> list[str]:
-    """The argument list that runs a program in namespaces of its own, and ends it when this process ends.
+    """Return a command that runs a program in private namespaces and kills it when this process exits.
 
-    All that it mounts or starts goes with it, also after a kill -9 of this process.
+    The program's mounts and child processes are removed with it, even if this process is killed with SIGKILL.
     """
     private = ["unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc"]
     return ["setpriv", "--pdeathsig", "KILL", *private, "--", *arguments]

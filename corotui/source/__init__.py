@@ -1,1 +1,1 @@
-"""From release archives to packages on every node."""
+"""Build corosync from release archives and install the packages on the nodes."""

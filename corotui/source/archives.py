@@ -1,7 +1,7 @@
-"""Release archives: fetched onto this machine or the build node, and known by their sha256.
+"""Download release archives to this machine or to the build node, and verify their SHA-256 checksums.
 
-The sha256 decides what an archive is, wherever the file came from. What the archive holds is compiled and installed as
-root afterwards, so no check of its members could add to that.
+The checksum identifies an archive, regardless of its source. The contents are later compiled and installed as root, so
+inspecting the archive members would add no security.
 """
 
 from __future__ import annotations
@@ -27,28 +27,28 @@ from corotui.ssh.fanout import gather_or_raise, run_to_safe_point
 from corotui.ssh.shell import Shell
 
 CHUNK = 1 << 16
-MAX_ARCHIVE_BYTES = 64 << 20  # bytes, where the manifest knows no size
-READ_TIMEOUT = 30.0  # seconds without a byte
+MAX_ARCHIVE_BYTES = 64 << 20  # download limit if the manifest has no size
+READ_TIMEOUT = 30.0  # seconds without receiving data
 _NODE_TIMEOUT = 600.0  # seconds for one archive on the build node
 
 
 def cache_folder() -> Path:
-    """The folder where archives are kept: corotui/archives below XDG_CACHE_HOME or ~/.cache."""
+    """Return the archive cache directory: corotui/archives under XDG_CACHE_HOME or ~/.cache."""
     base = os.environ.get("XDG_CACHE_HOME", "")
     return (Path(base) if base.startswith("/") else Path.home() / ".cache") / "corotui" / "archives"
 
 
 async def fetch_all(releases: Sequence[Release], *, mirror: str = "", cache: Path | None = None) -> dict[str, Path]:
-    """Fetches all archives at once; returns their paths by component. The first failure ends the others."""
+    """Fetch all archives concurrently and return their paths by component. The first failure cancels the rest."""
     paths = await gather_or_raise([fetch(release, mirror=mirror, cache=cache) for release in releases])
     return {release.component: path for release, path in zip(releases, paths, strict=True)}
 
 
 async def fetch(release: Release, *, mirror: str = "", cache: Path | None = None) -> Path:
-    """The archive of a release, from the cache, from `mirror` (a folder's URL or path), or from the release's own URLs.
+    """Return the path of a release archive, taken from the cache, `mirror` (a URL or path) or the release's URLs.
 
-    Raises RefusedError if a source has another file under its name and none has the right one, WorkError if none has
-    any.
+    Raises RefusedError if no source has the correct file and at least one has a file with a wrong checksum. Raises
+    WorkError if no source has the file.
     """
     stop = threading.Event()
     work = asyncio.to_thread(_fetch, release, _source_urls(release, mirror), cache or cache_folder(), stop)
@@ -56,10 +56,12 @@ async def fetch(release: Release, *, mirror: str = "", cache: Path | None = None
 
 
 def _source_urls(release: Release, mirror: str) -> tuple[str, ...]:
-    """The URLs to try, in order. The folder of the mirror comes first."""
-    urls = ((f"{mirror.rstrip('/')}/{release.archive}",) if mirror else ()) + release.urls
+    """Return the URLs to try, starting with the mirror."""
+    urls = release.urls
+    if mirror:
+        urls = (f"{mirror.rstrip('/')}/{release.archive}", *urls)
     if not urls:
-        raise UsageError(f"Nobody says where {release.archive} is.", next_step="Give --mirror or --archive.")
+        raise UsageError(f"No download URL is known for {release.archive}.", next_step="Use --mirror or --archive.")
     return urls
 
 
@@ -76,9 +78,9 @@ def _is_release(data: bytes, release: Release) -> bool:
 
 
 def _download(release: Release, urls: Sequence[str], stop: threading.Event) -> bytes:
-    """The archive from the first source that has it."""
+    """Download the archive from the first source whose file has the correct checksum."""
     failures: list[str] = []
-    has_other = False
+    checksum_mismatch = False
     for url in urls:
         try:
             data = _read(url, release.size or MAX_ARCHIVE_BYTES, stop)
@@ -88,44 +90,51 @@ def _download(release: Release, urls: Sequence[str], stop: threading.Event) -> b
             continue
         if _is_release(data, release):
             return data
-        has_other = True
-        failures.append(f"{without_login(url)} has another file: {len(data)} bytes whose sha256 is not the known one")
-    raise _not_had(release, "; ".join(failures), has_other=has_other)
+        checksum_mismatch = True
+        failures.append(f"{without_login(url)}: SHA-256 checksum mismatch ({len(data)} bytes received)")
+    raise _download_error(release, "; ".join(failures), checksum_mismatch=checksum_mismatch)
 
 
-def _read(url: str, most: int, stop: threading.Event) -> bytes:
-    """What a URL or a path has, up to a little more than `most` bytes."""
+def _read(url: str, max_bytes: int, stop: threading.Event) -> bytes:
+    """Read a URL or path. Stop after the first chunk that exceeds `max_bytes`."""
     if not urlsplit(url).scheme:
         url = Path(url).expanduser().absolute().as_uri()
     if urlsplit(url).scheme not in ("https", "http", "ftp", "file"):
-        raise UsageError(f"{without_login(url)} is no way to fetch an archive.", next_step="Use https, http or ftp.")
+        raise UsageError(f"Unsupported URL scheme in {without_login(url)}.", next_step="Use https, http or ftp.")
     data = b""
     with urllib.request.build_opener().open(url, timeout=READ_TIMEOUT) as source:
-        while len(data) <= most and not stop.is_set() and (piece := source.read(CHUNK)):
+        while len(data) <= max_bytes and not stop.is_set() and (piece := source.read(CHUNK)):
             data += piece
     return data
 
 
-def _not_had(release: Release, why: str, *, has_other: bool, node: str | None = None) -> CorotuiError:
-    return (RefusedError if has_other else WorkError)(
-        f"{release.archive} could not be had: {why}.",
+def _download_error(release: Release, reason: str, *, checksum_mismatch: bool, node: str | None = None) -> CorotuiError:
+    if node is None:
+        next_step = (
+            "Use --mirror with a location that has the archive. "
+            "If the checksum did not match, compare it with the checksum that the project publishes."
+        )
+    else:
+        next_step = "Use --mirror with a location that has the archive, or omit --fetch-on-node to download it locally."
+    error_type = RefusedError if checksum_mismatch else WorkError
+    return error_type(
+        f"Could not download {release.archive}: {reason}.",
         node=node,
         changed="Nothing was unpacked.",
-        next_step="Name a --mirror that has it. Where a sum differs, compare it with that of the project's own page."
-        if node is None
-        else "Name a --mirror that has it, or let this machine fetch it: leave --fetch-on-node out.",
+        next_step=next_step,
     )
 
 
-# $1 sha256, $2 most bytes, then the URLs. Prints the path of the file, else why no source has it.
+# Arguments: checksum, size limit in bytes, URLs. Prints the path of the downloaded file. On failure, prints the
+# reasons on stderr and exits with 4 if a checksum did not match, otherwise with 1.
 _FETCH = r"""
-sum=$1 most=$2 code=1
+sum=$1 max_bytes=$2 code=1
 shift 2
 file=$(mktemp) || exit 1
 chmod 644 "$file"
 for url; do
     if command -v curl >/dev/null 2>&1; then
-        curl -q -fsSL --connect-timeout 30 --speed-time 30 --max-filesize "$most" -o "$file" "$url"
+        curl -q -fsSL --connect-timeout 30 --speed-time 30 --max-filesize "$max_bytes" -o "$file" "$url"
     else
         wget --no-config -nv -T 30 -t 2 -O "$file" "$url"
     fi || continue
@@ -133,7 +142,7 @@ for url; do
         echo "$file"
         exit 0
     fi
-    echo "$url has another file than the one that is known" >&2
+    echo "$url: SHA-256 checksum mismatch" >&2
     code=4
 done
 rm -f "$file"
@@ -142,17 +151,17 @@ exit $code
 
 
 async def fetch_on_node(shell: Shell, account: BuildUser, release: Release, path: str, *, mirror: str = "") -> None:
-    """Downloads an archive onto the build node, as a file of the account that builds.
+    """Download an archive on the build node into a file owned by the build account.
 
-    This is for an operator's machine that cannot reach the projects or is far away. ssh's user fetches it, whose
-    environment names a proxy. Raises RefusedError and WorkError as `fetch` does.
+    This helps if the local machine cannot reach the download sites or has a slow connection to the node. The download
+    runs as the SSH user, whose environment may set a proxy. Raises the same errors as `fetch`.
     """
     urls = [url for url in _source_urls(release, mirror) if re.match(r"(https?|ftp)://", url)]
     words = ("sh", "-c", _FETCH, "fetch", release.sha256, str(release.size or MAX_ARCHIVE_BYTES), *urls)
     result = await shell.run(command(*words), timeout=_NODE_TIMEOUT)
     if not result.ok:
-        why = " ".join(result.error_text.split())[-300:] or "no source has it"
-        raise _not_had(release, why, has_other=result.exit_code == 4, node=shell.node)
+        reason = " ".join(result.error_text.split())[-300:] or "no source has the file"
+        raise _download_error(release, reason, checksum_mismatch=result.exit_code == 4, node=shell.node)
     file = quote(result.text.strip())
-    take = f"{account.command(f'cat >{quote(path)}')} <{file} && rm -f {file}"
-    (await shell.run(take, privileged=True)).expect()
+    copy = f"{account.command(f'cat >{quote(path)}')} <{file} && rm -f {file}"
+    (await shell.run(copy, privileged=True)).expect()

@@ -1,4 +1,4 @@
-"""Plans from facts what is built where, with which packages of the distribution; and what came of it."""
+"""Decide which components to build on which nodes, and which distribution packages the build needs."""
 
 from __future__ import annotations
 
@@ -30,58 +30,59 @@ _BY_SERIES: Mapping[int, tuple[str, ...]] = {
 
 
 def dependency_names(release: Release, form: str, *, systemd: bool = True) -> tuple[str, ...]:
-    """Names of the dependencies of a build. `form` is "deb", "rpm" or "prefix".
+    """Return the names of the build dependencies. `form` is "deb", "rpm" or "prefix".
 
-    `systemd` False means that the node uses SysV.
+    Pass `systemd=False` for a node that uses SysV init.
     """
     names = [*_ALWAYS]
     if release.archive.endswith(".xz") or form == "rpm":
         names.append("xz")
-    names += _BY_SERIES[release.major] if release.component == "corosync" else ()
+    if release.component == "corosync":
+        names += _BY_SERIES[release.major]
     names += _BY_COMPONENT.get(release.component, ())
     if form in ("deb", "rpm"):
         names.append(form)
-    if form == "rpm" or not release.evidence:  # an archive of the operator's may come without ./configure
+    if form == "rpm" or not release.evidence:  # a user-supplied archive may lack ./configure
         names.append("autotools")
     if form == "rpm" and release.component == "libqb":
-        names.append("doxygen")  # its spec lists the manual pages that doxygen makes
+        names.append("doxygen")  # the libqb spec file lists manual pages that doxygen generates
     if form == "rpm" and release.component == "kronosnet":
-        names.append("bzip2-program")  # its `make dist` makes that archive, too
+        names.append("bzip2-program")  # `make dist` in kronosnet also creates a .tar.bz2 archive
     return tuple(dict.fromkeys(name for name in names if systemd or name != "systemd"))
 
 
 def required_packages(releases: Sequence[Release], form: str, os: Os, *, systemd: bool = True) -> tuple[str, ...]:
-    """The distribution's packages that building these releases needs, sorted; () for an unknown family."""
+    """Return the sorted distribution packages needed to build the releases, or () for an unknown OS family."""
     names = {
         package
         for release in releases
-        for need in dependency_names(release, form, systemd=systemd)
-        for package in all_dependencies()[need].packages_for(os)
+        for dependency in dependency_names(release, form, systemd=systemd)
+        for package in all_dependencies()[dependency].packages_for(os)
     }
     return tuple(sorted(names))
 
 
 def packages_named_in(line: str, os: Os) -> str:
-    """The packages of a system that have a header, program or library named in a line of a build's output, else ""."""
+    """Return the packages that provide a header, program or library mentioned in a build log line, or ""."""
     words = {word.removeprefix("-l") for word in re.findall(r"[\w./+-]+", line)}
-    for need in all_dependencies().values():
-        if words & {*need.headers, *need.programs, *need.pkgconfig, *need.libraries}:
-            return " ".join(need.packages_for(os))
+    for dependency in all_dependencies().values():
+        if words & {*dependency.headers, *dependency.programs, *dependency.pkgconfig, *dependency.libraries}:
+            return " ".join(dependency.packages_for(os))
     return ""
 
 
 _FORMS = {"debian": "deb", "rhel": "rpm", "suse": "rpm"}
-# The oldest that corosync 3.1 takes: libknet by its spec (3.1.7), libqb by its configure.ac.
+# Minimum library versions for corosync 3.1. Sources: its spec file (3.1.7) for libknet, configure.ac for libqb.
 _OLDEST = {"libqb": "1.0.1", "kronosnet": "1.18"}
 _HEADERS_OF = {"libqb": "libqb", "kronosnet": "libknet"}
 
 
 @dataclass(frozen=True, slots=True)
 class Platform:
-    """A kind of node. Nodes of one platform can run each other's packages."""
+    """An operating system, architecture and init system. Nodes on the same platform can share packages."""
 
     os: str
-    """ID of os-release."""
+    """The ID field of os-release."""
     version: str
     """Version of the operating system."""
     arch: str
@@ -91,20 +92,18 @@ class Platform:
 
     @property
     def label(self) -> str:
-        """Name for people."""
+        """The display name, such as "debian 12 x86_64"."""
         return f"{self.os or 'unknown system'} {self.version} {self.arch}".strip()
 
 
 @dataclass(frozen=True, slots=True)
 class PlatformPlan:
-    """What is built and installed for one platform."""
+    """The build and installation plan for one platform."""
 
     platform: Platform
-    """The platform."""
     nodes: tuple[str, ...]
-    """The nodes that get the packages."""
+    """The nodes on which the packages are installed."""
     build_node: str
-    """The node that builds them."""
     package_format: str
     """One of "deb", "rpm" or "prefix"."""
     releases: tuple[Release, ...]
@@ -112,11 +111,11 @@ class PlatformPlan:
     from_distribution: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Packages of the distribution that are used instead of a build, by component."""
     available_from_distribution: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The same for components that are built all the same."""
+    """Suitable distribution packages for components that are built anyway, by component."""
     build_dependencies: tuple[str, ...] = ()
     """Packages of the distribution that the build needs."""
     missing_dependencies: tuple[str, ...] = ()
-    """Those of them that the build node lacks."""
+    """The build dependencies that are not installed on the build node."""
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -145,25 +144,29 @@ class BuildPlan:
     def to_json(self) -> dict[str, object]:
         return {
             "releases": [
-                {"component": r.component, "version": r.version, "archive": r.archive, "sha256": r.sha256}
-                for r in self.releases
+                {
+                    "component": release.component,
+                    "version": release.version,
+                    "archive": release.archive,
+                    "sha256": release.sha256,
+                }
+                for release in self.releases
             ],
-            "kinds": [kind.to_json() for kind in self.platforms],
+            "kinds": [platform.to_json() for platform in self.platforms],
         }
 
 
 @dataclass(frozen=True, slots=True)
 class BuildResult:
-    """What a build made."""
+    """The plan and the packages of a finished build."""
 
     plan: BuildPlan
-    """The plan that was carried out."""
     packages: Mapping[str, tuple[Package, ...]]
     """The packages by build node."""
 
 
 def platform_of(facts: NodeFacts) -> Platform:
-    """The platform of a node. RHEL and its rebuilds are one platform per major version, others per version."""
+    """Return the platform of a node. For RHEL and its rebuilds, only the major version is significant."""
     version = facts.os.version
     if facts.os.family == "rhel":
         version = version.split(".")[0]
@@ -171,12 +174,12 @@ def platform_of(facts: NodeFacts) -> Platform:
 
 
 def package_format_of(os: Os) -> str:
-    """The package format for a system: "deb", "rpm", or "prefix" if neither package manager is in charge."""
+    """Return "deb" or "rpm", or "prefix" if the system has no supported package manager."""
     return _FORMS.get(os.family, "prefix")
 
 
 NodePackages = tuple[Mapping[str, str], Mapping[str, str]]
-"""What a build node has installed, and what it could install: versions by name."""
+"""The installed and the installable packages of a build node. Both map package names to versions."""
 _DEFAULT_OPTIONS = BuildOptions()
 
 
@@ -186,15 +189,17 @@ def plan_from_facts(
     options: BuildOptions = _DEFAULT_OPTIONS,
     packages: Mapping[str, NodePackages] = MappingProxyType({}),
 ) -> BuildPlan:
-    """The plan for all nodes in `facts`. `packages`: those of the build nodes; where they are not known, facts count.
+    """Return the build plan for all nodes in `facts`.
 
-    Raises UsageError if there is no node, or the build node has no facts; RefusedError if its processor is unknown, or
-    its system too old.
+    `packages` describes the build nodes. For a node that is not in it, the packages listed in the facts are used.
+
+    Raises UsageError if there are no nodes or no facts for the build node. Raises RefusedError if the architecture of
+    a build node is unknown or its operating system is too old.
     """
     if not facts:
-        raise UsageError("There is no node to build for.", next_step="Add one to cluster.toml.")
+        raise UsageError("The cluster has no nodes to build for.", next_step="Add a node to cluster.toml.")
     if options.build_node and options.build_node not in facts:
-        raise UsageError(f"The build node {options.build_node} is not among the nodes that answered.")
+        raise UsageError(f"The build node {options.build_node} is not one of the reachable nodes.")
     groups: dict[Platform, list[str]] = {}
     for name, node in facts.items():
         groups.setdefault(platform_of(node), []).append(name)
@@ -214,33 +219,33 @@ def _plan_platform(
     options: BuildOptions,
     packages: Mapping[str, NodePackages],
 ) -> PlatformPlan:
-    """The plan for one platform with the nodes `names`; `facts` are those of its build node."""
+    """Return the plan for the nodes `names` of one platform. `facts` describes the build node."""
     builder = facts.node
     installed, available = packages.get(builder, (facts.packages, {}))
     offers = {**available, **installed}
     package_format = package_format_of(facts.os)
     if not facts.os.arch:
-        raise RefusedError(f"{builder} does not tell what processor it has.", node=builder)
+        raise RefusedError(f"Could not determine the CPU architecture of {builder}.", node=builder)
     if is_too_old(facts.os):
         raise RefusedError(
-            f"{builder} runs {platform.label}, and corotui builds on RHEL 8 and later.", next_step=USE_PACKAGES
+            f"{builder} runs {platform.label}, but building requires RHEL 8 or later.", next_step=USE_PACKAGES
         )
     offered = {
         release.component: suitable
         for release in releases
         if (suitable := _distribution_packages(release.component, facts.os, offers))
     }
-    taken = offered if options.use_distribution else {}
-    build = tuple(release for release in releases if release.component not in taken)
+    from_distribution = offered if options.use_distribution else {}
+    build = tuple(release for release in releases if release.component not in from_distribution)
     dependencies = {*required_packages(build, package_format, facts.os, systemd=platform.systemd)}
-    dependencies |= {package for component in taken for package in taken[component]}
+    dependencies |= {package for component in from_distribution for package in from_distribution[component]}
     return PlatformPlan(
         platform=platform,
         nodes=tuple(names),
         build_node=builder,
         package_format=package_format,
         releases=build,
-        from_distribution=taken,
+        from_distribution=from_distribution,
         available_from_distribution={} if options.use_distribution else offered,
         build_dependencies=tuple(sorted(dependencies)),
         missing_dependencies=tuple(sorted(dependencies - set(installed))),
@@ -248,7 +253,7 @@ def _plan_platform(
 
 
 def _distribution_packages(component: str, os: Os, offers: Mapping[str, str]) -> tuple[str, ...]:
-    """The distribution's packages with that component's headers, where it offers them in a version that serves."""
+    """Return the distribution's development packages for a component, or () if they are unavailable or too old."""
     if component not in _HEADERS_OF:
         return ()
     names = all_dependencies()[_HEADERS_OF[component]].packages_for(os)
@@ -265,12 +270,14 @@ def upstream_version(version: str) -> str:
 
 
 async def query_packages(shell: Shell, os: Os, names: Sequence[str]) -> NodePackages:
-    """The versions by name of those packages that are installed, and of those that could be.
+    """Return the versions of the installed packages and of the installable packages.
 
-    `names`: the packages that a build needs. The libraries that the distribution may have instead of a build are asked
-    for, too.
+    `names` are the build dependencies. The distribution's libqb and kronosnet packages are also queried, because they
+    can be used instead of building these libraries.
     """
-    libraries = [name for need in _HEADERS_OF.values() for name in all_dependencies()[need].packages_for(os)]
+    libraries = [
+        name for dependency in _HEADERS_OF.values() for name in all_dependencies()[dependency].packages_for(os)
+    ]
     if os.family == "debian":
         result = await shell.run(command("apt-cache", "policy", *names, *libraries), timeout=60)
         found = _APT_POLICY.findall(result.text)
@@ -278,18 +285,22 @@ async def query_packages(shell: Shell, os: Os, names: Sequence[str]) -> NodePack
         return installed, {name: candidate for name, _, candidate in found if candidate != "(none)"}
     if os.family not in ("rhel", "suse"):
         return {}, {}
-    # A name may be what another package provides (zlib-devel by zlib-ng-compat-devel); ask for each by itself.
+    # Query each name separately, because another package may provide it (zlib-ng-compat-devel provides zlib-devel).
     query = "rpm -q --qf '%{VERSION}-%{RELEASE}\\n' --whatprovides"
-    each = f'v=$({query} "$p" 2>/dev/null) && echo "$p $(echo "$v" | head -n 1)"'
-    # As root: some systems keep another database for each user.
-    has = await shell.run(f"for p in {command(*names, *libraries)}; do {each}; done; :", privileged=True)
+    print_version = f'v=$({query} "$p" 2>/dev/null) && echo "$p $(echo "$v" | head -n 1)"'
+    # Run as root, because some systems keep a separate RPM database for each user.
+    installed_result = await shell.run(
+        f"for p in {command(*names, *libraries)}; do {print_version}; done; :", privileged=True
+    )
     version = "%{name} %{version}-%{release}"
-    ask = {
+    offer_query = {
         "zypper": ("zypper", "-q", "info"),
         "yum": ("repoquery", "--qf", version),
     }.get(os.package_tool, ("dnf", "-q", "repoquery", "--latest-limit=1", "--qf", version + "\\n"))
-    offered = (await shell.run(command(*ask, *libraries) + " 2>/dev/null", timeout=120)).text
-    return dict(_PAIR.findall(has.text)), dict((_ZYPPER_INFO if os.family == "suse" else _PAIR).findall(offered))
+    offered = (await shell.run(command(*offer_query, *libraries) + " 2>/dev/null", timeout=120)).text
+    return dict(_PAIR.findall(installed_result.text)), dict(
+        (_ZYPPER_INFO if os.family == "suse" else _PAIR).findall(offered)
+    )
 
 
 _PAIR = re.compile(r"^(\S+) (\S+)$", re.MULTILINE)

@@ -1,7 +1,7 @@
-"""The account that builds: one of its own, without a password, without other groups and without sudo.
+"""Manage the dedicated build account, which has no password, supplementary groups or sudo rights.
 
-The scripts of a release run as this account only. They reach neither root, nor the files of the user that ssh logs in
-as, who may become root without a password on many nodes.
+The build scripts of a release run only under this account. They have no access to root or to the files of the SSH user,
+who has passwordless sudo on many nodes.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from corotui.ssh.shell import Shell
 USER = "corotui-build"
 HOME = "/var/lib/corotui-build"
 BUILD_FOLDER = f"{HOME}/build"
-MIN_FREE_BYTES = 300 << 20  # bytes; all three components of 3.1 with their packages take 120 MB
+MIN_FREE_BYTES = 300 << 20  # the three components of corosync 3.1 and their packages need 120 MB
 
-# Creates the account where it is missing, and refuses one that is more than that. sudo's exit code is 0 if the account
-# may run the command (sudo(8), -l with -U).
+# Creates the account if it is missing, and rejects an existing account that has additional privileges.
+# `sudo -l -U` exits with 0 if the account may run the command (sudo(8)).
 _PREPARE = f"""
 refuse() {{ echo "refused: $*"; exit 0; }}
 if ! id -u {USER} >/dev/null 2>&1; then
@@ -27,12 +27,12 @@ if ! id -u {USER} >/dev/null 2>&1; then
     useradd --system --user-group --create-home --home-dir {HOME} --shell "$shell" {USER} || exit 1
 fi
 number=$(id -u {USER}) || exit 1
-[ "$number" != 0 ] || refuse "it is root"
-[ "$(getent passwd {USER} | cut -d : -f 6)" = {HOME} ] || refuse "its home is not {HOME}"
-[ "$(id -Gn {USER})" = {USER} ] || refuse "it is in other groups than its own"
-[ ! -L {HOME} ] && [ "$(stat -c %u {HOME})" = "$number" ] || refuse "{HOME} does not belong to it"
+[ "$number" != 0 ] || refuse "it has user ID 0"
+[ "$(getent passwd {USER} | cut -d : -f 6)" = {HOME} ] || refuse "its home directory is not {HOME}"
+[ "$(id -Gn {USER})" = {USER} ] || refuse "it belongs to groups other than {USER}"
+[ ! -L {HOME} ] && [ "$(stat -c %u {HOME})" = "$number" ] || refuse "it does not own {HOME}"
 if command -v sudo >/dev/null 2>&1 && sudo -n -l -U {USER} true >/dev/null 2>&1; then
-    refuse "sudo lets it run commands"
+    refuse "it has sudo rights"
 fi
 chmod 0700 {HOME} && runuser -u {USER} -- mkdir -p -m 0700 {BUILD_FOLDER} {BUILD_FOLDER}/temporary || exit 1
 echo "ready $(getconf _NPROCESSORS_ONLN || echo 1) $(df -Pk {BUILD_FOLDER} | awk 'NR == 2 {{ print $4 }}')"
@@ -44,7 +44,7 @@ pkill -KILL -u {USER}
 userdel --force --remove {USER} 2>/dev/null
 rm -rf {HOME}
 if id -u {USER} >/dev/null 2>&1; then
-    echo "The account {USER} is still there; \\`userdel {USER}\\` says why." >&2
+    echo "Could not remove the account {USER}. Run \\`userdel {USER}\\` to see the reason." >&2
     exit 1
 fi
 echo removed
@@ -53,17 +53,16 @@ echo removed
 
 @dataclass(frozen=True, slots=True)
 class BuildUser:
-    """The account that builds on a node."""
+    """The build account on a node."""
 
     name: str
-    """Name of the user."""
     build_folder: str
-    """The folder where it builds; it belongs to the account."""
+    """The build directory, owned by the account."""
     cores: int
     """Number of cores that make may use."""
 
     def command(self, script: str) -> str:
-        """The command line for root that runs a script as this account, with an environment of its own."""
+        """Return a command line with which root runs `script` as this account in a clean environment."""
         settings = (
             f"HOME={HOME}",
             f"USER={self.name}",
@@ -75,35 +74,35 @@ class BuildUser:
 
 
 async def ensure_build_user(shell: Shell) -> BuildUser:
-    """The account to build with. It and its folder are created where they are missing.
+    """Return the build account, creating the account and its directory if necessary.
 
-    Raises RefusedError if an account of that name has more rights than it needs, or if the folder's disk has less than
-    MIN_FREE_BYTES free.
+    Raises RefusedError if an existing account has additional privileges, or if the file system of the build directory
+    has less than MIN_FREE_BYTES free.
     """
     text = (await shell.run(_PREPARE, privileged=True, timeout=120)).expect().text.strip()
     if text.startswith("refused: "):
         raise RefusedError(
-            f"The account {USER} is not used for building: {text.removeprefix('refused: ')[:200]}.",
+            f"Cannot build with the account {USER} because {text.removeprefix('refused: ')[:200]}.",
             node=shell.node,
-            next_step=f"Remove that account and {HOME}, or take the right away; corotui creates the account itself.",
+            next_step=f"Correct the account, or remove it and {HOME} so that corotui can create it again.",
         )
     ready = re.search(r"^ready (\d{1,4}) (\d{1,15})$", text, re.MULTILINE)
     if ready is None:
-        raise WorkError("The node does not tell whether the build account is there.", node=shell.node)
+        raise WorkError("Could not determine whether the build account exists.", node=shell.node)
     free = int(ready[2]) * 1024
     if free < MIN_FREE_BYTES:
         raise RefusedError(
-            f"{free >> 20} MB are free in {BUILD_FOLDER}, and building needs {MIN_FREE_BYTES >> 20} MB.",
+            f"{BUILD_FOLDER} has {free >> 20} MB free, but the build needs {MIN_FREE_BYTES >> 20} MB.",
             node=shell.node,
-            next_step="Make room there, or choose another build node.",
+            next_step="Free disk space, or choose another build node with --node.",
         )
     return BuildUser(USER, BUILD_FOLDER, int(ready[1]))
 
 
 async def remove_build_user(shell: Shell) -> bool:
-    """Removes the account with its processes and files. Returns whether it was there.
+    """Remove the build account with its processes and files. Return True if the account existed.
 
-    Raises CommandError if the account stays.
+    Raises CommandError if the account cannot be removed.
     """
     removed = await shell.run(REMOVE, privileged=True, timeout=120)
     return removed.expect().text.strip() == "removed"

@@ -1,4 +1,4 @@
-"""Builds packages on the build node as an account of its own, and continues where an earlier run stopped."""
+"""Build packages on the build node under the build account. An interrupted build resumes at the unfinished step."""
 
 from __future__ import annotations
 
@@ -24,24 +24,26 @@ from corotui.source.recipe import BuildStep, Job, build_steps
 from corotui.ssh.fanout import gather_or_raise
 from corotui.ssh.shell import CommandResult, Shell
 
-ALREADY_BUILT = "is built already"
+ALREADY_BUILT = "already built"
+DISK_FULL = "No space left on device (the disk of the build node is full)"
 STEP_TIMEOUT = 3600.0  # seconds for one step
 LARGEST_PACKAGE = 64 << 20  # bytes
 LOG_LINES_KEPT = 5000  # lines
-_FULL = 2048  # KiB free and less: what failed there failed for want of room
+_DISK_FULL_KIB = 2048  # with less free space than this, a failure is attributed to a full disk
 _FILE_NAME = re.compile(r"\w[\w.+~:-]*")
 _CAUSE = re.compile(
     r"error: (?!in [`'‘])|Cannot allocate memory|No package '|Package requirements \(|cannot find -l"
     r"|undefined reference|multiple definition|is missing on your system|: (?:command )?not found$"
     r"|^(?:nice|tar|xz|gzip): |Permission denied$"
 )
-"""What a line of a build's output has that is a cause, and not the consequence of one."""
+"""Matches build log lines that report the cause of a failure rather than a consequence."""
 _MISSING = re.compile(r"No such file|not found|cannot find|were not met|is missing|required")
 
 
 def first_error(lines: Sequence[str]) -> str:
-    """The first line that names a cause, else the last line."""
-    return next((line for line in lines if _CAUSE.search(line)), lines[-1] if lines else "").strip()[:500]
+    """Return the first line that reports the cause of a failure, or else the last line."""
+    last_line = lines[-1] if lines else ""
+    return next((line for line in lines if _CAUSE.search(line)), last_line).strip()[:500]
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,24 +51,20 @@ class Builder:
     """A build node that is ready to build."""
 
     shell: Shell
-    """Shell of the node."""
     os: Os
-    """Its operating system."""
     build_user: BuildUser
-    """The account that builds."""
     logs: Path
-    """Folder on this machine for the logs of builds."""
+    """The local directory for build logs."""
     report: EventSink
-    """Receives the events."""
     archives: Mapping[str, Path]
-    """The archives on this machine by component. The build node fetches what is not among them."""
+    """Local archive paths by component. The build node downloads any other archives itself."""
     mirror: str = ""
-    """Where it looks for them first."""
+    """The location that the build node tries first when it downloads an archive."""
 
     async def build(self, jobs: Sequence[Job], store: PackageStore) -> tuple[Package, ...]:
-        """Builds all jobs and returns their packages in order. A job whose packages are in the store is skipped.
+        """Build all jobs and return their packages in order. Skip jobs whose packages are in the store.
 
-        Raises WorkError with the first real error of the log. The next call does not repeat what was finished.
+        Raises WorkError with the cause found in the build log. The next call does not repeat completed steps.
         """
         packages: list[Package] = []
         for job in jobs:
@@ -74,11 +72,11 @@ class Builder:
         return tuple(packages)
 
     async def _build_job(self, job: Job, store: PackageStore) -> tuple[Package, ...]:
-        kept = store.load(job.key)
+        cached = store.load(job.key)
         done = await self._completed_steps(job)
-        if kept and "package" in done:
+        if cached and "package" in done:
             self._report_step(job, ProgressState.SKIPPED, ALREADY_BUILT)
-            return kept
+            return cached
         try:
             if "unpack" not in done:
                 await self._provide_archive(job)
@@ -87,13 +85,14 @@ class Builder:
             for step in build_steps(job, self.build_user.cores):
                 if step.name not in done:
                     self._report_step(
-                        job, ProgressState.RUNNING, f"{step.name}; all of it takes about {job.seconds:.0f} s"
+                        job, ProgressState.RUNNING, f"{step.name}; the component takes about {job.seconds:.0f} s"
                     )
                     await self._step(job, step)
             packages = await self._collect(job, store)
         except NodeUnreachableError as lost:
             self._report_step(job, ProgressState.FAILED, lost.what)
-            lost.changed, lost.next_step = self._kept_there, "Run it again once the node answers; it goes on there."
+            lost.changed = self._state_after_failure
+            lost.next_step = "When the node is reachable, run the command again to resume the build."
             raise
         except CorotuiError as failed:
             self._report_step(job, ProgressState.FAILED, failed.what)
@@ -102,13 +101,13 @@ class Builder:
         return packages
 
     @property
-    def _kept_there(self) -> str:
-        return f"What is built stays on {self.shell.node}; no package was installed anywhere."
+    def _state_after_failure(self) -> str:
+        return f"Completed build steps are kept on {self.shell.node}. No built package was installed."
 
     async def _run(
         self, line: str, *, stdin: bytes | None = None, timeout: float = 30.0, limit: int = 1 << 20
     ) -> CommandResult:
-        """Runs a line as the build account."""
+        """Run a command line as the build account."""
         line = self.build_user.command(line)
         return await self.shell.run(line, stdin=stdin, privileged=True, timeout=timeout, limit=limit)
 
@@ -118,7 +117,7 @@ class Builder:
         listed = (await self._run(line)).expect()
         done: set[str] = set()
         present = set(listed.text.split())
-        for name in ("unpack", "configure", "make", "package"):  # a step counts only behind all before it
+        for name in ("unpack", "configure", "make", "package"):  # a step counts only if all earlier steps are done
             if f"done-{name}" not in present:
                 break
             done.add(name)
@@ -127,10 +126,10 @@ class Builder:
     async def _provide_archive(self, job: Job) -> None:
         archive = job.release.archive
         if (path := self.archives.get(job.release.component)) is not None:
-            self._report_step(job, ProgressState.RUNNING, f"sends {archive}")
+            self._report_step(job, ProgressState.RUNNING, f"uploading {archive}")
             await self._write(job, archive, path.read_bytes())
         else:
-            self._report_step(job, ProgressState.RUNNING, f"fetches {archive}")
+            self._report_step(job, ProgressState.RUNNING, f"downloading {archive}")
             file = f"{job.folder}/{archive}"
             await fetch_on_node(self.shell, self.build_user, job.release, file, mirror=self.mirror)
 
@@ -152,42 +151,42 @@ class Builder:
                         del lines[LOG_LINES_KEPT:-LOG_LINES_KEPT]
         except CommandError as failed:
             raise await self._build_failure(job, step.name, lines or lines_of(failed.output)) from failed
-        except CommandTimeoutError as late:
+        except CommandTimeoutError as timeout:
             raise await self._build_failure(
-                job, step.name, [f"it did not end within {STEP_TIMEOUT / 60:.0f} minutes"]
-            ) from late
+                job, step.name, [f"timed out after {STEP_TIMEOUT / 60:.0f} minutes"]
+            ) from timeout
         self._log(job, step.name, lines)
 
     async def _disk_is_full(self, job: Job) -> bool:
-        """Whether the disk of the build folder is full. A configure that cannot write reports another error."""
+        """True if the build directory's disk is full. On a full disk, configure reports a misleading error."""
         try:
-            seen = await self._run(command("df", "-Pk", job.folder))
+            result = await self._run(command("df", "-Pk", job.folder))
         except CorotuiError:
             return False
-        fields = lines_of(seen.text)[-1].split() if seen.ok and seen.text else []
-        return len(fields) > 3 and fields[3].isdigit() and int(fields[3]) < _FULL
+        fields = lines_of(result.text)[-1].split() if result.ok and result.text else []
+        return len(fields) > 3 and fields[3].isdigit() and int(fields[3]) < _DISK_FULL_KIB
 
     async def _build_failure(self, job: Job, step: str, lines: Sequence[str]) -> WorkError:
-        """Keeps the output of a step that failed, and returns the error that quotes its cause."""
+        """Save the output of a failed step and return an error that quotes the cause."""
         self._log(job, step, lines)
         cause = first_error(lines)
         if await self._disk_is_full(job):
-            cause = "No space left on device: the disk of the build node is full"
+            cause = DISK_FULL
         missing = packages_named_in(cause, self.os) if _MISSING.search(cause) else ""
-        remedy = f"Install {missing} on {self.shell.node}" if missing else "Fix it"
+        remedy = f"Install {missing} on {self.shell.node}" if missing else "Fix the problem"
         return WorkError(
-            f"{job.release.label} did not build ({step}): {cause}".rstrip(".: ") + ".",
+            f"The {step} step of the {job.release.label} build failed: {cause}".rstrip(".: ") + ".",
             node=self.shell.node,
-            changed=self._kept_there,
-            next_step=f"The whole output is in {self._log_path(job, step)}. {remedy}, then run it again; it goes on "
-            "there.",
+            changed=self._state_after_failure,
+            next_step=f"The full output is in {self._log_path(job, step)}. "
+            f"{remedy}, then run the command again to resume the build.",
         )
 
     async def _collect(self, job: Job, store: PackageStore) -> tuple[Package, ...]:
         listed = (await self._run(command("ls", f"{job.folder}/out"))).expect()
         names = [name for name in lines_of(listed.text) if _FILE_NAME.fullmatch(name)]
         if not names:
-            raise await self._build_failure(job, "package", ["no package came out"])
+            raise await self._build_failure(job, "package", ["no package was produced"])
         packages = await gather_or_raise([self._fetch_package(job, name) for name in names])
         store.save(job.key, packages)
         return tuple(package for package, _ in packages)
@@ -206,14 +205,14 @@ class Builder:
         query = command("rpm", "-qp", "--qf", "%{NAME} %{VERSION}-%{RELEASE} %{SIGMD5}\\n", path)
         words = (await self._run(f"{query} 2>/dev/null")).expect().text.split()
         if len(words) != 3:
-            raise await self._build_failure(job, "package", ["rpm does not read its own package"])
+            raise await self._build_failure(job, "package", ["rpm cannot read the built package"])
         return words[0], words[1], words[2]
 
     def _log_path(self, job: Job, step: str) -> Path:
         return self.logs / f"{self.shell.node}-{job.release.component}-{step}.log"
 
     def _log(self, job: Job, step: str, lines: Sequence[str]) -> None:
-        with suppress(OSError, WorkError):  # the log is for reading later; a build does not fail for it
+        with suppress(OSError, WorkError):  # a log that cannot be written must not fail the build
             make_folder(self.logs, mode=0o700)
             text = "\n".join(lines) + "\n"
             replace_file(self._log_path(job, step), text.encode("utf-8"), mode=0o600, durable=False)

@@ -1,6 +1,6 @@
-"""Installs built packages on one node: sent, tried, installed, looked at; and removes them again.
+"""Upload, test, install and verify built packages on one node, and remove them again.
 
-The packages that a node had before are kept, and come back when corotui's own are removed.
+The node's package list is recorded first, so that removing the built packages restores the original ones.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from corotui.source.package_managers import (
     package_manager_for,
     run_detached,
 )
-from corotui.source.package_store import Package, PackageStore, checked_packages, send_packages
+from corotui.source.package_store import NO_NODE_CHANGED, Package, PackageStore, checked_packages, send_packages
 from corotui.ssh.fanout import on_each, run_to_safe_point
 from corotui.ssh.shell import Shell
 
@@ -38,38 +38,39 @@ class PackageBaseline:
     """The packages of one node before an installation."""
 
     node: str
-    """Name of the node."""
     form: str
     """Package format: "deb", "rpm" or "prefix"."""
     packages: Mapping[str, str]
-    """All packages before the first transaction: version by name."""
+    """The version of every package before the first transaction, by name."""
     ours: tuple[str, ...]
     """Names of the packages that corotui built and installed."""
     directories: tuple[str, ...] = ()
     """Directories that did not exist and were created."""
     after: Mapping[str, str] | None = None
-    """All packages after the last transaction: version by name; None if none has ended yet."""
+    """The version of every package after the last transaction, by name. None if no transaction has finished."""
     complete: bool = False
-    """Whether our packages were installed once, and not only the tools to build them."""
+    """True if the built packages have been installed, and not only the build dependencies."""
 
     def compute_restore(self, current: Mapping[str, str]) -> tuple[tuple[str, ...], dict[str, str]]:
-        """The packages to remove, and those to reinstall (version by name), given the current ones.
+        """Return the packages to remove and the versions to reinstall, given the currently installed packages.
 
-        Only packages that our installation added or removed are touched. What others installed later stays. Where the
-        end of the transaction was not recorded, only our own packages and those that are missing are certain.
+        Only changes made by corotui's installation are reverted. Packages that others installed later are kept. If the
+        result of the transaction was not recorded, only built packages are removed and missing ones reinstalled.
         """
         after = self._known_after(current)
-        brought = {*self.ours, *(after if self.packages else ())}  # without a list of before, only ours are certain
-        gone = [name for name in current if name not in self.packages and name in brought]
-        back = {
+        added = set(self.ours)
+        if self.packages:  # without the original list, only the built packages are known to have been added
+            added.update(after)
+        to_remove = [name for name in current if name not in self.packages and name in added]
+        to_reinstall = {
             name: version
             for name, version in self.packages.items()
             if after.get(name) != version and current.get(name) != version
         }
-        return tuple(gone), back
+        return tuple(to_remove), to_reinstall
 
     def with_changes_of_others(self, current: Mapping[str, str]) -> PackageBaseline:
-        """Returns the baseline for a further transaction: what others changed since the last one is to stay, too."""
+        """Return the baseline for another transaction, updated so that a rollback keeps changes made by others."""
         if not self.packages:
             return self
         after = self._known_after(current)
@@ -79,7 +80,7 @@ class PackageBaseline:
         return replace(self, packages=packages, after=current)
 
     def _known_after(self, current: Mapping[str, str]) -> Mapping[str, str]:
-        """Returns all packages after the last transaction, as far as that is certain."""
+        """Return the packages that are known to have been installed after the last transaction."""
         if self.after is not None:
             return self.after
         present = {name: version for name, version in self.packages.items() if name in current}
@@ -87,15 +88,15 @@ class PackageBaseline:
 
 
 class BaselineStore:
-    """Keeps the PackageBaseline of each node as a JSON file in the cluster directory."""
+    """Stores the PackageBaseline of each node as a JSON file in the cluster directory."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
 
     def load(self, node: str) -> PackageBaseline | None:
-        """The baseline of a node; None if nothing was installed there.
+        """Return the baseline of a node, or None if corotui has installed nothing on it.
 
-        Raises WorkError if there is one that cannot be read: nobody knows then what may be removed from the node.
+        Raises WorkError if the file cannot be read, because it is then unknown which packages may be removed.
         """
         path = self._path(node)
         try:
@@ -103,25 +104,25 @@ class BaselineStore:
             return None if data is None else _parse(data)
         except (FileError, ValueError, TypeError):
             raise WorkError(
-                f"{path} should tell what {node} had before corotui installed something there, and cannot be read.",
+                f"Cannot read {path}, which lists the packages that {node} had before corotui installed software.",
                 node=node,
-                next_step=f"Put it back from a copy. Or delete it: what {node} has now then counts as what it had, and "
-                "`corotui build --remove` leaves it there.",
+                next_step=f"Restore the file from a backup, or delete it. If you delete it, `corotui build --remove` "
+                f"will keep all packages that are now installed on {node}.",
             ) from None
 
     def save(self, baseline: PackageBaseline) -> None:
-        """Writes a baseline to the disk, before the node is changed. Raises WorkError if that fails."""
+        """Write a baseline to disk. Call this before changing the node. Raises WorkError on failure."""
         path = self._path(baseline.node)
         try:
             make_folder(self._folder, mode=0o700)
             replace_file(path, json.dumps(asdict(baseline)).encode())
         except OSError as error:
             raise WorkError(
-                f"What is on {baseline.node} now cannot be written down in {self._folder}: {error.strerror}."
+                f"Cannot save the package list of {baseline.node} in {self._folder}: {error.strerror}."
             ) from error
 
     def delete(self, node: str) -> None:
-        """Deletes the baseline of a node, if there is one."""
+        """Delete the baseline of a node if it exists."""
         self._path(node).unlink(missing_ok=True)
 
     def _path(self, node: str) -> Path:
@@ -129,7 +130,7 @@ class BaselineStore:
 
 
 def _parse(data: bytes) -> PackageBaseline:
-    """Raises ValueError or TypeError for anything else than a baseline."""
+    """Decode a baseline. Raises ValueError or TypeError if the data is invalid."""
     before = PackageBaseline(**json.loads(data))
     return replace(
         before,
@@ -141,7 +142,7 @@ def _parse(data: bytes) -> PackageBaseline:
 
 
 def parse_installed_packages(text: str) -> dict[str, str]:
-    """Version by name, from lines "NAME VERSION". Of a package with several versions the last one counts."""
+    """Parse "NAME VERSION" lines into versions by name. If a name occurs more than once, the last line wins."""
     versions: dict[str, str] = {}
     for line in lines_of(text):
         words = line.split()
@@ -150,17 +151,23 @@ def parse_installed_packages(text: str) -> dict[str, str]:
     return versions
 
 
-# What a distribution's package makes besides its files.
+# Directories that a distribution package creates in addition to its files.
 DIRECTORIES = ((CONF_DIR, "0755"), (STATE_DIR, "0700"), ("/var/log/cluster", "0755"))
 COMPLETE_INSTALLATION = (
     "; ".join(f"[ -d {path} ] || install -d -m {mode} {path}" for path, mode in DIRECTORIES)
     + "; ldconfig; systemctl daemon-reload 2>/dev/null; :"
 )
-"""The command line that does what packages built by corotui leave to be done. It harms nothing after any others."""
+"""Post-installation steps that the built packages need. The command is harmless after other packages."""
 
-TOOLS, SEND, DRY_RUN, INSTALL, VERIFY = "tools", "send", "rehearse", "install", "verify"
+TOOLS = "tools"
+SEND = "send"
+DRY_RUN = "rehearse"
+INSTALL = "install"
+VERIFY = "verify"
 SENT = f"{FOLDER}/packages"
-"""The folder on a node that packages are sent to."""
+"""The directory on a node to which packages are uploaded."""
+ROLLED_BACK = "The node was restored to its previous state."
+NOTHING_BUILT = "Nothing was built."
 
 
 @dataclass(slots=True)
@@ -168,34 +175,28 @@ class NodeInstallation:
     """The installation of packages on one node."""
 
     shell: Shell
-    """Shell of the node."""
     facts: NodeFacts
-    """Its facts."""
     package_format: str
     """One of "deb", "rpm" or "prefix"."""
     packages: tuple[Package, ...]
     """The packages to install."""
     version: str
-    """Version of corosync that they bring."""
+    """The corosync version in the packages."""
     baselines: BaselineStore
-    """Where the node's baseline is kept."""
     report: EventSink
-    """Receives the events."""
     manager: PackageManager = field(init=False)
-    """The node's package manager."""
     baseline: PackageBaseline | None = None
-    """Its packages before, once they are known."""
+    """The node's packages before the installation. None until they have been recorded."""
     installed: bool = False
-    """Whether our packages were installed in this run."""
+    """True if the built packages were installed in this run."""
     is_first_install: bool = True
-    """False if an earlier installation of ours finished on the node; a failure now does not undo that one."""
+    """False if corotui completed an earlier installation on the node. A failure does not roll that one back."""
 
     def __post_init__(self) -> None:
         self.manager = package_manager_for(self.facts.os, self.package_format)
 
     @property
     def node(self) -> str:
-        """Name of the node."""
         return self.shell.node
 
     @property
@@ -205,63 +206,63 @@ class NodeInstallation:
 
     @property
     def is_incomplete(self) -> bool:
-        """Whether the node has build tools or packages of ours, but no installation that finished."""
+        """True if corotui has installed dependencies or packages on the node but never completed an installation."""
         if self.baseline is not None:
             return self.is_first_install
-        with suppress(WorkError, UntrustedFileError):  # what cannot be read is no ground to remove something
-            kept = self.baselines.load(self.node)
-            return kept is not None and not kept.complete
+        with suppress(WorkError, UntrustedFileError):  # never remove packages based on an unreadable baseline
+            saved = self.baselines.load(self.node)
+            return saved is not None and not saved.complete
         return False
 
     async def is_needed(self) -> bool:
-        """False if exactly these builds are installed already and work."""
+        """False if exactly these builds are already installed and corosync reports the expected version."""
         needed = not await self.has_builds() or await self._installed_version() != self.version
         if not needed:
             for step in (SEND, DRY_RUN, INSTALL):
-                self.report_step(step, ProgressState.SKIPPED, "is installed already")
+                self.report_step(step, ProgressState.SKIPPED, "already installed")
         return needed
 
     async def has_builds(self) -> bool:
-        """Whether exactly these builds are installed."""
+        """True if exactly these builds are installed."""
         names = [package.name for package in self.packages]
         marks = await self.shell.run(self.manager.build_ids(names), privileged=True, timeout=60)
-        there = set(marks.text.split("\n"))
-        return all(f"{package.name} {package.mark}" in there for package in self.packages)
+        installed = set(marks.text.split("\n"))
+        return all(f"{package.name} {package.mark}" in installed for package in self.packages)
 
     async def send(self, store: PackageStore) -> None:
-        """Sends all files at once, then checks their hashes on the node."""
+        """Upload all package files concurrently and verify their checksums on the node."""
         size = f"{sum(package.size for package in self.packages) / 1e6:.1f} MB"
         with self._step(SEND, f"{len(self.packages)} packages, {size}", done=size):
             await send_packages(self.shell, store, self.packages, SENT)
 
     async def dry_run(self) -> None:
-        """Asks the node's package manager whether it would install them. Changes nothing."""
+        """Check that the node's package manager would accept the packages. Changes nothing."""
         line = checked_packages(self.packages, SENT, self.manager.dry_run(self.files))
-        with self._step(DRY_RUN, "asks the package manager", done="would be installed"):
+        with self._step(DRY_RUN, "running a dry run", done="dry run passed"):
             result = await self.shell.run(line, privileged=True, timeout=TRANSACTION_TIMEOUT)
             if not result.ok:
-                words = error_summary(f"{result.text}\n{result.error_text}")
-                raise self._error(f"The package manager would not install them: {words}", "No node was changed.")
+                summary = error_summary(f"{result.text}\n{result.error_text}")
+                raise self._error(f"The package manager rejected the packages: {summary}", NO_NODE_CHANGED)
 
     async def save_baseline(self) -> None:
-        """Records the packages of the node before anything is changed. An earlier record of the node is kept."""
+        """Record the node's packages before any change. An existing baseline is updated, not replaced."""
         packages = await self._snapshot()
         tests = "; ".join(f"[ -d {path} ] || echo {path}" for path, _ in DIRECTORIES)
         absent = (await self.shell.run(f"{tests}; :")).expect().text.split()
         ours = tuple(package.name for package in self.packages)
-        kept = self.baselines.load(self.node)
-        self.is_first_install = kept is None or not kept.complete
-        if kept is not None and kept.form == self.package_format:
-            kept = kept.with_changes_of_others(packages)
-            self.baseline = replace(kept, ours=tuple(dict.fromkeys((*kept.ours, *ours))))
+        saved = self.baselines.load(self.node)
+        self.is_first_install = saved is None or not saved.complete
+        if saved is not None and saved.form == self.package_format:
+            saved = saved.with_changes_of_others(packages)
+            self.baseline = replace(saved, ours=tuple(dict.fromkeys((*saved.ours, *ours))))
         else:
             self.baseline = PackageBaseline(self.node, self.package_format, packages, ours, tuple(absent))
         self.baselines.save(self.baseline)
 
     async def save_result(self, *, complete: bool = False) -> None:
-        """Records the packages after a transaction of ours, so that what others install later is not taken for ours.
+        """Record the packages after a transaction, to distinguish them from packages that others install later.
 
-        `complete`: whether our packages are installed. They stay so whatever a later transaction does.
+        `complete` is True if the built packages are now installed. Later calls never reset it.
         """
         assert self.baseline is not None
         self.baseline = replace(
@@ -270,57 +271,60 @@ class NodeInstallation:
         self.baselines.save(self.baseline)
 
     async def install_tools(self, names: Sequence[str]) -> None:
-        """Installs the packages that a build needs on its node."""
+        """Install the build dependencies on the build node."""
         if not names:
-            self.report_step(TOOLS, ProgressState.SKIPPED, "all there")
+            self.report_step(TOOLS, ProgressState.SKIPPED, "already installed")
             return
-        count, listed = f"{len(names)} packages", " ".join(names)
+        count = f"{len(names)} packages"
+        listed = " ".join(names)
         with self._step(TOOLS, f"{count}: {listed}", done=count, limit=TRANSACTION_TIMEOUT):
             await self.save_baseline()
             try:
                 await self._run_transaction(self.manager.install_tools(names))
             except CommandError as failed:
+                next_step = f"Install these packages on the node, then run the command again: {listed}."
+                if self.package_format == "rpm":
+                    next_step += " On RHEL and its rebuilds, some of them are in the crb repository."
                 raise WorkError(
-                    f"What the build needs could not be installed: {error_summary(failed.output)}",
+                    f"Could not install the build dependencies: {error_summary(failed.output)}",
                     node=self.node,
-                    changed="Nothing was built.",
-                    next_step=f"Install it there, then run this again: {listed}."
-                    + (" On RHEL and its rebuilds some are in the repository crb." * (self.package_format == "rpm")),
+                    changed=NOTHING_BUILT,
+                    next_step=next_step,
                 ) from failed
 
     async def install(self) -> None:
-        """Installs the packages. If that fails, the node is restored."""
+        """Install the packages. If a first installation fails, roll the node back."""
         line = checked_packages(self.packages, SENT, self.manager.install(self.files))
-        with self._step(INSTALL, "the package manager works", done="installed", limit=TRANSACTION_TIMEOUT):
+        with self._step(INSTALL, "installing packages", done="installed", limit=TRANSACTION_TIMEOUT):
             try:
                 await self._run_transaction(f"{{ {line}\n}} && {{ {COMPLETE_INSTALLATION}; }}")
             except CommandError as failed:
-                changed = "What was installed there before may be changed in part."
+                changed = "The previous installation on this node may have been partly replaced."
                 if self.is_first_install:
                     await self.roll_back()
-                    changed = "This node is as it was before."
+                    changed = ROLLED_BACK
                 raise self._error(
-                    f"The packages could not be installed: {error_summary(failed.output)}", changed
+                    f"Could not install the packages: {error_summary(failed.output)}", changed
                 ) from failed
             self.installed = True
             await self.save_result(complete=True)
 
     async def verify(self) -> None:
-        """Asks the installed corosync for its version. Raises WorkError if that is not the planned one."""
-        with self._step(VERIFY, "asks corosync", done=f"corosync {self.version}"):
+        """Check the version of the installed corosync. Raises WorkError if it is not the planned version."""
+        with self._step(VERIFY, "checking the corosync version", done=f"corosync {self.version}"):
             found = await self._installed_version()
             if found != self.version:
-                what = f"`corosync -v` says {found or 'nothing'} and not {self.version}."
+                what = f"Expected corosync {self.version}, but `corosync -v` reported {found or 'nothing'}."
                 raise WorkError(what, node=self.node, changed="")
 
     async def _installed_version(self) -> str:
-        """The version of the installed corosync; where it does not run, what is said about it."""
-        said = (await self.shell.run("corosync -v 2>&1", privileged=True)).text
-        version = re.search(r"version '?([\w.~+-]+)'?", said)
-        return version[1] if version else one_line(said.strip(), limit=300)
+        """Return the version of the installed corosync, or the error output if corosync cannot run."""
+        output = (await self.shell.run("corosync -v 2>&1", privileged=True)).text
+        version = re.search(r"version '?([\w.~+-]+)'?", output)
+        return version[1] if version else one_line(output.strip(), limit=300)
 
     async def roll_back(self) -> None:
-        """Undoes the installation: our packages go, the earlier ones come back. Raises WorkError if that fails."""
+        """Remove the built packages and reinstall the previous ones. Raises WorkError on failure."""
         before = self.baseline or self.baselines.load(self.node)
         if before is None:
             return
@@ -330,21 +334,24 @@ class NodeInstallation:
         self.installed = False
 
     async def clean_up(self) -> None:
-        """Removes the files that were sent to the node."""
+        """Remove the uploaded files and the package manager logs from the node."""
         await self.shell.run(f"rm -rf {SENT} {FOLDER}/run && rmdir {FOLDER} 2>/dev/null; :", privileged=True)
 
     async def _snapshot(self) -> dict[str, str]:
-        """Every installed package. An empty answer is an error, since all later packages would then look like ours."""
+        """Return all installed packages.
+
+        An empty list is an error, because a rollback would then treat every package as installed by corotui.
+        """
         result = await self.shell.run(self.manager.list_installed(), privileged=True, timeout=120, limit=8 << 20)
         packages = parse_installed_packages(result.expect().text)
         if result.truncated or not (packages or self.package_format == "prefix"):
-            raise WorkError("The package manager does not tell what is installed.", node=self.node)
+            raise WorkError("Could not get the list of installed packages from the package manager.", node=self.node)
         return packages
 
     async def _run_transaction(self, text: str) -> None:
-        """Runs the package manager to its end, even when this task is cancelled or the connection is lost.
+        """Run the package manager to completion, even if this task is cancelled or the connection is lost.
 
-        Whatever came of it is recorded. Raises CommandError if it fails.
+        The resulting package list is always recorded. Raises CommandError on failure.
         """
         try:
             await run_detached(self.shell, text)
@@ -352,25 +359,27 @@ class NodeInstallation:
             await self.save_result()
 
     async def _undo(self, before: PackageBaseline) -> None:
-        gone, back = before.compute_restore(await self._snapshot())
+        to_remove, to_reinstall = before.compute_restore(await self._snapshot())
         try:
-            await run_detached(self.shell, self.manager.restore(gone, back))
+            await run_detached(self.shell, self.manager.restore(to_remove, to_reinstall))
         except CommandError as failed:
             raise WorkError(
-                f"What was installed could not be taken away: {error_summary(failed.output)}",
+                f"Could not roll back the installation: {error_summary(failed.output)}",
                 node=self.node,
-                changed="Some of it is still there.",
-                next_step=f"Fix the package manager there, then run `corotui build --remove`. It would: remove "
-                f"{' '.join(gone) or 'nothing'}, bring back {' '.join(back) or 'nothing'}.",
+                changed="Some of the packages are still installed.",
+                next_step="Fix the package manager on the node, then run `corotui build --remove`. "
+                f"Packages to remove: {' '.join(to_remove) or 'none'}. "
+                f"Packages to reinstall: {' '.join(to_reinstall) or 'none'}.",
             ) from failed
-        await self.shell.run(_unsettle(before.directories), privileged=True, timeout=120)
+        await self.shell.run(_cleanup_command(before.directories), privileged=True, timeout=120)
 
     def _error(self, what: str, changed: str) -> WorkError:
-        return WorkError(what, node=self.node, changed=changed, next_step="Fix it there, then run this again.")
+        next_step = "Fix the problem on the node, then run the command again."
+        return WorkError(what, node=self.node, changed=changed, next_step=next_step)
 
     @contextmanager
     def _step(self, step: str, detail: str, *, done: str, limit: float | None = None) -> Iterator[None]:
-        """Reports a step: `detail` while it runs, then `done` or why it failed."""
+        """Report the progress of a step: `detail` while it runs, then `done` or the error."""
         self.report_step(step, ProgressState.RUNNING, detail, limit)
         try:
             yield
@@ -380,36 +389,35 @@ class NodeInstallation:
         self.report_step(step, ProgressState.DONE, done)
 
     def report_step(self, step: str, state: ProgressState, detail: str, limit: float | None = None) -> None:
-        """Reports how far a step is on this node."""
+        """Report the state of a step on this node."""
         self.report(StepChanged(step=step, state=state, node=self.node, detail=detail, limit=limit))
 
 
-# Where no corosync is left, nothing starts it at boot: links that a distribution's package takes away when it goes.
-_LINKS = (
+# If corosync is no longer installed, remove the links that start it at boot, as a distribution package would.
+_REMOVE_BOOT_LINKS = (
     "PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin; if ! command -v corosync >/dev/null 2>&1; then "
     "for name in corosync corosync-notifyd; do rm -f /etc/systemd/system/*.wants/$name.service "
     "/etc/rc?.d/[SK]??$name /etc/rc.d/rc?.d/[SK]??$name; done; fi"
 )
 
 
-def _unsettle(made: Sequence[str]) -> str:
-    """Takes away directories that were made and hold nothing of the operator's; ring ids are corosync's own."""
-    lines = [_LINKS]
-    if STATE_DIR in made:
+def _cleanup_command(created: Sequence[str]) -> str:
+    """Return a command that removes the `created` directories if they are empty apart from corosync's ring ID files."""
+    lines = [_REMOVE_BOOT_LINKS]
+    if STATE_DIR in created:
         lines.append(f"rm -f {STATE_DIR}/ringid_*")
-    if made:
-        lines.append(f"rmdir {' '.join(quote(path) for path in made)} 2>/dev/null")
+    if created:
+        lines.append(f"rmdir {' '.join(quote(path) for path in created)} 2>/dev/null")
     return "; ".join([*lines, "systemctl daemon-reload 2>/dev/null", ":"])
 
 
 async def on_all_nodes(
     installations: Sequence[NodeInstallation], action: Callable[[NodeInstallation], Awaitable[object]]
 ) -> dict[str, CorotuiError]:
-    """Runs the action on all nodes at once and lets each come to its end; returns the errors by node."""
+    """Run the action on all nodes concurrently, wait for all of them, and return the errors by node."""
     by_node = {installation.node: installation for installation in installations}
     return (await on_each(by_node, lambda node: action(by_node[node]))).errors
 
 
 def baseline_store_of(directory: Directory) -> BaselineStore:
-    """The store of this cluster's baselines."""
     return BaselineStore(directory.make_state_dir() / "source" / "before")

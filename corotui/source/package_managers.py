@@ -1,6 +1,6 @@
-"""Package managers: how packages of our own are installed on a node and removed, and what the managers say.
+"""Build the command lines that install and remove packages, and summarize package manager errors.
 
-A package manager must not be cut off half way, so its command runs to the end even if the connection is lost.
+A package manager must not be interrupted, so its commands run to completion even if the connection is lost.
 """
 
 from __future__ import annotations
@@ -16,38 +16,38 @@ from corotui.prerequisites.packages import update_apt, zypper
 from corotui.ssh.fanout import run_to_safe_point
 from corotui.ssh.shell import Shell
 
-PREFIX_STATE_FOLDER = "/var/lib/corotui/prefix"  # on a node without packages: COMPONENT.files, COMPONENT.mark
+PREFIX_STATE_FOLDER = "/var/lib/corotui/prefix"  # holds COMPONENT.files and COMPONENT.mark for prefix installations
 
 
 class PackageManager(Protocol):
-    """The commands of a package manager. `files` are absolute paths of package files on the node.
+    """The command lines of a package manager. `files` are absolute paths of package files on the node.
 
-    Only these files may be unsigned: they were built by corotui, and their hashes are checked before. apt never asks
-    for signatures of local files, dnf and yum do not unless localpkg_gpgcheck is set (dnf.conf(5)). What they depend on
-    comes from the node's repositories and is checked there as always.
+    Only these files may be unsigned: corotui built them and verifies their checksums first. apt never checks signatures
+    of local files, and dnf and yum check them only if localpkg_gpgcheck is set (dnf.conf(5)). Dependencies come from
+    the node's repositories and are verified as usual.
     """
 
     def list_installed(self) -> str:
-        """Prints every installed package as "NAME VERSION"."""
+        """Return a command that prints every installed package as "NAME VERSION"."""
 
     def build_ids(self, names: Sequence[str]) -> str:
-        """Prints "NAME ID" for those of our packages that are installed. The id identifies the build."""
+        """Return a command that prints "NAME BUILD_ID" for each of the named packages that is installed."""
 
     def install_tools(self, packages: Sequence[str]) -> str:
-        """Installs packages of the distribution."""
+        """Return a command that installs distribution packages."""
 
     def dry_run(self, files: Sequence[str]) -> str:
-        """Changes nothing, and returns 0 exactly if `install` would be accepted."""
+        """Return a command that changes nothing and exits with 0 only if `install` would be accepted."""
 
     def install(self, files: Sequence[str]) -> str:
-        """Installs the files and what they depend on."""
+        """Return a command that installs the files and their dependencies."""
 
     def restore(self, remove: Sequence[str], reinstall: Mapping[str, str]) -> str:
-        """Removes the packages `remove` and installs the distribution's `reinstall` (version by name)."""
+        """Return a command that removes `remove` and installs the distribution's versions given in `reinstall`."""
 
 
 class Apt:
-    """apt and dpkg, of Debian and Ubuntu."""
+    """apt and dpkg, for Debian and Ubuntu."""
 
     _GET = (
         "DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 "
@@ -55,7 +55,7 @@ class Apt:
     )
 
     def list_installed(self) -> str:
-        # Also what a transaction that failed left unpacked; not what only has configuration files.
+        # Include packages that a failed transaction left unpacked. Omit those with only configuration files left.
         return "dpkg-query -W -f '${db:Status-Abbrev} ${Package} ${Version}\\n' | sed -n 's/^.[^nc]. *//p' | sort"
 
     def build_ids(self, names: Sequence[str]) -> str:
@@ -67,7 +67,7 @@ class Apt:
         return f"{install} || {{ {update_apt(packages[0])} && {install}; }}"
 
     def dry_run(self, files: Sequence[str]) -> str:
-        # A node that never asked for the lists, or long ago, knows nothing of what is needed.
+        # Retry after an update, because missing or outdated package lists cannot resolve the dependencies.
         line = f"{self._GET} -s install -y --no-install-recommends --allow-downgrades {command(*files)}"
         return f"{line} || {{ {update_apt('libc6')} && {line}; }}"
 
@@ -78,20 +78,20 @@ class Apt:
     def restore(self, remove: Sequence[str], reinstall: Mapping[str, str]) -> str:
         if not remove and not reinstall:
             return ":"
-        # A version that the archive no longer has cannot come back: then a newer one stays, or comes.
+        # If the repository no longer has the old version, keep or install a newer one.
         old = command(*(f"{name}={version}" for name, version in reinstall.items()))
-        each = (
+        select_version = (
             'if apt-cache show "$p" >/dev/null 2>&1; then words="$words $p"; '
             'elif ! dpkg-query -W -f "\\${db:Status-Abbrev}" "${p%%=*}" 2>/dev/null | grep -q "^ii"; '
             'then words="$words ${p%%=*}"; fi'
         )
         options = "install -y --no-install-recommends --allow-downgrades --allow-change-held-packages --purge"
         removed = command(*(f"{name}-" for name in remove))
-        return f"words=; for p in {old}; do {each}; done; {self._GET} {options} $words {removed}"
+        return f"words=; for p in {old}; do {select_version}; done; {self._GET} {options} $words {removed}"
 
 
 class Dnf:
-    """dnf or yum, of RHEL, its rebuilds and Amazon Linux. `tool` is the program."""
+    """dnf or yum, for RHEL, its rebuilds and Amazon Linux. `tool` is the program name."""
 
     def __init__(self, tool: str) -> None:
         self._tool = tool
@@ -107,39 +107,39 @@ class Dnf:
         return command(self._tool, "-y", "install", *packages)
 
     def dry_run(self, files: Sequence[str]) -> str:
-        # With --assumeno the tool ends with 1 both when it may and when it may not; only its words tell.
+        # With --assumeno, the exit code is 1 whether or not the transaction is possible, so check the output.
         line = command(self._tool, "--assumeno", "install", *files)
-        fine = quote("Operation aborted\\|Exiting on user command\\|Nothing to do")
-        return f'out=$({line} 2>&1); code=$?; echo "$out"; [ $code = 0 ] || echo "$out" | grep -q {fine}'
+        accepted_output = quote("Operation aborted\\|Exiting on user command\\|Nothing to do")
+        return f'out=$({line} 2>&1); code=$?; echo "$out"; [ $code = 0 ] || echo "$out" | grep -q {accepted_output}'
 
     def install(self, files: Sequence[str]) -> str:
-        # The same version of another build, or an older one, is not installed by `install`.
+        # `install` skips a different build of the same version, and an older version.
         again = (
             f"again=; for f in {command(*files)}; do n=$(rpm -qp --qf '%{{NAME}}' \"$f\" 2>/dev/null); "
             '[ "$(rpm -q --qf \'%{SIGMD5}\' "$n")" = "$(rpm -qp --qf \'%{SIGMD5}\' "$f" 2>/dev/null)" ] || '
             'again="$again $f"; done'
         )
         tool = f"{self._tool} -y"
-        other = f'[ -z "$again" ] || {tool} reinstall $again || {tool} downgrade $again'
-        return f"{command(self._tool, '-y', 'install', *files)} && {{ {again}; {other}; }}"
+        reinstall_other_builds = f'[ -z "$again" ] || {tool} reinstall $again || {tool} downgrade $again'
+        return f"{command(self._tool, '-y', 'install', *files)} && {{ {again}; {reinstall_other_builds}; }}"
 
     def restore(self, remove: Sequence[str], reinstall: Mapping[str, str]) -> str:
         lines = [command(self._tool, "-y", "remove", *remove)] if remove else []
-        # A version that the repositories no longer have cannot come back: then a newer one stays, or comes.
-        lines += [
-            f"{command(self._tool, '-y', 'install', word)} || {command(self._tool, '-y', 'downgrade', word)} "
-            f"|| {command(self._tool, '-y', 'install', name)}"
-            for name, word in ((name, f"{name}-{version}") for name, version in reinstall.items())
-        ]
+        for name, version in reinstall.items():
+            install_old = command(self._tool, "-y", "install", f"{name}-{version}")
+            downgrade = command(self._tool, "-y", "downgrade", f"{name}-{version}")
+            # If the repositories no longer have the old version, keep or install a newer one.
+            install_any = command(self._tool, "-y", "install", name)
+            lines.append(f"{install_old} || {downgrade} || {install_any}")
         return " && ".join(f"{{ {line}; }}" for line in lines) or ":"
 
 
 class Zypper:
-    """zypper, of SLE and openSUSE."""
+    """zypper, for SLE and openSUSE."""
 
-    # zypper(8), install: --allow-unsigned-rpm (zypper 1.14.4 and later) is for the files on the command line; what
-    # comes from repositories is still checked. Without --force neither an older version nor a package of another
-    # vendor is replaced, and our packages have the names of the distribution's.
+    # zypper(8), install: --allow-unsigned-rpm (zypper 1.14.4 and later) applies only to files on the command line.
+    # Repository packages are still verified. --force is needed to downgrade a package or change its vendor, because
+    # the built packages have the same names as the distribution's.
     _INSTALL = ("install", "--force", "--no-recommends", "--allow-unsigned-rpm")
 
     def list_installed(self) -> str:
@@ -160,16 +160,17 @@ class Zypper:
     def restore(self, remove: Sequence[str], reinstall: Mapping[str, str]) -> str:
         lines = [zypper("remove", *remove)] if remove else []
         words = [f"{name}={version}" for name, version in reinstall.items()]
-        lines += [zypper("install", "--oldpackage", *words)] if words else []
+        if words:
+            lines.append(zypper("install", "--oldpackage", *words))
         return " && ".join(f"{{ {line}; }}" for line in lines) or ":"
 
 
 class Prefix:
-    """No known package manager: trees of files below /usr/local, with a list of what was written."""
+    """The fallback without a supported package manager: unpacks under /usr/local and records the installed files."""
 
     def list_installed(self) -> str:
-        each = '[ -e "$f" ] && echo "corotui-${f%.mark} $(cat "$f")"'
-        return f"cd {PREFIX_STATE_FOLDER} 2>/dev/null && for f in *.mark; do {each}; done; :"
+        print_mark = '[ -e "$f" ] && echo "corotui-${f%.mark} $(cat "$f")"'
+        return f"cd {PREFIX_STATE_FOLDER} 2>/dev/null && for f in *.mark; do {print_mark}; done; :"
 
     def build_ids(self, names: Sequence[str]) -> str:
         return self.list_installed()
@@ -178,11 +179,11 @@ class Prefix:
         return ":"
 
     def dry_run(self, files: Sequence[str]) -> str:
-        """A file that exists and was not written by corotui is not overwritten."""
+        """Return a command that fails if the installation would overwrite a file that corotui did not install."""
         check = (
             'tar -tzf "$f" | sed "s#^\\./#/#" | grep -v "/$" | while read -r p; do '
             f'if [ -e "$p" ] && ! cat {PREFIX_STATE_FOLDER}/*.files 2>/dev/null | grep -qxF "$p"; then '
-            'echo "$p exists already"; exit 1; fi; done || exit 1'
+            'echo "$p already exists"; exit 1; fi; done || exit 1'
         )
         return f"for f in {command(*files)}; do {check}; done"
 
@@ -190,10 +191,11 @@ class Prefix:
         lines = [f"mkdir -p {PREFIX_STATE_FOLDER}"]
         for file in files:
             component, mark = _prefix_names(file)
-            listed, new = (quote(f"{PREFIX_STATE_FOLDER}/{component}.{kind}") for kind in ("files", "new"))
+            listed = quote(f"{PREFIX_STATE_FOLDER}/{component}.files")
+            new = quote(f"{PREFIX_STATE_FOLDER}/{component}.new")
             lines += [
                 f"tar -tzf {quote(file)} | sed 's#^\\./#/#' > {new}",
-                # ldconfig would link the newest library that is there, also after a step back to an older version.
+                # Remove the previous version's files. After a downgrade, ldconfig would still link the newer library.
                 f"touch {listed} && grep -v '/$' {listed} | grep -vxFf {new} | while read -r p; do rm -f \"$p\"; done",
                 f"mv {new} {listed}",
                 f"tar -xzf {quote(file)} -C / --no-same-owner --no-overwrite-dir",
@@ -205,61 +207,64 @@ class Prefix:
     def restore(self, remove: Sequence[str], reinstall: Mapping[str, str]) -> str:
         if not remove:
             return ":"
-        lines = [
-            f"if [ -e {listed} ]; then grep -v '/$' {listed} | while read -r p; do rm -f \"$p\"; done; "
-            f"grep '/$' {listed} | sort -r | while read -r p; do rmdir \"$p\" 2>/dev/null; done; "
-            f"rm -f {listed} {quote(f'{PREFIX_STATE_FOLDER}/{component}.mark')}; fi"
-            for name in remove
-            for component in [name.removeprefix("corotui-")]
-            for listed in [quote(f"{PREFIX_STATE_FOLDER}/{component}.files")]
-        ]
+        lines = []
+        for name in remove:
+            component = name.removeprefix("corotui-")
+            listed = quote(f"{PREFIX_STATE_FOLDER}/{component}.files")
+            lines.append(
+                f"if [ -e {listed} ]; then grep -v '/$' {listed} | while read -r p; do rm -f \"$p\"; done; "
+                f"grep '/$' {listed} | sort -r | while read -r p; do rmdir \"$p\" 2>/dev/null; done; "
+                f"rm -f {listed} {quote(f'{PREFIX_STATE_FOLDER}/{component}.mark')}; fi"
+            )
         lines.append(f"rmdir {PREFIX_STATE_FOLDER} 2>/dev/null && rm -f /etc/ld.so.conf.d/corotui.conf; ldconfig")
         return "; ".join(lines)
 
 
 def package_manager_for(os: Os, form: str) -> PackageManager:
-    """The package manager of a system that installs packages of this format."""
+    """Return the package manager that installs packages of this format on the system."""
     if form == "deb":
         return Apt()
-    if form == "rpm":
-        return Zypper() if os.package_tool == "zypper" else Dnf("yum" if os.package_tool == "yum" else "dnf")
-    return Prefix()
+    if form != "rpm":
+        return Prefix()
+    if os.package_tool == "zypper":
+        return Zypper()
+    return Dnf("yum" if os.package_tool == "yum" else "dnf")
 
 
 def _prefix_names(file: str) -> tuple[str, str]:
-    """Component and key of a file COMPONENT-VERSION-KEY.tar.gz."""
+    """Return the component and the key from a file name of the form COMPONENT-VERSION-KEY.tar.gz."""
     stem = file.rsplit("/", 1)[-1].removesuffix(".tar.gz")
     rest, _, key = stem.rpartition("-")
     return rest.rpartition("-")[0], key
 
 
 _REASONS = ("E:", "Error", "error:", "Problem", "dpkg: error", "No space")
-"""How lines begin in which a package manager says why it failed."""
+"""Prefixes of the lines in which a package manager reports why it failed."""
 
 _UNMET = ("Depends:", "nothing provides", "o space left", "is not signed")
-"""What lines contain that name the missing or refused thing itself. They come first."""
+"""Substrings of lines that identify a missing or rejected item. These lines come first in a summary."""
 
 _MAX_SENTENCES = 4
 _MAX_CHARACTERS = 600
 
 
 def error_summary(text: str) -> str:
-    """The package manager's own sentences about the problem, else its last three lines. At most 600 characters."""
+    """Return the package manager's error lines, or else its last three lines, in at most 600 characters."""
     lines = [line.strip() for line in lines_of(text) if line.strip()]
     reasons = [line for line in lines if line.startswith(_REASONS)]
     unmet = [line for line in lines if any(phrase in line for phrase in _UNMET)]
     sentences = list(dict.fromkeys([*unmet, *reasons]))[:_MAX_SENTENCES] or lines[-3:]
-    return " ".join(sentences)[:_MAX_CHARACTERS] or "it gave no reason."
+    return " ".join(sentences)[:_MAX_CHARACTERS] or "the package manager printed no reason."
 
 
 FOLDER = "/var/lib/corotui"
-"""The folder of a node in which packages and logs of package managers are."""
+"""The directory on a node that holds uploaded packages and package manager logs."""
 TRANSACTION_TIMEOUT = 1800.0
-"""Seconds for one run of a package manager, with what it downloads."""
+"""Timeout in seconds for one package manager run, including downloads."""
 
 
 async def run_detached(shell: Shell, text: str) -> None:
-    """Runs a command of a package manager to its end, even when this task is cancelled or the connection is lost.
+    """Run a package manager command to completion, even if this task is cancelled or the connection is lost.
 
     Raises CommandError if it fails.
     """
@@ -267,7 +272,7 @@ async def run_detached(shell: Shell, text: str) -> None:
 
 
 async def _run(shell: Shell, text: str) -> None:
-    # A folder of its own: an earlier run whose connection was lost may still be at work.
+    # Use a unique directory, because an earlier run that lost its connection may still be active.
     line = detached_command(text, f"{FOLDER}/run/{secrets.token_hex(4)}")
     async with shell.stream(line, privileged=True, timeout=TRANSACTION_TIMEOUT) as output:
         async for _ in output:
@@ -275,9 +280,9 @@ async def _run(shell: Shell, text: str) -> None:
 
 
 def detached_command(text: str, folder: str) -> str:
-    """The command line that runs `text` in a session of its own, prints its output live and returns its exit code.
+    """Return a command line that runs `text` in a new session, streams its output and exits with its exit code.
 
-    Output and exit code are also kept in `folder` (created, owned by root) as the files "log" and "code".
+    The output and the exit code are also saved as the files "log" and "code" in `folder`, which is created for root.
     """
     inner = f"trap '' HUP INT TERM PIPE; ( {text} ) >log 2>&1 </dev/null; echo $? >code.new; mv code.new code"
     return (

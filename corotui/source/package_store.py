@@ -1,4 +1,4 @@
-"""Packages that were built: the store on the operator's machine, how they get onto a node, and which node they suit."""
+"""Store built packages on the local machine and upload them to nodes."""
 
 from __future__ import annotations
 
@@ -16,44 +16,41 @@ from corotui.source.package_managers import FOLDER
 from corotui.ssh.fanout import gather_or_raise
 from corotui.ssh.shell import Shell
 
-_SUM_SECONDS = 60  # for the hashes of all packages, some MB
+_SUM_SECONDS = 60  # timeout for checksumming all packages, which total a few MB
+NO_NODE_CHANGED = "No node was changed."
 
 
 @dataclass(frozen=True, slots=True)
 class Package:
-    """A package that was built."""
+    """A built package."""
 
     component: str
-    """The component that it holds."""
+    """The component that the package contains, such as "libqb"."""
     name: str
-    """Name of the package."""
     version: str
-    """Version of the package."""
     key: str
     """Key of the job that built it."""
     file: str
-    """Its file name in the store."""
+    """The file name in the store."""
     sha256: str
     """SHA-256 of the file in hex digits."""
     size: int
     """Size of the file in bytes."""
     mark: str
-    """Identifies this build among those of the same version; a node can be asked for it."""
+    """A build ID that distinguishes builds of the same version. It can be queried on a node."""
 
 
 @dataclass(frozen=True, slots=True)
 class PackageStore:
-    """A folder with the packages of each job, by the job's key, so that packages are built once."""
+    """A local cache of built packages, indexed by job key, so that each job is built only once."""
 
     folder: Path
-    """The folder on the operator's machine."""
 
     def path(self, package: Package) -> Path:
-        """Path of the file of a package."""
         return self.folder / package.key / package.file
 
     def load(self, key: str) -> tuple[Package, ...]:
-        """The packages of a job, or () unless all of them are there with the right hashes."""
+        """Return the packages of a job, or () if any of them is missing or has a wrong checksum."""
         try:
             listed = json.loads(read_file(self.folder / key / "packages.json"))
             packages = tuple(Package(**entry) for entry in listed)
@@ -65,12 +62,12 @@ class PackageStore:
         return packages
 
     def load_all(self, keys: Sequence[str]) -> tuple[Package, ...]:
-        """The packages of several jobs, or () unless those of all are there."""
+        """Return the packages of several jobs, or () if those of any job are missing."""
         stored = [self.load(key) for key in keys]
         return tuple(package for packages in stored for package in packages) if all(stored) else ()
 
     def save(self, key: str, packages: Sequence[tuple[Package, bytes]]) -> None:
-        """Keeps the packages of a job. Raises WorkError if this machine's disk does not take them."""
+        """Store the packages of a job. Raises WorkError if they cannot be written."""
         folder = self.folder / key
         try:
             make_folder(folder, mode=0o700)
@@ -79,19 +76,19 @@ class PackageStore:
             replace_file(folder / "packages.json", json.dumps([asdict(package) for package, _ in packages]).encode())
         except OSError as error:
             raise WorkError(
-                f"The packages cannot be kept in {folder}: {error.strerror}.", changed="They stay on the build node."
+                f"Cannot save the packages in {folder}: {error.strerror}.",
+                changed="The packages remain on the build node.",
             ) from error
 
 
 def package_store_of(directory: Directory) -> PackageStore:
-    """The store of this cluster's packages."""
     return PackageStore(directory.make_state_dir() / "source" / "packages")
 
 
 async def send_packages(shell: Shell, store: PackageStore, packages: Sequence[Package], folder: str) -> None:
-    """Sends packages into a fresh folder of a node, all at once, and checks their hashes there.
+    """Upload packages concurrently into an emptied directory on a node, and verify their checksums.
 
-    Raises WorkError if they do not come whole, and what the shell raises.
+    Raises WorkError if a checksum does not match. Shell errors are propagated.
     """
     fresh = f"rm -rf {quote(folder)} && mkdir -p -m 0755 {FOLDER} {quote(folder)}"
     (await shell.run(fresh, privileged=True)).expect()
@@ -102,15 +99,17 @@ async def send_packages(shell: Shell, store: PackageStore, packages: Sequence[Pa
     check = f"cd {quote(folder)} && sha256sum -c -"
     result = await shell.run(check, stdin=sums.encode(), privileged=True, timeout=_SUM_SECONDS)
     if not result.ok:
-        words = f"The packages did not come whole. {result.text.strip()[-300:]}".strip()
         raise WorkError(
-            words, node=shell.node, changed="No node was changed.", next_step="Fix it there, then run this again."
+            f"The uploaded packages failed checksum verification. {result.text.strip()[-300:]}".strip(),
+            node=shell.node,
+            changed=NO_NODE_CHANGED,
+            next_step="Fix the problem on the node, then run the command again.",
         )
 
 
 def checked_packages(packages: Sequence[Package], folder: str, text: str) -> str:
-    """Returns a command line that runs `text` if the files in `folder` of the node are still those that were built."""
+    """Return a command line that runs `text` only if the package files in `folder` still match their checksums."""
     sums = "".join(f"{package.sha256}  {folder}/{package.file}\n" for package in packages)
     check = f"printf %s {quote(sums)} | timeout -s KILL {_SUM_SECONDS} sha256sum -c --quiet -"
-    failed = f"echo 'sha256sum failed, or did not end within {_SUM_SECONDS} s' >&2; false"
+    failed = f"echo 'sha256sum failed or timed out after {_SUM_SECONDS} s' >&2; false"
     return f"if {check}; then {{ {text}\n}}; else {failed}; fi"

@@ -1,4 +1,4 @@
-"""From archives to packages on every node: fetched, built for each platform among the nodes, installed on all."""
+"""Download the archives, build packages for each platform, and install them on all nodes."""
 
 from __future__ import annotations
 
@@ -38,35 +38,38 @@ async def build_all(
     facts: Mapping[str, NodeFacts],
     directory: Directory,
     report: EventSink,
-    choice: BuildOptions,
+    options: BuildOptions,
 ) -> BuildResult:
-    """Fetches archives, prepares the build nodes and builds.
+    """Download the archives, prepare the build nodes and build the packages.
 
-    Cancelling removes the build tools again; finished builds stay in the build folder for the next time.
+    Cancelling removes the build dependencies. Finished builds stay in the build directory and are reused.
     """
-    releases = select_releases(read_manifest(), choice.version, choice.own_releases, extra=choice.extra_components)
-    plan = await make_build_plan(shells, facts, releases, choice)
-    _say(plan, report)
-    store, ledger = package_store_of(directory), baseline_store_of(directory)
-    todo = [kind for kind in plan.platforms if not _stored(kind, store)]
-    archives = await _fetch(plan.releases if todo else (), choice, report)
+    releases = select_releases(read_manifest(), options.version, options.own_releases, extra=options.extra_components)
+    plan = await make_build_plan(shells, facts, releases, options)
+    _report_plan(plan, report)
+    store = package_store_of(directory)
+    baselines = baseline_store_of(directory)
+    pending = [target for target in plan.platforms if not _stored(target, store)]
+    archives = await _fetch(plan.releases if pending else (), options, report)
     builders = {
-        kind.build_node: NodeInstallation(
-            shells[kind.build_node], facts[kind.build_node], kind.package_format, (), "", ledger, report
+        target.build_node: NodeInstallation(
+            shells[target.build_node], facts[target.build_node], target.package_format, (), "", baselines, report
         )
-        for kind in todo
+        for target in pending
     }
 
-    async def build(kind: PlatformPlan) -> None:
-        node = builders[kind.build_node]
-        await node.install_tools(kind.missing_dependencies)
+    async def build(target: PlatformPlan) -> None:
+        node = builders[target.build_node]
+        await node.install_tools(target.missing_dependencies)
         account = await build_user.ensure_build_user(node.shell)
         logs = directory.make_state_dir() / "source" / "logs"
-        builder = Builder(node.shell, node.facts.os, account, logs, report, archives, choice.mirror)
-        await builder.build(make_jobs(kind.releases, kind.platform, kind.package_format, account.build_folder), store)
+        builder = Builder(node.shell, node.facts.os, account, logs, report, archives, options.mirror)
+        await builder.build(
+            make_jobs(target.releases, target.platform, target.package_format, account.build_folder), store
+        )
 
     try:
-        await gather_or_raise([build(kind) for kind in todo])
+        await gather_or_raise([build(target) for target in pending])
     except asyncio.CancelledError:
         for builder in builders.values():
             if builder.is_incomplete:
@@ -74,58 +77,64 @@ async def build_all(
         raise
     finally:
         await on_all_nodes(list(builders.values()), NodeInstallation.clean_up)
-    for kind in plan.platforms:
-        if kind not in todo:
-            for step in (TOOLS, *(release.component for release in kind.releases)):
-                report(StepChanged(step=step, state=ProgressState.SKIPPED, node=kind.build_node, detail=ALREADY_BUILT))
-    return BuildResult(plan, {kind.build_node: _stored(kind, store) for kind in plan.platforms})
+    for target in plan.platforms:
+        if target not in pending:
+            for step in (TOOLS, *(release.component for release in target.releases)):
+                report(
+                    StepChanged(step=step, state=ProgressState.SKIPPED, node=target.build_node, detail=ALREADY_BUILT)
+                )
+    return BuildResult(plan, {target.build_node: _stored(target, store) for target in plan.platforms})
 
 
-def _stored(kind: PlatformPlan, store: PackageStore) -> tuple[Package, ...]:
-    """The packages of a platform, or () unless all of them are kept from an earlier build."""
-    return store.load_all(job_keys(kind.releases, kind.platform, kind.package_format))
+def _stored(target: PlatformPlan, store: PackageStore) -> tuple[Package, ...]:
+    """Return the stored packages of a platform, or () if any of them has not been built yet."""
+    return store.load_all(job_keys(target.releases, target.platform, target.package_format))
 
 
 async def make_build_plan(
-    shells: Mapping[str, Shell], facts: Mapping[str, NodeFacts], releases: Sequence[Release], choice: BuildOptions
+    shells: Mapping[str, Shell], facts: Mapping[str, NodeFacts], releases: Sequence[Release], options: BuildOptions
 ) -> BuildPlan:
-    """The plan, from the packages that the build nodes have and can install. Changes nothing."""
-    platforms = plan_from_facts(facts, releases, choice).platforms
+    """Query the packages of the build nodes and return the build plan. Changes nothing."""
+    platforms = plan_from_facts(facts, releases, options).platforms
     answers = await gather_or_raise(
         [
-            query_packages(shells[kind.build_node], facts[kind.build_node].os, kind.build_dependencies)
-            for kind in platforms
+            query_packages(shells[target.build_node], facts[target.build_node].os, target.build_dependencies)
+            for target in platforms
         ]
     )
-    packages = {kind.build_node: answer for kind, answer in zip(platforms, answers, strict=True)}
-    return plan_from_facts(facts, releases, choice, packages)
+    packages = {target.build_node: answer for target, answer in zip(platforms, answers, strict=True)}
+    return plan_from_facts(facts, releases, options, packages)
 
 
-def _say(plan: BuildPlan, report: EventSink) -> None:
-    for kind in plan.platforms:
-        built = ", ".join(release.label for release in kind.releases)
-        words = f"Builds {built} for {len(kind.nodes)} × {kind.platform.label}, as {kind.package_format}"
-        words += f", by the account {build_user.USER}"
-        served = ", ".join(f"{name} ({' '.join(packages)})" for name, packages in kind.from_distribution.items())
-        report(Note(text=words + (f"; of the distribution: {served}" if served else "") + ".", node=kind.build_node))
+def _report_plan(plan: BuildPlan, report: EventSink) -> None:
+    for target in plan.platforms:
+        built = ", ".join(release.label for release in target.releases)
+        text = (
+            f"Building {built} as {target.package_format} packages for {len(target.nodes)} × {target.platform.label} "
+            f"under the account {build_user.USER}."
+        )
+        libraries = [f"{name} ({' '.join(packages)})" for name, packages in target.from_distribution.items()]
+        if libraries:
+            text += f" Using distribution packages for {', '.join(libraries)}."
+        report(Note(text=text, node=target.build_node))
 
 
-async def _fetch(releases: Sequence[Release], choice: BuildOptions, report: EventSink) -> dict[str, Path]:
-    """The archives on this machine by component; none of them where the build node fetches them."""
+async def _fetch(releases: Sequence[Release], options: BuildOptions, report: EventSink) -> dict[str, Path]:
+    """Download the archives and return their local paths by component, or {} if the build node downloads them."""
 
-    def tell(state: ProgressState, detail: str) -> None:
+    def report_step(state: ProgressState, detail: str) -> None:
         report(StepChanged(step=ARCHIVES, state=state, detail=detail))
 
-    if not releases or choice.fetch_on_node:
-        tell(ProgressState.SKIPPED, "the build node fetches them" if releases else ALREADY_BUILT)
+    if not releases or options.fetch_on_node:
+        report_step(ProgressState.SKIPPED, "the build node will download them" if releases else ALREADY_BUILT)
         return {}
-    tell(ProgressState.RUNNING, ", ".join(release.archive for release in releases))
+    report_step(ProgressState.RUNNING, ", ".join(release.archive for release in releases))
     try:
-        fetched = await fetch_all(releases, mirror=choice.mirror, cache=choice.cache)
+        fetched = await fetch_all(releases, mirror=options.mirror, cache=options.cache)
     except CorotuiError as error:
-        tell(ProgressState.FAILED, error.what)
+        report_step(ProgressState.FAILED, error.what)
         raise
-    tell(ProgressState.DONE, f"{len(fetched)} verified")
+    report_step(ProgressState.DONE, f"{len(fetched)} verified")
     return fetched
 
 
@@ -138,11 +147,10 @@ async def install(
     *,
     options: BuildOptions | None = None,
 ) -> None:
-    """Builds what `options` or cluster.toml names and installs it on all nodes. Nodes that have it already are not
-    touched.
+    """Build the releases selected by `options` or cluster.toml, and install them on the nodes that lack them.
 
-    Raises RefusedError if a node runs corosync. Other errors of the tree say what failed and what is installed where.
-    Cancelling restores the nodes that were changed; finished builds are kept for the next time.
+    Raises RefusedError if corosync is running on a node. Other errors report what failed and which nodes have the
+    packages. Cancelling rolls back the changed nodes. Finished builds are kept and reused.
     """
     connected = _connected(shells, facts)
     refuse_running(facts)
@@ -152,20 +160,20 @@ async def install(
         NodeInstallation(
             connected[name],
             facts[name],
-            kind.package_format,
-            built.packages[kind.build_node],
+            target.package_format,
+            built.packages[target.build_node],
             version,
             baseline_store_of(directory),
             report,
         )
-        for kind in built.plan.platforms
-        for name in kind.nodes
+        for target in built.plan.platforms
+        for name in target.nodes
     ]
-    todo: list[NodeInstallation] = []
+    pending: list[NodeInstallation] = []
     try:
         is_needed = await gather_or_raise([installation.is_needed() for installation in installations])
-        todo += [installation for installation, needed in zip(installations, is_needed, strict=True) if needed]
-        await _install_on_nodes(todo, package_store_of(directory))
+        pending += [installation for installation, needed in zip(installations, is_needed, strict=True) if needed]
+        await _install_on_nodes(pending, package_store_of(directory))
         _raise_failures(await on_all_nodes(installations, NodeInstallation.verify), installations)
     except asyncio.CancelledError:
         await on_all_nodes(
@@ -173,29 +181,29 @@ async def install(
         )
         raise
     finally:
-        await on_all_nodes(todo, NodeInstallation.clean_up)
+        await on_all_nodes(pending, NodeInstallation.clean_up)
 
 
 async def remove(
     shells: Mapping[str, Shell], facts: Mapping[str, NodeFacts], directory: Directory, report: EventSink
 ) -> tuple[str, ...]:
-    """Removes from these nodes what `install` and its build tools added, and restores what was there before.
+    """Remove the built packages and the build dependencies from the nodes, and restore the previous packages.
 
-    The account that builds goes too, also from a node that has nothing else of ours.
+    The build account is also removed, even from nodes on which corotui has installed nothing else.
 
-    Returns the names of the nodes that were changed. Raises RefusedError if corosync runs.
+    Return the names of the changed nodes. Raises RefusedError if corosync is running.
     """
-    ledger = baseline_store_of(directory)
+    baselines = baseline_store_of(directory)
     installations = []
     for name, shell in shells.items():
-        before = ledger.load(name)
+        before = baselines.load(name)
         if before is not None:
-            installations.append(NodeInstallation(shell, facts[name], before.form, (), "", ledger, report, before))
+            installations.append(NodeInstallation(shell, facts[name], before.form, (), "", baselines, report, before))
     refuse_running({installation.node: facts[installation.node] for installation in installations})
     changed = {installation.node for installation in installations}
-    # First, because it may fail: the next `build --remove` finds a node by the record that goes with its packages.
+    # Remove the account first. If that fails, the baseline still exists and the next `build --remove` finds the node.
     had_account = await gather_or_raise([build_user.remove_build_user(shell) for shell in shells.values()])
-    changed |= {name for name, had in zip(shells, had_account, strict=True) if had}
+    changed |= {name for name, existed in zip(shells, had_account, strict=True) if existed}
     _raise_failures(await on_all_nodes(installations, NodeInstallation.roll_back), installations)
     await on_all_nodes(installations, NodeInstallation.clean_up)
     return tuple(name for name in shells if name in changed)
@@ -205,14 +213,14 @@ async def remove(
 async def baselines_recorded(
     shells: Shells, facts: Mapping[str, NodeFacts], directory: Directory, packages: Mapping[str, tuple[Package, ...]]
 ) -> AsyncIterator[None]:
-    """Records what these nodes have, so that `remove` restores it after the block has given them built packages.
+    """Record the nodes' packages around a block that installs built packages, so that `remove` can restore them.
 
-    A node that does not get them has the record that it had before.
+    A node on which the block does not install the packages keeps its previous baseline.
     """
-    ledger = baseline_store_of(directory)
-    earlier = {name: ledger.load(name) for name in packages}
+    baselines = baseline_store_of(directory)
+    earlier = {name: baselines.load(name) for name in packages}
     installations = [
-        NodeInstallation(shells.shell(name), facts[name], "deb", built, "", ledger, ignore_event)
+        NodeInstallation(shells.shell(name), facts[name], "deb", built, "", baselines, ignore_event)
         for name, built in packages.items()
     ]
     _raise_failures(await on_all_nodes(installations, NodeInstallation.save_baseline), installations)
@@ -224,34 +232,34 @@ async def baselines_recorded(
             if await installation.has_builds():
                 await installation.save_result(complete=True)
             elif (before := earlier[installation.node]) is not None:
-                ledger.save(before)
+                baselines.save(before)
             else:
-                ledger.delete(installation.node)
+                baselines.delete(installation.node)
 
-        # A node that does not answer keeps the record of what it had.
+        # An unreachable node keeps the baseline that was saved before the block.
         await on_all_nodes(installations, record)
 
 
 def _connected(shells: Shells, facts: Mapping[str, NodeFacts]) -> dict[str, Shell]:
-    """Returns the shell of every node in `facts`. Raises the error of the first one without a connection."""
+    """Return the shell of every node in `facts`. Raises the error of the first node that is not connected."""
     chosen = shells.for_nodes(facts)
     chosen.raise_first()
     return chosen.ok
 
 
 def refuse_running(facts: Mapping[str, NodeFacts]) -> None:
-    """Raises RefusedError if corosync runs somewhere, since its files are never changed while it runs."""
+    """Raise RefusedError if corosync is running on any node. Its files are never replaced while it runs."""
     running = [name for name, node in facts.items() if node.corosync.running]
     if running:
         manager = facts[running[0]].service_manager or ServiceManager.SYSTEMD
         raise RefusedError(
-            f"corosync runs on {', '.join(running)}, and its files are not changed under it.",
-            next_step=f"Stop it there first: {manager.command('stop')}, on {', '.join(running)}.",
+            f"Cannot change the corosync installation while corosync is running on {', '.join(running)}.",
+            next_step=f"Run `{manager.command('stop')}` on {', '.join(running)} first.",
         )
 
 
 async def _install_on_nodes(installations: Sequence[NodeInstallation], store: PackageStore) -> None:
-    """Does each step on all nodes before the next, so that nothing is installed anywhere that would fail somewhere."""
+    """Finish each step on all nodes before the next, so that a failed dry run prevents installation everywhere."""
     _raise_failures(await on_all_nodes(installations, lambda installation: installation.send(store)), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.dry_run), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.save_baseline), installations)
@@ -259,7 +267,7 @@ async def _install_on_nodes(installations: Sequence[NodeInstallation], store: Pa
 
 
 def _raise_failures(failed: Mapping[str, CorotuiError], installations: Sequence[NodeInstallation]) -> None:
-    """Raises one error for all nodes that failed. It says what the other nodes have."""
+    """Raise one error for all failed nodes. The error also lists the nodes on which the installation succeeded."""
     if not failed:
         return
     first = next(iter(failed.values()))
@@ -268,7 +276,7 @@ def _raise_failures(failed: Mapping[str, CorotuiError], installations: Sequence[
         for installation in installations
         if installation.node not in failed and installation.installed
     ]
-    kept = f"{', '.join(others)}: installed, nothing is started." if others else ""
+    kept = f"The packages were installed on {', '.join(others)}, but corosync was not started." if others else ""
     if len(failed) == 1:
         if others:
             first.changed = f"{first.changed} {kept}".strip()
@@ -276,5 +284,5 @@ def _raise_failures(failed: Mapping[str, CorotuiError], installations: Sequence[
     raise WorkError(
         " ".join(f"{name}: {error.what}" for name, error in failed.items()),
         changed=" ".join(dict.fromkeys([*(error.changed for error in failed.values()), kept])).strip(),
-        next_step="Fix it there, then run this again; finished work is not repeated.",
+        next_step="Fix the problems on these nodes, then run the command again. Completed steps will be skipped.",
     ) from first

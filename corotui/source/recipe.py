@@ -1,13 +1,12 @@
-"""The commands that turn an archive into packages, as text.
+"""Generate the shell commands that turn a release archive into packages.
 
-Each component has a folder of its own on the build node. The folder's name holds the component, its version and a key
-that changes with everything that affects the result. A finished step leaves `done-STEP` there and is not repeated. A
-build uses the staged trees of the components built before it, so nothing is installed on the build node until
-everything is built.
+Each component has its own directory on the build node. The directory name contains the component, its version and a
+key derived from all inputs of the build. A finished step creates the file `done-STEP` there and is not repeated. Each
+component is built against the staged trees of the earlier ones, so nothing is installed until everything is built.
 
-There is one Debian package for each component, under a name of its own, so that an upgrade of the distribution does not
-replace the package. The package provides, conflicts with and replaces the distribution's packages of the same
-libraries, so that what depends on those keeps working.
+Each component becomes one Debian package with a corotui-specific name, so that a distribution upgrade does not replace
+it. The package provides, conflicts with and replaces the distribution's packages of the same libraries, so that
+dependent packages keep working.
 """
 
 from __future__ import annotations
@@ -24,14 +23,14 @@ _SYSTEMD_UNITS = {"deb": "/usr/lib/systemd/system", "prefix": "/etc/systemd/syst
 
 
 def needs_common(release: Release) -> bool:
-    """Whether it relies on merged tentative definitions, which gcc 10 and later refuse without -fcommon."""
+    """True if the release relies on merged tentative definitions, which need -fcommon in gcc 10 and later."""
     return release.component == "corosync" and release.major < 3
 
 
 def configure_options(release: Release, platform: Platform, package_format: str) -> tuple[str, ...]:
-    """The options for one release; `package_format` is "deb", "rpm" or "prefix".
+    """Return the ./configure options for a release. `package_format` is "deb", "rpm" or "prefix".
 
-    The multiarch folder of a deb is not among them: only the build node knows it.
+    The multiarch library directory of a Debian package is not included, because only the build node can determine it.
     """
     directories = {
         "deb": ("--prefix=/usr", "--sysconfdir=/etc", "--localstatedir=/var", "--disable-static"),
@@ -43,17 +42,19 @@ def configure_options(release: Release, platform: Platform, package_format: str)
 
 def _features(release: Release, platform: Platform, package_format: str) -> tuple[str, ...]:
     if release.component == "kronosnet":
-        return (
-            *("--disable-man", "--disable-libnozzle", "--disable-libknet-sctp", "--disable-compress-lzo2"),
-            *(("--disable-rpm-debuginfo",) if package_format == "rpm" else ()),
-        )
+        disabled = ["--disable-man", "--disable-libnozzle", "--disable-libknet-sctp", "--disable-compress-lzo2"]
+        if package_format == "rpm":
+            disabled.append("--disable-rpm-debuginfo")
+        return tuple(disabled)
     if release.component == "libqb":
         return ()
     units = _SYSTEMD_UNITS.get(package_format)
     series = release.major
     options: list[str] = []
     if platform.systemd and (series > 1 or release.component != "corosync"):
-        options += ["--enable-systemd", *([f"--with-systemddir={units}"] if units else [])]
+        options.append("--enable-systemd")
+        if units:
+            options.append(f"--with-systemddir={units}")
     else:
         options.append("--with-initddir=/etc/init.d")
     if release.component == "corosync":
@@ -65,7 +66,7 @@ def _features(release: Release, platform: Platform, package_format: str) -> tupl
 
 
 RECIPE = 2
-"""Number of the recipe. Raise it when the commands change so that earlier results must not be reused."""
+"""The recipe version. Increment it when a change to the commands invalidates earlier build results."""
 
 SECONDS = {"libqb": 18, "kronosnet": 12, "corosync": 30, "corosync-qdevice": 20}
 """Build time of each component in seconds, measured on two cores. `make rpm` takes 2.5 times as long."""
@@ -73,22 +74,20 @@ SECONDS = {"libqb": 18, "kronosnet": 12, "corosync": 30, "corosync-qdevice": 20}
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One component to build for one kind of node."""
+    """The build of one component for one platform."""
 
     release: Release
-    """The release to build."""
     platform: Platform
-    """The platform it is built for."""
     package_format: str
     """`"deb"`, `"rpm"` or `"prefix"`."""
     base: str
-    """Folder on the build node that holds the folders of all jobs."""
+    """The directory on the build node that contains the directories of all jobs."""
     dependencies: tuple[Job, ...] = ()
     """Jobs whose staged trees this one is built against."""
 
     @property
     def key(self) -> str:
-        """Twelve hex digits over the archive, the recipe, the platform and the dependencies."""
+        """A 12-digit hexadecimal hash of the archive, the recipe, the platform and the dependencies."""
         parts = (
             str(RECIPE),
             self.release.sha256,
@@ -127,7 +126,7 @@ class BuildStep:
 
 
 def make_jobs(releases: Sequence[Release], platform: Platform, package_format: str, base: str) -> tuple[Job, ...]:
-    """The jobs for releases in build order; each is built against all before it."""
+    """Return one job per release, in build order. Each job depends on all earlier jobs."""
     jobs: list[Job] = []
     for release in releases:
         jobs.append(Job(release, platform, package_format, base, tuple(jobs)))
@@ -135,31 +134,31 @@ def make_jobs(releases: Sequence[Release], platform: Platform, package_format: s
 
 
 def job_keys(releases: Sequence[Release], platform: Platform, package_format: str) -> tuple[str, ...]:
-    """The keys of the jobs for these releases. They do not depend on the folder."""
+    """Return the job keys for the releases. The keys do not depend on the build directory."""
     return tuple(job.key for job in make_jobs(releases, platform, package_format, ""))
 
 
-# Beside the libraries themselves, whose names are read off the sonames.
-_STANDS_FOR = {
+# Distribution packages that a built package replaces, besides the library packages derived from the sonames.
+_REPLACED_PACKAGES = {
     "libqb": ("libqb-dev", "libqb-tools"),
     "kronosnet": ("libknet-dev",),
     "corosync": ("corosync", "corosync-notifyd"),
     "corosync-qdevice": ("corosync-qdevice", "corosync-qnetd"),
 }
 _SUMMARY = {
-    "libqb": "library for clients and servers",
-    "kronosnet": "network links between cluster nodes",
+    "libqb": "IPC and logging library for client-server applications",
+    "kronosnet": "network layer for links between cluster nodes",
     "corosync": "cluster engine",
     "corosync-qdevice": "quorum device and its server",
 }
 
 SCRIPT_NAME = "package.sh"
-# Runs in the job's folder as the build account, with the settings of `line` in its environment.
+# Runs in the job's directory as the build account. `package_command` sets its variables in the environment.
 SCRIPT = r"""umask 022
 ( cd root && find . -type f \( -name '*.so*' -o -path './usr/sbin/*' -o -path './usr/bin/*' \) \
     -exec strip --strip-unneeded {} + 2>/dev/null || : )
 rm -f root/usr/bin/doxygen2man root/usr/share/man/man1/doxygen2man.1
-# The 1.4 series' init script names no runlevels, and without them Debian enables nothing.
+# The init script of corosync 1.4 lists no runlevels, and Debian cannot enable a service without them.
 for init in root/etc/init.d/*; do
     [ -f "$init" ] || continue
     sed -i -e 's/^# Default-Start:[[:space:]]*$/# Default-Start: 2 3 4 5/' \
@@ -187,7 +186,7 @@ depends=$(find root -type f \( -name '*.so*' -o -path 'root/usr/sbin/*' -o -path
     while read -r file; do head -c 4 "$file" | grep -q ELF && echo "$file"; done |
     xargs dpkg-shlibdeps -O "-x$name" -Sroot $needs --warnings=0)
 provides= conflicts=
-for other in $(echo $stands $libraries | tr ' ' '\n' | sort -u); do
+for other in $(echo $replaced $libraries | tr ' ' '\n' | sort -u); do
     provides="$provides, $other (= $version)"
     conflicts="$conflicts, $other"
 done
@@ -224,7 +223,7 @@ def package_version(upstream: str) -> str:
 
 
 def package_command(job: Job) -> str:
-    """The command line that makes out/*.deb from root/. SCRIPT must be in the job's folder as SCRIPT_NAME."""
+    """Return the command that creates out/*.deb from root/. SCRIPT must be in the job's directory as SCRIPT_NAME."""
     component = job.release.component
     settings = {
         "name": package_name(component),
@@ -232,19 +231,19 @@ def package_command(job: Job) -> str:
         "component": component,
         "key": job.key,
         "summary": _SUMMARY[component],
-        "stands": " ".join(_STANDS_FOR[component]),
-        "needs": " ".join(f"-S{need.folder}/root" for need in job.dependencies),
+        "replaced": " ".join(_REPLACED_PACKAGES[component]),
+        "needs": " ".join(f"-S{dependency.folder}/root" for dependency in job.dependencies),
     }
     head = " ".join(f"{key}={quote(value)}" for key, value in settings.items())
     return f"{head} sh -eu {SCRIPT_NAME}"
 
 
-# The projects' test programs and examples, which `make` builds and nobody installs; kronosnet alone has a hundred.
+# Skip test programs and examples, which `make` builds but does not install. kronosnet alone has about a hundred.
 _NO_TESTS = "noinst_PROGRAMS="
 
 
 def build_steps(job: Job, cores: int) -> tuple[BuildStep, ...]:
-    """The steps of a job in order, whether or not they are done already."""
+    """Return all steps of a job in order, including those that are already done."""
     make = {"deb": _make, "prefix": _make, "rpm": _make_rpm}[job.package_format]
     package = {"deb": _package_deb, "prefix": _package_prefix, "rpm": _package_rpm}[job.package_format]
     raw = (
@@ -253,15 +252,16 @@ def build_steps(job: Job, cores: int) -> tuple[BuildStep, ...]:
         BuildStep("make", make(job, cores)),
         BuildStep("package", package(job)),
     )
-    return tuple(BuildStep(step.name, _marked(job, step)) for step in raw)
+    return tuple(BuildStep(step.name, _with_done_marker(job, step)) for step in raw)
 
 
-def _marked(job: Job, step: BuildStep) -> str:
+def _with_done_marker(job: Job, step: BuildStep) -> str:
     return f"cd {quote(job.folder)} && {step.command} && touch {quote(f'{job.folder}/done-{step.name}')}"
 
 
 def _unpack(job: Job) -> str:
-    archive, source = quote(job.release.archive), quote(job.source)
+    archive = quote(job.release.archive)
+    source = quote(job.source)
     return (
         f"echo {quote(f'{job.release.sha256}  {job.release.archive}')} | sha256sum -c - && "
         f"rm -rf src && mkdir -p {source} && tar -xf {archive} -C {source} --strip-components=1 --no-same-permissions"
@@ -269,9 +269,9 @@ def _unpack(job: Job) -> str:
 
 
 def _configure(job: Job) -> str:
-    # An archive that was made from git has no ./configure yet.
+    # An archive created from a git checkout has no ./configure script.
     generate = f"echo {quote(job.release.version)} > .tarball-version && nice ./autogen.sh"
-    # Without groff the manual pages are not turned into HTML, which nobody installs; Debian's groff-base cannot.
+    # Disable groff to skip the HTML manual pages. They are not installed, and Debian's groff-base cannot create them.
     # `make rpm` re-runs configure; `-C` caches the first run's results.
     cache = ("-C",) if job.package_format == "rpm" else ()
     words = command(
@@ -285,12 +285,12 @@ def _configure(job: Job) -> str:
 def _environment(job: Job) -> str:
     if not job.dependencies:
         return ""
-    path = ":".join(f"{need.folder}/pc" for need in job.dependencies)
+    path = ":".join(f"{dependency.folder}/pc" for dependency in job.dependencies)
     return f"PKG_CONFIG_PATH={quote(path)} "
 
 
 def _make(job: Job, cores: int) -> str:
-    # A make that was killed leaves an empty or half an object file, which the next one takes for finished.
+    # Clean first: a killed make can leave a truncated object file that the next make treats as up to date.
     make = f"make clean >/dev/null && nice make -j{cores} V=0 {_NO_TESTS}"
     return f"cd {quote(job.source)} && {make} && {_stage(job)}"
 
@@ -304,7 +304,7 @@ def _stage(job: Job) -> str:
 
 
 def _copy_pkgconfig(job: Job) -> str:
-    """Copies the .pc files so that they point into the staged tree, for components that are built against it."""
+    """Return a command that copies the .pc files and points them at the staged tree, for dependent components."""
     return (
         f"cd {quote(job.folder)} && rm -rf pc && mkdir pc && for f in $(find root -name '*.pc'); do "
         'sed "s#^\\([a-z_]*\\)=/usr#\\1=$PWD/root/usr#" "$f" > "pc/${f##*/}" || exit 1; done'
@@ -321,7 +321,7 @@ def _package_prefix(job: Job) -> str:
 
 
 def _make_rpm(job: Job, cores: int) -> str:
-    """The `make rpm` of the release. It needs --nodeps, since the libraries are staged and not installed."""
+    """Return the `make rpm` command. It needs --nodeps, because the libraries are staged but not installed."""
     source_folder = quote(job.source)
     options = ["--nodeps", "--without", "check", "--without", "testsrpm"]
     for name, value in (
@@ -331,10 +331,13 @@ def _make_rpm(job: Job, cores: int) -> str:
         ("_buildrootdir", f"{job.folder}/buildroot"),
     ):
         options += ["--define", f"{name} {value}"]
-    if needs_common(job.release):  # its spec runs configure anew, with the distribution's flags
+    if needs_common(job.release):  # the spec file runs configure again with the distribution's flags
         options += ["--define", "optflags %(rpm --eval %%{optflags}) -fcommon"]
-    features = ["systemd"] if job.platform.systemd and job.release.component.startswith("corosync") else []
-    features += ["xmlconf"] if job.release.component == "corosync" and job.release.major > 1 else []
+    features = []
+    if job.platform.systemd and job.release.component.startswith("corosync"):
+        features.append("systemd")
+    if job.release.component == "corosync" and job.release.major > 1:
+        features.append("xmlconf")
     with_list = " ".join(f"--with {feature}" for feature in features)
     words = command("make", "rpm", _NO_TESTS, f"RPMBUILDOPTS={command(*options)}", f"WITH_LIST={with_list}")
     return f"cd {source_folder} && ac_cv_prog_GROFF= {_environment(job)}nice {words}"

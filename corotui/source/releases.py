@@ -1,7 +1,7 @@
-"""Which releases exist, where they are published, their hashes, which belong together, and which of them is built.
+"""The manifest of known releases (URLs, checksums and matching versions), and the selection of releases to build.
 
-The data is in `releases.toml`. Which series needs which library is from corosync's own configure.ac (1.4.10, 2.4.6,
-3.1.7): 1.4 needs none, 2.x needs libqb, 3.x needs libqb and kronosnet.
+The data is in `releases.toml`. The library requirements come from corosync's configure.ac (1.4.10, 2.4.6, 3.1.7):
+1.4 needs no library, 2.x needs libqb, and 3.x needs libqb and kronosnet.
 """
 
 from __future__ import annotations
@@ -34,7 +34,6 @@ class Release:
     component: str
     """Name of the project: "corosync", "libqb", "kronosnet", "corosync-qdevice"."""
     version: str
-    """Its version."""
     archive: str
     """File name of the archive."""
     urls: tuple[str, ...] = ()
@@ -46,43 +45,42 @@ class Release:
     signature: str = ""
     """URL of the project's signature, or ""."""
     key: str = ""
-    """Fingerprint of the key that signs, or ""."""
+    """Fingerprint of the signing key, or ""."""
     evidence: str = ""
-    """Where the hash was taken from."""
+    """The source of the checksum."""
 
     @property
     def label(self) -> str:
-        """Component and version, for people."""
+        """The display name, such as "libqb 2.0.8"."""
         return f"{self.component} {self.version}"
 
     @property
     def major(self) -> int:
-        """First number of the version; 0 where there is none."""
+        """The major version number, or 0 if the version is invalid."""
         return _major(self.version)
 
 
 @dataclass(frozen=True, slots=True)
 class Vulnerability:
-    """Vulnerabilities of a component that end with the same release."""
+    """Vulnerabilities of a component that are fixed in the same release."""
 
     component: str
-    """Name of the project."""
     cves: tuple[str, ...]
-    """Their numbers in the CVE list."""
+    """The CVE identifiers."""
     since: str = ""
-    """The first release with them, "" for all old ones."""
+    """The first affected release, or "" if all earlier releases are affected."""
     fixed: str = ""
-    """The first release without them again, "" where none in the manifest is."""
+    """The first fixed release, or "" if the manifest has no fixed release."""
 
     @property
     def phrase(self) -> str:
-        """The numbers and what to take instead, for people."""
+        """The CVE identifiers and the fixed release, for display."""
         return f"{', '.join(self.cves)} ({self.remedy})"
 
     @property
     def remedy(self) -> str:
-        """Which release is without them."""
-        return f"fixed in {self.fixed}" if self.fixed else "fixed in no release here; a distribution may have the fix"
+        """A note on which release has the fix."""
+        return f"fixed in {self.fixed}" if self.fixed else "no fixed release listed; distributions may have a fix"
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,42 +90,42 @@ class Manifest:
     releases: tuple[Release, ...]
     """The releases, newest first for each component."""
     sets: Mapping[str, Mapping[str, str]]
-    """Versions of the other components by component, for each version of corosync that names some."""
+    """For each listed corosync version, the matching versions of the other components."""
     vulnerabilities: tuple[Vulnerability, ...] = ()
-    """What is known of all components."""
+    """Known vulnerabilities of all components."""
 
     def find(self, component: str, version: str) -> Release | None:
-        """The release of a component and version; None if the manifest has none."""
+        """Return the release of a component and version, or None if the manifest does not list it."""
         for release in self.releases:
             if release.component == component and release.version == version:
                 return release
         return None
 
     def newest(self, component: str = "corosync") -> Release:
-        """The newest release of a component that has a sha256."""
-        return next(r for r in self.releases if r.component == component and r.sha256)
+        """Return the newest release of a component that has a known checksum."""
+        return next(release for release in self.releases if release.component == component and release.sha256)
 
     def companion(self, corosync: str, component: str) -> Release | None:
-        """The release of `component` that goes with a corosync; None if there is none.
+        """Return the release of `component` that matches a corosync version, or None.
 
-        It is taken from the set of that version, else from the first (newest) set of its series.
+        If that version has no set, the first (newest) set of its series is used.
         """
         return self.find(component, self._set(corosync).get(component, ""))
 
     def companions(self, release: Release) -> Mapping[str, str]:
-        """Versions of the components that belong to a corosync, by component; empty for other components."""
+        """Return the matching component versions for a corosync release, or {} for any other component."""
         return self._set(release.version) if release.component == "corosync" else {}
 
     def vulnerabilities_of(self, release: Release) -> tuple[Vulnerability, ...]:
-        """What a release of the manifest has; none for an archive of the operator's, which may be corrected."""
+        """Return the known vulnerabilities of a release. A user-supplied archive has none, since it may be patched."""
         version = version_key(release.version)
         return tuple(
-            each
-            for each in self.vulnerabilities
+            vulnerability
+            for vulnerability in self.vulnerabilities
             if release in self.releases
-            and each.component == release.component
-            and version >= version_key(each.since)
-            and (not each.fixed or version < version_key(each.fixed))
+            and vulnerability.component == release.component
+            and version >= version_key(vulnerability.since)
+            and (not vulnerability.fixed or version < version_key(vulnerability.fixed))
         )
 
     def _set(self, corosync: str) -> Mapping[str, str]:
@@ -136,30 +134,30 @@ class Manifest:
 
 
 def _major(version: str) -> int:
-    """1, 2 or 3 of "3.1.7"; 0 for what is no version."""
+    """Return the major version number (3 for "3.1.7"), or 0 for an invalid version."""
     release = version_or_none(version)
     return release.major if release is not None else 0
 
 
 def version_key(version: str) -> tuple[int, ...]:
-    """A key by which versions sort: "2.0.10" after "2.0.9"."""
+    """Return a numeric sort key, so that "2.0.10" sorts after "2.0.9"."""
     return tuple(int(part) for part in re.findall(r"\d+", version))
 
 
 def required_components(version: str) -> tuple[str, ...]:
-    """The components that a version of corosync needs, in build order; corosync itself is the last."""
+    """Return the components that a corosync version needs, in build order, ending with corosync."""
     try:
         return _NEEDS[_major(version)]
     except KeyError:
         raise UsageError(
-            f"corosync {version!r} is of no series that corotui builds (1.4, 2.4, 3.1).",
-            next_step="Choose one that `corotui build --list` shows.",
+            f"Cannot build corosync {version!r}. The supported series are 1.4, 2.4 and 3.1.",
+            next_step="Run `corotui build --list` to see the available versions.",
         ) from None
 
 
 @cache
 def read_manifest() -> Manifest:
-    """The manifest that comes with corotui."""
+    """Return the manifest that is shipped with corotui."""
     data = tomllib.loads(resources.files("corotui.source").joinpath("releases.toml").read_text("utf-8"))
     components = data["component"]
     releases = [_release(entry, components[entry["component"]]) for entry in data["release"]]
@@ -175,22 +173,24 @@ def read_manifest() -> Manifest:
 
 
 def own_release(source: str, sha256: str) -> Release:
-    """A release that the operator brings: a URL or local path, and the sha256 that they vouch for.
+    """Return a release for a user-supplied archive, given its URL or local path and its expected checksum.
 
-    Component and version are read from the file name (`corosync-1.4.2.tar.gz`). Raises UsageError if it tells none.
+    The component and version are parsed from the file name (`corosync-1.4.2.tar.gz`). Raises UsageError if the name or
+    the checksum is invalid.
     """
     name = source.rstrip("/").rsplit("/", 1)[-1]
     match = _ARCHIVE.fullmatch(name)
     if match is None:
         raise UsageError(
-            f"{name!r} is not named like a release archive.",
-            next_step="Name it COMPONENT-VERSION.tar.gz (or .xz, .bz2): libqb, kronosnet, corosync, corosync-qdevice.",
+            f"{name!r} is not a valid release archive name.",
+            next_step="Rename the file to COMPONENT-VERSION.tar.gz (or .xz, .bz2). "
+            "COMPONENT is libqb, kronosnet, corosync or corosync-qdevice.",
         )
     digest = sha256.strip().lower()
     if not _SHA256.fullmatch(digest):
         raise UsageError(
-            f"The sha256 for {name} is not 64 hexadecimal digits.",
-            next_step="An archive that is not verified is never unpacked; give the sum that its publisher gives.",
+            f"The SHA-256 checksum for {name} must be 64 hexadecimal digits.",
+            next_step="Use the checksum that the archive's publisher provides. Unverified archives are never unpacked.",
         )
     return Release(match[1], match[2], name, (source,), digest)
 
@@ -198,34 +198,34 @@ def own_release(source: str, sha256: str) -> Release:
 def select_releases(
     manifest: Manifest, version: str = "", own: Sequence[Release] = (), *, extra: Sequence[str] = ()
 ) -> tuple[Release, ...]:
-    """The releases to build for a corosync, in build order.
+    """Return the releases to build for a corosync version, in build order.
 
-    `version` "" selects the first corosync in `own`, else the newest. Releases in `own` come before the manifest's,
-    and the first library there before the next.
-    `extra` adds components ("corosync-qdevice"). Raises UsageError for an unknown version, RefusedError for a release
-    without a sha256.
+    An empty `version` selects the first corosync in `own`, or else the newest in the manifest. Releases in `own` take
+    precedence over the manifest, and the first match in `own` wins. `extra` adds components ("corosync-qdevice").
+
+    Raises UsageError for an unknown version and RefusedError for a release without a checksum.
     """
     if not version:
         version = next((release.version for release in own if release.component == "corosync"), "")
         version = version or manifest.newest().version
     chosen: list[Release] = []
     for component in (*required_components(version), *extra):
-        mine = (each for each in own if each.component == component)
+        supplied = (candidate for candidate in own if candidate.component == component)
         if component == "corosync":
-            named = (each for each in mine if each.version == version)
+            named = (candidate for candidate in supplied if candidate.version == version)
             release = next(named, None) or manifest.find(component, version)
         else:
-            release = next(mine, None) or manifest.companion(version, component)
+            release = next(supplied, None) or manifest.companion(version, component)
         if release is None:
+            wanted = f"corosync {version}" if component == "corosync" else f"{component} for corosync {version}"
             raise UsageError(
-                f"The manifest has no {component} {version if component == 'corosync' else 'for corosync ' + version}.",
-                next_step="Name its archive with --archive and its sum with --sha256, or choose from "
-                "`corotui build --list`.",
+                f"No release of {wanted} is known.",
+                next_step="Use --archive and --sha256 to supply it, or choose a version from `corotui build --list`.",
             )
         if not release.sha256:
             raise RefusedError(
-                f"No sha256 is known for {release.label}, and an archive that is not verified is never unpacked.",
-                next_step=f"Give it: --archive {release.urls[0]} --sha256 HEX, the sum from the project's own page.",
+                f"No SHA-256 checksum is known for {release.label}, so the archive cannot be verified.",
+                next_step=f"Use --archive {release.urls[0]} --sha256 HEX with the checksum that the project publishes.",
             )
         chosen.append(release)
     return tuple(chosen)
@@ -249,51 +249,57 @@ def _release(entry: Mapping[str, Any], component: Mapping[str, Any]) -> Release:
 
 @dataclass(frozen=True, slots=True)
 class BuildOptions:
-    """The operator's choices for a build."""
+    """Build settings from the command line and cluster.toml."""
 
     version: str = ""
     """Version of corosync, "" for the newest."""
     build_node: str = ""
     """The node that builds, "" for the first of each platform."""
     mirror: str = ""
-    """A folder (URL or path) that is asked before the projects' own URLs."""
+    """A directory (URL or path) that is tried before the projects' download URLs."""
     own_releases: tuple[Release, ...] = ()
-    """Archives that the operator brings."""
+    """User-supplied archives."""
     use_distribution: bool = False
-    """Whether libraries that the distribution has in a suitable version are not built."""
+    """Whether to use the distribution's libraries, if they are recent enough, instead of building them."""
     extra_components: tuple[str, ...] = ()
     """Components to build besides corosync."""
     cache: Path | None = None
-    """Where archives are kept; None for the default folder."""
+    """The archive cache directory, or None for the default."""
     fetch_on_node: bool = False
-    """Whether the build node downloads the archives itself; `mirror` is then relative to it."""
+    """Whether the build node downloads the archives. If so, `mirror` must be reachable from that node."""
 
 
 def options_from_cluster(cluster: Cluster) -> BuildOptions:
-    """The choices in [install]. Raises UsageError for an archive whose name or hash is invalid."""
+    """Return the options set in [install]. Raises UsageError if an archive has an invalid name or checksum."""
     install = cluster.install
     return BuildOptions(install.version, install.build_node, install.mirror, _own(install))
 
 
 def releases_to_build(install: Install) -> tuple[Release, ...]:
-    """The releases that a build of [install] makes, in build order. Raises as `select_releases` does."""
+    """Return the releases that [install] selects, in build order. Raises the same errors as `select_releases`."""
     return select_releases(read_manifest(), install.version, _own(install))
 
 
 def known_vulnerabilities(releases: Sequence[Release]) -> str:
-    """Which releases have any, and what has fewer, on a line; "" for none. `build --list` has their numbers."""
+    """Return a one-line summary of the vulnerable releases and their fixes, or "". `build --list` shows the CVEs."""
     parts = []
     for release in releases:
         found = read_manifest().vulnerabilities_of(release)
-        newer = max((each.fixed for each in found), key=version_key, default="")
-        word = "fixed" if all(each.fixed for each in found) else "fewer"
-        if found:
-            parts.append(f"{release.label} ({f'{word} in {newer}' if newer else 'a distribution may have the fix'})")
+        if not found:
+            continue
+        newer = max((vulnerability.fixed for vulnerability in found), key=version_key, default="")
+        if not newer:
+            note = "distributions may have a fix"
+        elif all(vulnerability.fixed for vulnerability in found):
+            note = f"fixed in {newer}"
+        else:
+            note = f"partly fixed in {newer}"
+        parts.append(f"{release.label} ({note})")
     return f"Known vulnerabilities: {', '.join(parts)}" if parts else ""
 
 
 def selectable_versions(install: Install) -> tuple[str, ...]:
-    """Versions of corosync that can be chosen: those of the operator's archives, then the manifest's with a hash."""
+    """Return the corosync versions of user-supplied archives, followed by manifest versions that have a checksum."""
     try:
         own = _own(install)
     except UsageError:
@@ -307,23 +313,25 @@ def _own(install: Install) -> tuple[Release, ...]:
 
 
 def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
-    """The oldest corosync that any node has or will get: the one rule for the editor, findings, plans and diagnoses.
+    """Return the oldest corosync release that any node has or will get. The editor, checks, plans and doctor use it.
 
-    All nodes hold the same file, so each of them must accept it. An older release refuses options that a newer one
-    knows, so a file that suits the oldest suits the others. A node without corosync gets the release that is built
-    from source; from packages it is assumed to get what the other nodes have. DEFAULT_RELEASE where nothing is known.
+    All nodes share one corosync.conf. An older release rejects newer options, so a file that is valid for the oldest
+    release is valid for all. A node without corosync is assumed to get the release that is built from source or, when
+    installing from packages, the same release as the other nodes. Returns DEFAULT_RELEASE if nothing is known.
     """
     releases = [node.corosync.release for node in facts.values() if node.corosync.release is not None]
     if not facts or any(not node.corosync.version for node in facts.values()):
-        releases += [release for release in (_release_to_build(install),) if release is not None]
+        planned = _release_to_build(install)
+        if planned is not None:
+            releases.append(planned)
     return min(releases, default=DEFAULT_RELEASE)
 
 
 def _release_to_build(install: Install) -> Version | None:
-    """The corosync that a build brings; None where nothing is built or its version is unknown."""
+    """Return the corosync version to be built, or None if nothing is built or the version is unknown."""
     if install.method is not InstallMethod.SOURCE:
         return None
     try:
         return version_or_none(releases_to_build(install)[-1].version)
     except (RefusedError, UsageError):
-        return version_or_none(install.version)  # the build itself reports what is wrong with the request
+        return version_or_none(install.version)  # the build reports the invalid settings later

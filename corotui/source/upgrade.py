@@ -1,6 +1,6 @@
-"""Replaces the packages of corosync on a node whose corosync is stopped, and keeps a way back.
+"""Replace the corosync packages on a node while corosync is stopped, and keep the old packages for a rollback.
 
-The packages come from the distribution, or were built for nodes that run another corosync.
+The new packages come from the distribution's repositories or from `corotui build`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 BUILT_COROSYNC = package_name("corosync")
-"""The name of the Debian package that has a corosync built by corotui."""
+"""The name of the Debian package that corotui builds for corosync."""
 
 _QUERY = RemoteScript(
     r"""
@@ -41,7 +41,7 @@ dpkg-query -W -f '${db:Status-Abbrev} ${source:Package} ${Package} ${Version} ${
     timeout=60.0,
     limit=1 << 20,
 )
-"""Prints "COMPONENT PACKAGE VERSION [BUILD]" for what is installed of corosync and its libraries."""
+"""Prints "COMPONENT PACKAGE VERSION [BUILD]" for each installed package of corosync and its libraries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,58 +51,57 @@ class InstalledPackage:
     component: str
     """The component that it belongs to, such as "kronosnet"."""
     version: str
-    """Version of the package."""
     build: str = ""
-    """The key of the build if corotui built it."""
+    """The build key if corotui built the package, otherwise ""."""
 
 
 def find_builds(
     cluster: Cluster, facts: Mapping[str, NodeFacts], store: PackageStore, version: str = ""
 ) -> dict[str, tuple[Package, ...]]:
-    """Returns the packages that were built for each node: of `version`, else of the one that cluster.toml means.
+    """Return the built packages for each node, for `version` or else for the version selected in cluster.toml.
 
-    Raises RefusedError if a platform has none, or has another package manager than apt; UsageError for a version that
-    is not known.
+    Raises RefusedError if a platform has no built packages or does not use apt, and UsageError for an unknown version.
     """
     options = options_from_cluster(cluster)
     releases = select_releases(read_manifest(), version or options.version, options.own_releases)
     platforms = plan_from_facts(facts, releases).platforms
-    others = [name for kind in platforms if kind.package_format != "deb" for name in kind.nodes]
+    others = [name for target in platforms if target.package_format != "deb" for name in target.nodes]
     if others:
         raise RefusedError(
-            f"Packages that corotui built are replaced in a running ring with apt only, not on {', '.join(others)}.",
-            next_step="`corotui stop`, `corotui build --install`, `corotui start`: the ring has no quorum meanwhile.",
+            f"A rolling upgrade to packages built by corotui requires apt, which is not used on {', '.join(others)}.",
+            next_step="Run `corotui stop`, `corotui build --install` and `corotui start`. "
+            "The cluster will have no quorum until it is started again.",
         )
-    packages = {kind.platform: _load(kind, releases, store) for kind in platforms}
-    missing = [kind.platform.label for kind in platforms if not packages[kind.platform]]
+    packages = {target.platform: _load(target, releases, store) for target in platforms}
+    missing = [target.platform.label for target in platforms if not packages[target.platform]]
     if missing:
         corosync = next(release.version for release in releases if release.component == "corosync")
         command = f"corotui build --corosync {corosync}" if version else "corotui build"
         raise RefusedError(
-            f"corosync {corosync} is not built for {', '.join(missing)} yet.",
-            next_step=f"`{command}` builds it and leaves the ring alone; then upgrade again.",
+            f"corosync {corosync} has not been built for {', '.join(missing)}.",
+            next_step=f"Run `{command}`, which does not affect the running cluster, then repeat the upgrade.",
         )
-    return {name: packages[kind.platform] for kind in platforms for name in kind.nodes}
+    return {name: packages[target.platform] for target in platforms for name in target.nodes}
 
 
-def _load(kind: PlatformPlan, releases: Sequence[Release], store: PackageStore) -> tuple[Package, ...]:
-    """The packages of a platform; () without any. A build may have taken libraries from the distribution."""
-    for served in ((), ("libqb",), ("kronosnet",), ("libqb", "kronosnet")):
-        built = [release for release in releases if release.component not in served]
-        if packages := store.load_all(job_keys(built, kind.platform, kind.package_format)):
+def _load(target: PlatformPlan, releases: Sequence[Release], store: PackageStore) -> tuple[Package, ...]:
+    """Return the stored packages of a platform, or (). The build may have used the distribution's libraries."""
+    for from_distribution in ((), ("libqb",), ("kronosnet",), ("libqb", "kronosnet")):
+        built = [release for release in releases if release.component not in from_distribution]
+        if packages := store.load_all(job_keys(built, target.platform, target.package_format)):
             return packages
     return ()
 
 
 async def query_replaced(shell: Shell, packages: Sequence[Package]) -> dict[str, InstalledPackage]:
-    """Returns what a node has installed of the components of these packages, by name."""
+    """Return the node's installed packages that belong to the same components as `packages`, by name."""
     components = {package.component for package in packages}
     installed = parse_installed((await _QUERY.run(shell)).expect().text)
-    return {name: each for name, each in installed.items() if each.component in components}
+    return {name: package for name, package in installed.items() if package.component in components}
 
 
 def parse_installed(text: str) -> dict[str, InstalledPackage]:
-    """Parses the answer of a node. Lines that are not understood are skipped."""
+    """Parse the output of _QUERY, skipping malformed lines."""
     installed = {}
     for line in lines_of(text):
         words = [one_line(word, limit=200) for word in line.split()]
@@ -113,17 +112,19 @@ def parse_installed(text: str) -> dict[str, InstalledPackage]:
 
 
 def is_installed(packages: Sequence[Package], installed: Mapping[str, InstalledPackage]) -> bool:
-    """Whether a node has exactly these builds."""
+    """True if exactly these builds are installed."""
     nothing = InstalledPackage("", "")
     return all(installed.get(package.name, nothing).build == package.mark for package in packages)
 
 
 KEPT = f"{FOLDER}/kept"
-"""The folder of a node that holds its present packages while an upgrade goes on."""
-_REFUSED, _BROKEN = 8, 9  # exit codes of _TRY; corosync ends with 8 where it refuses its configuration
+"""The directory on a node that holds copies of the old packages during an upgrade."""
+# Exit codes of _TRY. corosync itself exits with 8 if it rejects its configuration.
+_REFUSED = 8
+_BROKEN = 9
 _REMOVED = re.compile(r"^Remv ([^ ]+)")
 
-# What dpkg-repack does: the files that are there, with the package's own control data. It needs no repository.
+# Repack the installed files with the package's control data, as dpkg-repack does. This needs no repository.
 _KEEP_APT = RemoteScript(
     r"""
 set -e
@@ -136,7 +137,7 @@ for name in "$@"; do
     rm -rf "$root"
     mkdir -p -m 0755 "$root/DEBIAN"
     dpkg-query -L "$name" | while IFS= read -r file; do
-        # /lib is a link to usr/lib on a merged /usr: dpkg keeps such a link where a package has a directory.
+        # With a merged /usr, /lib is a link to usr/lib. dpkg keeps such a link if the package contains a directory.
         if [ -d "$file" ]; then
             mkdir -p "$root$file"
         elif [ -L "$file" ] || [ -f "$file" ]; then
@@ -151,14 +152,14 @@ for name in "$@"; do
             [ -f "$info" ] && cp -a "$info" "$root/DEBIAN/$part"
         done
     done
-    # A file of the configuration that was removed by hand cannot be packed, and need not come back.
+    # A manually removed configuration file cannot be packed and does not need to be restored.
     if [ -f "$root/DEBIAN/conffiles" ]; then
         while IFS= read -r file; do [ -e "$root$file" ] && echo "$file"; done <"$root/DEBIAN/conffiles" \
             >"$root/DEBIAN/conffiles.new" || true
         mv "$root/DEBIAN/conffiles.new" "$root/DEBIAN/conffiles"
     fi
-    # What the package has counts as what the distribution ships. A corosync.conf that is the same would seem unchanged,
-    # and the next package would put its example there.
+    # dpkg treats the packaged file as the distribution's default. If the node's corosync.conf were identical to it,
+    # dpkg would consider the file unmodified and the next package would replace it with its example.
     dpkg-query -W -f '${Conffiles}\n' "$name" | while read -r file sum rest; do
         if [ -f "$root$file" ] && [ "$(md5sum <"$root$file" | cut -d ' ' -f 1)" != "$sum" ]; then
             echo "# changed on this node" >>"$root$file"
@@ -170,10 +171,10 @@ rm -rf "$kept/root"
 """,
     timeout=300.0,
 )
-"""`keep FOLDER NAME...`: packs the installed packages into the folder, as NAME.deb."""
+"""Arguments: FOLDER NAME... Repacks each installed package as FOLDER/NAME.deb."""
 
-# Libraries that the upgrade brings along serve the new corosync here too, with their own loader if libc is among them.
-# A build that always encrypts takes a file that names no cipher, and does not hear the others then.
+# The new corosync runs with the libraries that the upgrade would install, and with their loader if libc is included.
+# A build that enforces encryption accepts a file without a cipher, but then cannot communicate with the other nodes.
 _TRY = RemoteScript(
     r"""
 tool=$1 conf=/etc/corosync/corosync.conf
@@ -198,39 +199,44 @@ trap 'rm -rf "$new"' EXIT
 [ -x usr/sbin/corosync ] || exit 0
 libraries=$(find "$new" -name '*.so.*' -exec dirname {} + | sort -u | paste -s -d :)
 loader=$(find "$new" -type f -name 'ld-*.so.*')
-ask() { LD_LIBRARY_PATH=$libraries $loader usr/sbin/corosync "$@" 2>&1 </dev/null; }
-said=$(ask -v) || { printf '%s\n' "$said"; exit 9; }
-case $said in
+run_new() { LD_LIBRARY_PATH=$libraries $loader usr/sbin/corosync "$@" 2>&1 </dev/null; }
+output=$(run_new -v) || { printf '%s\n' "$output"; exit 9; }
+case $output in
     *enforce_encryption*) grep -Eq '^[[:space:]]*(crypto_cipher|secauth)[[:space:]]*:' "$conf" || {
         echo 'corosync is compiled to require enabled encryption'
         exit 8
     } ;;
 esac
-ask -t >/dev/null
+run_new -t >/dev/null
 [ $? -eq 8 ] || exit 0
 { cat "$conf" && printf '\nlogging {\n    to_stderr: yes\n    to_logfile: no\n}\n'; } >corosync.conf
-ask -t -c "$new/corosync.conf"
+run_new -t -c "$new/corosync.conf"
 """,
     timeout=300.0,
 )
-"""`try TOOL PACKAGE...`: asks a corosync that is not installed about the node's file. 8: the node would not be in the
-ring; 9: corosync does not run. Packages are what the tool is told to install: names with their version, or files."""
+"""Arguments: TOOL PACKAGE... Tests the node's corosync.conf with the new corosync, without installing it.
+
+Each PACKAGE is a name with a version, or a file. Exits with 8 if the node could not join the cluster, and with 9 if the
+new corosync cannot run.
+"""
 
 
 async def try_packages(shell: Shell, tool: str, version: str, packages: Sequence[str]) -> None:
-    """Raises RefusedError if the corosync in these packages does not run on the node, or does not take its ring."""
-    tried = await _TRY.run(shell, tool, *packages)
-    lines = causal_lines(lines_of(tried.text))
+    """Raise RefusedError if the corosync in these packages cannot run on the node or rejects its configuration."""
+    result = await _TRY.run(shell, tool, *packages)
+    lines = causal_lines(lines_of(result.text))
     known = explain_line(lines[0]) if lines else None
-    why = excerpt(known.sentence if known else " ".join(lines).strip(), 300)
-    if tried.exit_code == _BROKEN:
-        what = f"The corosync {version} that is offered does not run there: {why or 'it gives no reason'}"
-        next_step = "Its package is broken, or lacks a library. `--to` chooses another version."
-    elif tried.exit_code == _REFUSED:
-        what = f"corosync {version} does not take this ring{why and ': '}{why}"
-        next_step = f"`corotui conf check --corosync {upstream_version(version)}` says more."
+    reason = excerpt(known.sentence if known else " ".join(lines).strip(), 300)
+    if result.exit_code == _BROKEN:
+        what = f"corosync {version} cannot run on this node: {reason or 'no reason was printed'}"
+        next_step = "The package is broken or a library is missing. Use `--to` to choose another version."
+    elif result.exit_code == _REFUSED:
+        what = f"corosync {version} rejects the cluster's configuration"
+        if reason:
+            what += f": {reason}"
+        next_step = f"Run `corotui conf check --corosync {upstream_version(version)}` for details."
         if known and known.message.key in ("encryption-required", "knet-required"):
-            next_step = "`corotui ready --apply` changes the ring."
+            next_step = "Run `corotui ready --apply` to update the configuration."
     else:
         return
     raise RefusedError(what, node=shell.node, changed=_UNCHANGED, next_step=next_step)
@@ -243,19 +249,19 @@ class PackageSwap:
     tool: str
     """The node's package tool, one of TOOLS."""
     service_manager: ServiceManager
-    """What starts its services: its packages are kept from doing so."""
+    """The node's service manager. The packages are prevented from starting corosync through it."""
     before: Mapping[str, str]
-    """Name -> version of what is installed and replaced: corosync and its libraries."""
+    """The installed versions of the corosync and library packages to be replaced, by name."""
     after: str
-    """The version of corosync's package afterwards."""
+    """The version of the corosync package after the upgrade."""
     built: tuple[Package, ...] = ()
-    """Packages that corotui built and that are installed; () for those of the node's repositories."""
+    """The built packages to install, or () to install from the node's repositories."""
     store: str = ""
-    """The folder of the PackageStore on this machine that has them."""
+    """The local PackageStore directory that contains the built packages."""
 
     @property
     def version_before(self) -> str:
-        """The version of corosync's package now."""
+        """The version of the corosync package before the upgrade."""
         return self.before[self._name_before]
 
     @property
@@ -263,21 +269,21 @@ class PackageSwap:
         return next(name for name in (BUILT_COROSYNC, "corosync") if name in self.before)
 
     @property
-    def _words(self) -> list[str]:
-        """What apt is told to install: files of the node, or names with their version."""
-        return [f"{SENT}/{each.file}" for each in self.built] or [f"{name}={self.after}" for name in self.before]
+    def _install_arguments(self) -> list[str]:
+        """The arguments for `apt-get install`: files on the node, or package names with versions."""
+        return [f"{SENT}/{package.file}" for package in self.built] or [f"{name}={self.after}" for name in self.before]
 
     @property
     def install_line(self) -> str:
         """The command that installs the new packages."""
         if self.tool == "apt":
-            line = self._masked(Apt().install(self._words))
+            line = self._masked(Apt().install(self._install_arguments))
             return checked_packages(self.built, SENT, line) if self.built else line
         return Dnf(self.tool).restore((), dict.fromkeys(self.before, self.after))
 
     @property
-    def back_line(self) -> str:
-        """The command that brings the earlier packages back."""
+    def rollback_line(self) -> str:
+        """The command that reinstalls the old packages."""
         if self.tool == "apt":
             return self._masked(Apt().install([*self._kept_files, *self._unwanted]))
         return Dnf(self.tool).restore((), self.before)
@@ -288,88 +294,89 @@ class PackageSwap:
 
     @property
     def _unwanted(self) -> list[str]:
-        """The new packages that have no predecessor of their name, as apt removes them: with a "-" behind the name."""
-        return [f"{each.name}-" for each in self.built if each.name not in self.before]
+        """The new packages that a rollback must remove, each with the "-" suffix that apt-get uses for removal."""
+        return [f"{package.name}-" for package in self.built if package.name not in self.before]
 
     def _masked(self, line: str) -> str:
-        """The maintainer scripts of Debian start the service after an upgrade, also one that was stopped."""
+        """Wrap `line` so that Debian's maintainer scripts cannot start corosync. They start even a stopped service."""
         if self.service_manager is not ServiceManager.SYSTEMD:
             return f"RUNLEVEL=1 {line}"
         unmask = "systemctl --runtime unmask corosync.service"
         return f"systemctl --runtime mask corosync.service && {{ {line}; code=$?; {unmask}; (exit $code); }}"
 
     async def prepare(self, shell: Shell) -> None:
-        """Keeps the present packages, fetches or sends the new ones and rehearses both ways. The node runs as before.
+        """Save the old packages, download or upload the new ones, and dry-run both the upgrade and the rollback.
 
-        Raises WorkError if one of that fails, or if other packages would go with the earlier ones.
+        corosync keeps running. Raises WorkError if a step fails or if the upgrade would remove other packages.
         """
         if self.tool != "apt":
             packages = [f"{name}-{self.after}" for name in self.before]
-            await self._rehearse(shell, Dnf(self.tool).dry_run(packages))
+            await self._run_preparation(shell, Dnf(self.tool).dry_run(packages))
             await try_packages(shell, self.tool, self.after, packages)
             return
         kept = await _KEEP_APT.run(shell, KEPT, *self.before)
         if not kept.ok:
-            raise _not_prepared(shell, f"The present packages could not be kept: {kept.error_text.strip()[-300:]}")
+            raise _not_prepared(shell, f"Could not save the old packages: {kept.error_text.strip()[-300:]}")
         if self.built:
             await send_packages(shell, PackageStore(Path(self.store)), self.built, SENT)
-        await self._rehearse(shell, Apt().dry_run(self._kept_files))
-        rehearsed = await self._rehearse(shell, Apt().dry_run(self._words))
-        removed = {match[1] for line in lines_of(rehearsed) if (match := _REMOVED.match(line))}
+        await self._run_preparation(shell, Apt().dry_run(self._kept_files))
+        dry_run_output = await self._run_preparation(shell, Apt().dry_run(self._install_arguments))
+        removed = {match[1] for line in lines_of(dry_run_output) if (match := _REMOVED.match(line))}
         others = sorted(removed - set(self.before))
         if others:
-            raise _not_prepared(shell, f"The package manager would remove {one_line(', '.join(others), limit=300)} too")
-        # Also what built packages depend on is on the node before its corosync is stopped.
-        await self._rehearse(shell, Apt().install(self._words).replace(" install ", " install --download-only ", 1))
-        await try_packages(shell, self.tool, self.after, self._words)
+            names = one_line(", ".join(others), limit=300)
+            raise _not_prepared(shell, f"The upgrade would also remove these packages: {names}")
+        # Download all packages and dependencies before corosync is stopped.
+        await self._run_preparation(
+            shell, Apt().install(self._install_arguments).replace(" install ", " install --download-only ", 1)
+        )
+        await try_packages(shell, self.tool, self.after, self._install_arguments)
 
-    async def _rehearse(self, shell: Shell, line: str) -> str:
+    async def _run_preparation(self, shell: Shell, line: str) -> str:
         result = await shell.run(line, privileged=True, timeout=TRANSACTION_TIMEOUT)
         if not result.ok:
-            why = error_summary(f"{result.text}\n{result.error_text}")
-            raise _not_prepared(shell, f"The package manager would not install it: {why}")
+            reason = error_summary(f"{result.text}\n{result.error_text}")
+            raise _not_prepared(shell, f"The package manager rejected the packages: {reason}")
         return result.text
 
     async def install(self, shell: Shell) -> None:
-        """Installs the new packages. Raises WorkError if corosync is not of the new version then."""
+        """Install the new packages. Raises WorkError if corosync does not have the new version afterwards."""
         await self._install(shell, self.install_line, BUILT_COROSYNC if self.built else self._name_before, self.after)
 
     async def bring_back(self, shell: Shell) -> None:
-        """Installs the earlier packages. Raises WorkError if corosync is not of the earlier version then."""
-        await self._install(shell, self.back_line, self._name_before, self.version_before)
+        """Reinstall the old packages. Raises WorkError if corosync does not have the old version afterwards."""
+        await self._install(shell, self.rollback_line, self._name_before, self.version_before)
 
     async def _install(self, shell: Shell, line: str, package: str, version: str) -> None:
         try:
             await run_detached(shell, f"{{ {line}\n}} && {{ {COMPLETE_INSTALLATION}; }}")
         except CommandError as failed:
-            why = error_summary(failed.output)
-            raise WorkError(
-                f"corosync {version} could not be installed: {why}", node=shell.node, changed=""
-            ) from failed
+            reason = error_summary(failed.output)
+            raise WorkError(f"Could not install corosync {version}: {reason}", node=shell.node, changed="") from failed
         query = _INSTALLED_APT if self.tool == "apt" else _INSTALLED_RPM
         found = (await shell.run(f"{query} {package}", privileged=True, timeout=60)).text.strip()
         if found != version:
-            what = one_line(found, limit=100) or "none"
-            raise WorkError(f"corosync {version} was installed, and {what} is there", node=shell.node, changed="")
+            actual = one_line(found, limit=100) or "no version"
+            what = f"Expected corosync {version} after the installation, but found {actual}."
+            raise WorkError(what, node=shell.node, changed="")
 
     async def forget_kept(self, shell: Shell) -> None:
-        """Removes the packages that `prepare` kept and sent, and the logs of the package manager."""
+        """Remove the packages that `prepare` saved and uploaded, and the package manager logs."""
         folders = f"{KEPT} {SENT} {FOLDER}/run"
         await shell.run(f"rm -rf -- {folders}; rmdir {FOLDER} 2>/dev/null; :", privileged=True)
 
     def to_json(self) -> dict[str, object]:
-        """Returns it as one JSON object."""
         return asdict(self)
 
     @classmethod
-    def from_json(cls, saved: Mapping[str, Any]) -> PackageSwap:  # Any: JSON that `to_json` made
-        """Returns it again. Journals of earlier releases have no `built`."""
+    def from_json(cls, saved: Mapping[str, Any]) -> PackageSwap:  # Any: JSON written by `to_json`
+        """Decode the output of `to_json`. Journals written by earlier releases have no `built` key."""
         return cls(
             saved["tool"],
             ServiceManager(saved["service_manager"]),
             dict(saved["before"]),
             saved["after"],
-            tuple(Package(**each) for each in saved.get("built", ())),
+            tuple(Package(**package) for package in saved.get("built", ())),
             saved.get("store", ""),
         )
 
@@ -386,11 +393,11 @@ def _not_prepared(shell: Shell, what: str) -> WorkError:
 
 
 TOOLS = ("apt", "dnf", "yum")
-"""Package tools with which packages can be replaced and put back."""
+"""The package managers that support an upgrade with rollback."""
 
-# ${source:Package}: corosync's own libraries have its version and come and go with it. [^nc]: a package that was left
-# unpacked is there, too.
-# One apt-cache for all packages: each one reads the lists of all repositories anew.
+# ${source:Package} selects corosync's own libraries, which have its version and are upgraded with it.
+# [^nc] also matches a package that is unpacked but not configured.
+# apt-cache is called once for all packages, because every call reads the lists of all repositories.
 QUERY_APT = RemoteScript(
     r"""
 format='${db:Status-Abbrev} ${source:Package} ${Package} ${Version}\n'
@@ -426,17 +433,17 @@ class PackageVersions:
     """The packages of corosync on a node."""
 
     installed: Mapping[str, str] = field(default_factory=dict)
-    """Name -> version, of corosync and of its own libraries."""
+    """The installed versions of corosync and its own libraries, by package name."""
     available: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Name -> versions that the repositories offer, the newest first."""
+    """The versions available in the repositories, newest first, by package name."""
 
     @property
     def version(self) -> str:
-        """The version of the package corosync, "" if there is none."""
+        """The installed version of the corosync package, or ""."""
         return self.installed.get("corosync", "")
 
     def complete(self) -> tuple[str, ...]:
-        """Returns the versions that the repositories have of each installed package, the newest first."""
+        """Return the versions that are available for every installed package, newest first."""
         offered = self.available.get("corosync", ())
         return tuple(
             version for version in offered if all(version in self.available.get(name, ()) for name in self.installed)
@@ -444,7 +451,7 @@ class PackageVersions:
 
 
 def parse_versions(text: str) -> PackageVersions:
-    """Parses the answer of a query. Lines that are not understood are skipped."""
+    """Parse the output of QUERY_APT or _QUERY_RPM, skipping malformed lines."""
     installed: dict[str, str] = {}
     available: dict[str, list[str]] = {}
     for line in lines_of(text):
@@ -459,16 +466,16 @@ def parse_versions(text: str) -> PackageVersions:
 
 
 async def query_versions(facts: NodeFacts, shell: Shell) -> PackageVersions:
-    """Refreshes the lists of the node's repositories and returns what is installed and offered there.
+    """Refresh the node's package lists and return the installed and available versions.
 
-    Raises RefusedError for a package tool that cannot put packages back.
+    Raises RefusedError if the node's package manager is not in TOOLS.
     """
     tool = facts.os.package_tool
     if tool not in TOOLS:
         raise RefusedError(
-            f"Packages of {tool or 'this system'} are not upgraded by corotui",
+            f"corotui cannot upgrade packages with {tool or 'the package manager of this system'}.",
             node=shell.node,
-            next_step="Upgrade there by hand, a node at a time, then `corotui restart NODE`.",
+            next_step="Upgrade the nodes manually, one at a time, and run `corotui restart NODE` after each.",
         )
     if tool == "apt":
         await shell.run(update_apt("corosync"), privileged=True, timeout=TRANSACTION_TIMEOUT)
@@ -476,21 +483,22 @@ async def query_versions(facts: NodeFacts, shell: Shell) -> PackageVersions:
     return parse_versions((await _QUERY_RPM.run(shell, tool)).expect().text)
 
 
-_NEXT = Version(3, 2)
+_COROSYNC_3_2 = Version(3, 2)
 
 
 async def ask_offer(facts: NodeFacts, shell: Shell) -> str:
-    """Returns the corosync 3.2 or later that a node can get, by the package lists that it has; "" for none.
+    """Return the newest corosync version in the node's cached package lists if it is an upgrade to 3.2 or later.
 
-    Raises RefusedError if the node's ring would lose the node with it.
+    Return "" otherwise. Raises RefusedError if the node could not rejoin the cluster with that version.
     """
     tool = facts.os.package_tool
     if tool not in TOOLS:
         return ""
-    versions = parse_versions((await (QUERY_APT.run(shell) if tool == "apt" else _QUERY_RPM.run(shell, tool))).text)
+    result = await (QUERY_APT.run(shell) if tool == "apt" else _QUERY_RPM.run(shell, tool))
+    versions = parse_versions(result.text)
     offered = next(iter(versions.complete()), "")
     release = version_or_none(upstream_version(offered))
-    if release is None or release < _NEXT or offered == versions.version:
+    if release is None or release < _COROSYNC_3_2 or offered == versions.version:
         return ""
     sign = "=" if tool == "apt" else "-"
     await try_packages(shell, tool, offered, [f"{name}{sign}{offered}" for name in versions.installed])

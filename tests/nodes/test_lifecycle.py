@@ -173,7 +173,7 @@ esac
 
 @pytest.mark.parametrize(
     ("program", "said"),
-    [(NEXT, ("does not take this ring", "corotui ready --apply")), ("exit 127", ("does not run there", "--to"))],
+    [(NEXT, ("3.2.0-1", "corotui ready --apply")), ("exit 127", ("3.2.0-1", "--to"))],
 )
 def test_an_upgrade_that_would_lose_its_first_node_stops_none(
     db: Path, practice: PracticeCluster, program: str, said: tuple[str, str]

@@ -1,8 +1,9 @@
-"""Practice clusters as their users see them: how they start, are reached, are distinguished and end."""
+"""End-to-end tests for starting, accessing, isolating and removing practice clusters."""
 
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -22,7 +23,7 @@ pytestmark = pytest.mark.nodes
 
 
 def ssh(practice: PracticeCluster, node: str, command: str, *, user: str = "") -> subprocess.CompletedProcess[str]:
-    """OpenSSH's client with the cluster directory's own key and known hosts, and nothing else."""
+    """Run the OpenSSH client with only the key and known_hosts of the cluster directory."""
     target = practice.node(node)
     known = practice.directory / ".corotui" / "known_hosts"
     options = ["BatchMode=yes", "StrictHostKeyChecking=yes", f"UserKnownHostsFile={known}", "ConnectTimeout=10"]
@@ -38,7 +39,7 @@ def corotui(*words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_nodes_are_booted_machines_with_an_ssh_server(practice: PracticeCluster) -> None:
+def test_nodes_boot_and_accept_ssh(practice: PracticeCluster) -> None:
     for node in practice.nodes:
         assert inside(practice, node.name, "systemctl is-system-running --wait") == "running"
         assert inside(practice, node.name, "hostname") == node.name
@@ -49,20 +50,20 @@ def test_nodes_are_booted_machines_with_an_ssh_server(practice: PracticeCluster)
     assert len({inside(practice, node.name, "cat /etc/machine-id") for node in practice.nodes}) == 3
 
 
-def test_names_mean_addresses_of_link_0_on_every_node(practice: PracticeCluster) -> None:
-    for asked in practice.nodes:
+def test_node_names_resolve_to_link_0_addresses(practice: PracticeCluster) -> None:
+    for source in practice.nodes:
         for node in practice.nodes:
-            assert inside(practice, asked.name, f"getent hosts {node.name}").split()[0] == node.host
+            assert inside(practice, source.name, f"getent hosts {node.name}").split()[0] == node.host
     assert "127.0.1.1" not in inside(practice, "node1", "cat /etc/hosts")
 
 
-def test_root_and_passwords_stay_outside(practice: PracticeCluster) -> None:
+def test_root_and_password_logins_are_disabled(practice: PracticeCluster) -> None:
     refused = ssh(practice, "node1", "true", user="root")
     assert refused.returncode == 255
-    assert "Permission denied (publickey)" in refused.stderr  # no other method is on offer
+    assert "Permission denied (publickey)" in refused.stderr  # no other method is offered
 
 
-def test_the_cluster_directory_is_complete(practice: PracticeCluster) -> None:
+def test_cluster_directory_has_settings_key_and_known_hosts(practice: PracticeCluster) -> None:
     directory = practice.directory
     toml = tomllib.loads((directory / "cluster.toml").read_text())
     assert toml["ssh"] == {"user": "ec2-user", "sudo": True, "key": practice.key.name}
@@ -76,7 +77,7 @@ def test_the_cluster_directory_is_complete(practice: PracticeCluster) -> None:
         assert f"{kind} {key}" in inside(practice, node.name, "cat /etc/ssh/ssh_host_ed25519_key.pub")
 
 
-def test_up_again_changes_nothing(practice: PracticeCluster) -> None:
+def test_repeated_up_changes_nothing(practice: PracticeCluster) -> None:
     booted = inside(practice, "node1", "stat -c %Y /proc/1")
     again = corotui("practice", "up", "--name", practice.name, "--installed", "--json")
     assert again.returncode == 0
@@ -85,8 +86,8 @@ def test_up_again_changes_nothing(practice: PracticeCluster) -> None:
     assert inside(practice, "node1", "stat -c %Y /proc/1") == booted
 
 
-def test_another_shape_under_the_same_name_is_refused(practice: PracticeCluster) -> None:
-    with pytest.raises(RefusedError, match="is up with 3 installed nodes of trixie, 1 link, user ec2-user"):
+def test_up_refuses_different_shape_for_running_cluster(practice: PracticeCluster) -> None:
+    with pytest.raises(RefusedError, match=re.escape(practice.shape.describe())):
         practice_clusters.up(practice.name, Shape(nodes=2, installed=True))
 
 
@@ -102,14 +103,14 @@ def test_exec_passes_output_input_and_exit_code_through(practice: PracticeCluste
     assert "node1, node2, node3" in done.stderr
 
 
-def test_status_tells_what_runs(practice: PracticeCluster) -> None:
+def test_status_reports_running_nodes(practice: PracticeCluster) -> None:
     done = corotui("practice", "status", "--name", practice.name, "--json")
-    seen = json.loads(done.stdout)
-    assert seen["state"] == "up"
-    assert all(node["running"] and node["ssh"] for node in seen["nodes"])
+    status = json.loads(done.stdout)
+    assert status["state"] == "up"
+    assert all(node["running"] and node["ssh"] for node in status["nodes"])
 
 
-def test_bare_nodes_have_no_corosync_and_get_it_from_the_archive(practice_factory: PracticeFactory) -> None:
+def test_bare_nodes_can_install_corosync_with_apt(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2)
     install = "apt-get -q update && apt-get -q -y install corosync"
     shells = []
@@ -119,13 +120,13 @@ def test_bare_nodes_have_no_corosync_and_get_it_from_the_archive(practice_factor
         command = [sys.executable, "-m", "corotui", *words]
         shells.append(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
     for shell in shells:
-        said, _ = shell.communicate(timeout=300)
-        assert shell.returncode == 0, said.decode(errors="replace")
+        output, _ = shell.communicate(timeout=300)
+        assert shell.returncode == 0, output.decode(errors="replace")
     for node in practice.nodes:
         assert "version '3." in inside(practice, node.name, "corosync -v")
 
 
-def test_two_links_are_two_networks(practice_factory: PracticeFactory) -> None:
+def test_two_links_use_separate_networks(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2, links=2)
     first, second = practice.nodes
     for link in range(2):
@@ -135,66 +136,67 @@ def test_two_links_are_two_networks(practice_factory: PracticeFactory) -> None:
     assert first.addresses[0].rsplit(".", 1)[0] != first.addresses[1].rsplit(".", 1)[0]
 
 
-def test_the_user_can_be_root(practice_factory: PracticeFactory) -> None:
+def test_root_user_logs_in_without_sudo(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1, user="root")
     assert ssh(practice, "node1", "id -un; command -v corosync").stdout == "root\n"
     assert tomllib.loads((practice.directory / "cluster.toml").read_text())["ssh"]["sudo"] is False
 
 
-def test_sudo_can_ask_for_a_password(practice_factory: PracticeFactory) -> None:
+def test_password_sudo_requires_stored_password(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1, password_sudo=True)
     assert practice.password
     assert practice.password not in repr(practice)
-    beside = practice.directory / "practice_password"
-    assert beside.read_text().strip() == practice.password
-    assert beside.stat().st_mode & 0o777 == 0o600
+    password_file = practice.directory / "practice_password"
+    assert password_file.read_text().strip() == practice.password
+    assert password_file.stat().st_mode & 0o777 == 0o600
     assert "a password is required" in ssh(practice, "node1", "sudo -n id").stderr
     with_password = f"echo {practice.password} | sudo -S -p '' id -un"
     assert ssh(practice, "node1", with_password).stdout == "root\n"
     assert "Permission denied (publickey,password)" in ssh(practice, "node1", "true", user="root").stderr
 
 
-def test_a_user_of_the_system_itself_is_refused_and_nothing_stays() -> None:
+def test_up_rejects_system_user_and_leaves_nothing() -> None:
     name = "t-taken-user"
-    with pytest.raises(UsageError, match="'daemon' is a user or group of the system itself"):
+    with pytest.raises(UsageError, match=r"'daemon' .* --user"):
         practice_clusters.up(name, Shape(nodes=1, user="daemon"))
     assert of_instance(name, []) == []
 
 
-def test_two_instances_do_not_know_of_each_other(practice: PracticeCluster, practice_factory: PracticeFactory) -> None:
+def test_practice_clusters_are_isolated(practice: PracticeCluster, practice_factory: PracticeFactory) -> None:
     other = practice_factory(nodes=1)
     slot = slot_of(other.name)
     assert slot is not None
     assert slot != slot_of(practice.name)
-    here = {node.host for node in practice.nodes}
-    assert here.isdisjoint(node.host for node in other.nodes)
+    hosts = {node.host for node in practice.nodes}
+    assert hosts.isdisjoint(node.host for node in other.nodes)
     inside(practice, "node1", f"! ping -q -c 1 -W 1 {other.nodes[0].host}")
     assert practice_clusters.down(other.name)
     assert of_instance(other.name, [slot]) == []
     assert inside(practice, "node1", "hostname") == "node1"
 
 
-def test_a_directory_of_the_operators_keeps_what_is_his(possible: None, tmp_path: Path) -> None:
-    name, directory = "t-own-directory", tmp_path / "db"
+def test_down_keeps_user_files_in_chosen_directory(possible: None, tmp_path: Path) -> None:
+    name = "t-own-directory"
+    directory = tmp_path / "db"
     try:
-        made = practice_clusters.up(name, Shape(nodes=1), directory=directory)
-        assert made.directory == directory
+        cluster = practice_clusters.up(name, Shape(nodes=1), directory=directory)
+        assert cluster.directory == directory
         (directory / "corosync.conf").write_text("totem {\n}\n")
         (directory / "notes.txt").write_text("mine\n")
     finally:
         practice_clusters.down(name)
     assert [path.name for path in directory.iterdir()] == ["notes.txt"]
-    with pytest.raises(RefusedError, match="exists and is not empty"):
+    with pytest.raises(RefusedError, match="--directory"):
         practice_clusters.up(name, Shape(nodes=1), directory=directory)
     assert of_instance(name, []) == []
 
 
-def test_a_cluster_that_runs_gets_more_nodes(practice_factory: PracticeFactory) -> None:
+def test_up_adds_nodes_to_running_cluster(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1)
     before = inside(practice, "node1", "stat -c %Y /proc/1"), (practice.directory / "cluster.toml").read_text()
     done = corotui("practice", "up", "--name", practice.name, "--nodes", "2", "--release", "bookworm")
     assert done.returncode == 0, done.stderr
-    assert "node2 is up at ec2-user@" in done.stderr
+    assert re.search(r"node2 .*ec2-user@", done.stderr)
     grown = practice_clusters.up(practice.name, Shape(nodes=2))
     assert ssh(grown, "node2", "hostname; sudo -n id -un").stdout.split() == ["node2", "root"]
     inside(grown, "node1", f"ping -q -c 1 -W 5 {grown.node('node2').host}")
@@ -205,7 +207,7 @@ def test_a_cluster_that_runs_gets_more_nodes(practice_factory: PracticeFactory) 
     assert before == (inside(grown, "node1", "stat -c %Y /proc/1"), (practice.directory / "cluster.toml").read_text())
 
 
-def test_a_node_that_reboots_comes_back(practice_factory: PracticeFactory) -> None:
+def test_node_comes_back_after_reboot(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1)
     started = "cut -d' ' -f22 /proc/1/stat"
     before = inside(practice, "node1", started)
@@ -216,31 +218,31 @@ def test_a_node_that_reboots_comes_back(practice_factory: PracticeFactory) -> No
         time.sleep(0.2)
 
 
-def test_down_twice(practice_factory: PracticeFactory) -> None:
+def test_repeated_down_succeeds(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1)
     slot = slot_of(practice.name)
     assert slot is not None
     assert of_instance(practice.name, [slot]) != []
     first = corotui("practice", "down", "--name", practice.name)
-    second = corotui("practice", "down", "--name", practice.name)
+    second = corotui("practice", "down", "--name", practice.name, "--json")
     assert (first.returncode, second.returncode) == (0, 0)
-    assert f"There is no practice cluster {practice.name}." in second.stderr
+    assert json.loads(second.stdout)["removed"] is False
     assert of_instance(practice.name, [slot]) == []
 
 
-def test_only_one_corotui_at_a_time_works_on_an_instance(practice: PracticeCluster) -> None:
+def test_down_is_refused_while_cluster_is_locked(practice: PracticeCluster) -> None:
     with instances.lock(f"instance-{practice.name}"):
-        done = corotui("practice", "down", "--name", practice.name)
+        done = corotui("practice", "down", "--name", practice.name, "--json")
     assert done.returncode == 4
-    assert "Another corotui works on" in done.stderr
+    assert json.loads(done.stdout)["error"] == "LockedError"
     assert inside(practice, "node1", "hostname") == "node1"
 
 
-def test_a_qnetd_host_stands_beside_the_nodes(practice_factory: PracticeFactory) -> None:
+def test_qnetd_host_runs_outside_the_cluster(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2, bare=False, qnetd=True)
     assert practice.qnetd is not None
     assert [node.name for node in practice.nodes] == ["node1", "node2"]
-    inside(practice, "qnetd", "systemctl start corosync-qnetd")  # returns when the start that is under way has ended
+    inside(practice, "qnetd", "systemctl start corosync-qnetd")  # waits for a start that is already in progress
     assert "*:5403" in inside(practice, "qnetd", "corosync-qnetd-tool -s")
     assert inside(practice, "qnetd", "command -v corosync || echo none") == "none"
     assert inside(practice, "node1", "getent hosts qnetd").split()[0] == practice.qnetd.host
@@ -249,7 +251,7 @@ def test_a_qnetd_host_stands_beside_the_nodes(practice_factory: PracticeFactory)
     assert ssh(practice, "qnetd", "hostname").stdout.strip() == "qnetd"
     install = "apt-get -q -y --no-download install corosync-qdevice >/dev/null; command -v corosync-qdevice"
     assert inside(practice, "node2", install).splitlines()[-1] == "/usr/sbin/corosync-qdevice"
-    with pytest.raises(RefusedError, match="corosync-qnetd does not run on node1"):
+    with pytest.raises(RefusedError, match=r"corosync-qnetd.* node1"):
         practice_clusters.inject("qnetd-stopped", "node1", name=practice.name)
     practice_clusters.inject("qnetd-stopped", "qnetd", name=practice.name)
     assert inside(practice, "qnetd", "systemctl is-active corosync-qnetd || true") == "inactive"

@@ -1,4 +1,4 @@
-"""`up` and `down` killed at any point: what stands is on record, and the next `down` clears it."""
+"""Tests that kill `up` or `down` at various points. Every resource must be recorded, so that `down` removes it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ NAME = f"t{os.getpid()}-crash"
 
 @pytest.fixture(scope="module")
 def image(possible: None) -> None:
-    """The image is there before anything is killed; building one is another matter."""
+    """Build the image before any test kills a process. Interrupted image builds are tested elsewhere."""
     practice_clusters.up(NAME, Shape(nodes=1))
     practice_clusters.down(NAME)
 
@@ -44,99 +44,99 @@ def mounted() -> bool:
 
 
 def one_process() -> bool:
-    found = instances.load(NAME)
-    return found is not None and len(found.processes) >= 1
+    record = instances.load(NAME)
+    return record is not None and len(record.processes) >= 1
 
 
 def all_processes() -> bool:
-    found = instances.load(NAME)
-    return found is not None and len(found.processes) == 3
+    record = instances.load(NAME)
+    return record is not None and len(record.processes) == 3
 
 
 def directory() -> bool:
     return (instances.instance(NAME) / "cluster" / "cluster.toml").exists()
 
 
-def killed(verb: list[str], moment: Callable[[], bool]) -> None:
-    """Runs a verb of practice and kills it the moment that something is true, or lets it end if it never is."""
-    words = [sys.executable, "-m", "corotui", "practice", *verb, "--name", NAME]
+def run_and_kill(subcommand: list[str], condition: Callable[[], bool]) -> None:
+    """Run a practice subcommand and kill it as soon as `condition` is true. Otherwise, let it finish."""
+    words = [sys.executable, "-m", "corotui", "practice", *subcommand, "--name", NAME]
     process = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    while process.poll() is None and not moment():
+    while process.poll() is None and not condition():
         time.sleep(0.001)
     process.send_signal(signal.SIGKILL)
     process.wait()
 
 
 def slots() -> list[int]:
-    found = instances.load(NAME)
-    return [] if found is None else [found.slot]
+    record = instances.load(NAME)
+    return [] if record is None else [record.slot]
 
 
-@pytest.mark.parametrize("moment", [on_record, namespace, mounted, one_process, all_processes, directory])
-def test_down_clears_what_a_killed_up_left(moment: Callable[[], bool]) -> None:
+@pytest.mark.parametrize("condition", [on_record, namespace, mounted, one_process, all_processes, directory])
+def test_down_removes_leftovers_of_killed_up(condition: Callable[[], bool]) -> None:
     try:
-        killed(["up"], moment)
-        had = slots()
-        assert had, "it was killed before anything was made"
+        run_and_kill(["up"], condition)
+        used_slots = slots()
+        assert used_slots, "the process was killed before it created anything"
     finally:
         practice_clusters.down(NAME)
-    assert of_instance(NAME, had) == []
+    assert of_instance(NAME, used_slots) == []
 
 
-def test_up_after_a_killed_up_starts_anew() -> None:
+def test_up_recreates_cluster_after_killed_up() -> None:
     try:
-        killed(["up"], one_process)
+        run_and_kill(["up"], one_process)
         practice = practice_clusters.up(NAME, Shape(nodes=2))
         assert inside(practice, "node2", "systemctl is-system-running --wait") == "running"
-        had = slots()
+        used_slots = slots()
     finally:
         practice_clusters.down(NAME)
-    assert of_instance(NAME, had) == []
+    assert of_instance(NAME, used_slots) == []
 
 
-def test_a_killed_down_is_ended_by_the_next() -> None:
+def test_down_completes_killed_down() -> None:
     practice_clusters.up(NAME, Shape())
-    had = slots()
+    used_slots = slots()
     cluster = f"corotui-{NAME}-node2"
-    killed(["down"], lambda: not any((path / cluster).exists() for path in processes.cgroup_hierarchies()))
+    run_and_kill(["down"], lambda: not any((path / cluster).exists() for path in processes.cgroup_hierarchies()))
     practice_clusters.down(NAME)
-    assert of_instance(NAME, had) == []
+    assert of_instance(NAME, used_slots) == []
 
 
-def test_nodes_whose_parent_was_killed_go_too() -> None:
+def test_down_removes_node_whose_supervisor_was_killed() -> None:
     practice_clusters.up(NAME, Shape(nodes=1))
-    found = instances.load(NAME)
-    assert found is not None
-    os.kill(found.processes[0].pid, signal.SIGKILL)
+    record = instances.load(NAME)
+    assert record is not None
+    os.kill(record.processes[0].pid, signal.SIGKILL)
     practice_clusters.down(NAME)
-    assert of_instance(NAME, [found.slot]) == []
+    assert of_instance(NAME, [record.slot]) == []
 
 
 def _pid_inside(pid: int) -> str:
-    """The pid that a process has in its node, "" if it has ended meanwhile."""
+    """Return the PID of a process inside its node, or "" if the process has exited."""
     with suppress(OSError):
         return Path(f"/proc/{pid}/status").read_text().partition("NSpid:")[2].split()[1]
     return ""
 
 
-def test_heal_replaces_a_machine_whose_supervisor_was_killed() -> None:
-    """The init of the node lives on without its systemd-nspawn; a second one would use the same addresses."""
+def test_heal_reboots_node_whose_supervisor_was_killed() -> None:
+    """The node's init survives its systemd-nspawn. A second init would use the same addresses."""
     practice = practice_clusters.up(NAME, Shape(nodes=2))
     try:
-        found = instances.load(NAME)
-        assert found is not None
-        before = next(process for process in found.processes if process.node == "node2")
-        old_init = processes.init_pid(found.resources_of("node2").cgroups)
+        record = instances.load(NAME)
+        assert record is not None
+        before = next(process for process in record.processes if process.node == "node2")
+        old_init = processes.init_pid(record.resources_of("node2").cgroups)
         os.kill(before.pid, signal.SIGKILL)
         os.waitpid(before.pid, 0)
         assert old_init is not None
-        assert processes.start_time(old_init) is not None, "its init ended with it"
+        assert processes.start_time(old_init) is not None, "init exited together with the supervisor"
         status = practice_clusters.status(NAME)
         assert status is not None
         assert status.state is PracticeState.PARTLY
         assert [node.lost_supervisor for node in status.nodes] == [False, True]
         practice_clusters.heal(name=NAME)
-        pids = processes.pids_in_namespace(found.resources_of("node2").namespace)
+        pids = processes.pids_in_namespace(record.resources_of("node2").namespace)
         inits = [pid for pid in pids if _pid_inside(pid) == "1"]
         assert old_init not in pids
         assert len(inits) == 1, "two machines share one namespace"
@@ -147,35 +147,35 @@ def test_heal_replaces_a_machine_whose_supervisor_was_killed() -> None:
         assert not any(node.lost_supervisor for node in status.nodes)
     finally:
         practice_clusters.down(NAME)
-    assert of_instance(NAME, [found.slot]) == []
+    assert of_instance(NAME, [record.slot]) == []
 
 
-def test_a_process_that_got_the_pid_of_a_node_is_left_alone() -> None:
-    """The record names pid and start time; here it names a live process of ours with another start time."""
+def test_down_spares_process_that_reuses_node_pid() -> None:
+    """The record is given the PID of an unrelated running process, with a different start time."""
     practice_clusters.up(NAME, Shape(nodes=1))
     bystander = subprocess.Popen(["sleep", "600"])
     try:
-        found = instances.load(NAME)
-        assert found is not None
-        processes.kill_all(found.things[0].cgroups, found.processes, found.things[0].namespace)
+        record = instances.load(NAME)
+        assert record is not None
+        processes.kill_all(record.things[0].cgroups, record.processes, record.things[0].namespace)
         start = processes.start_time(bystander.pid)
         assert start is not None
-        instances.save(found.with_process(NodeProcess("node1", bystander.pid, start - 1)))
+        instances.save(record.with_process(NodeProcess("node1", bystander.pid, start - 1)))
         practice_clusters.down(NAME)
-        assert of_instance(NAME, [found.slot]) == []
+        assert of_instance(NAME, [record.slot]) == []
         assert bystander.poll() is None
     finally:
         bystander.kill()
         bystander.wait()
 
 
-def test_after_a_restart_of_the_machine_only_files_are_cleared() -> None:
+def test_status_is_stale_after_host_reboot() -> None:
     practice_clusters.up(NAME, Shape(nodes=1))
-    found = instances.load(NAME)
-    assert found is not None
+    record = instances.load(NAME)
+    assert record is not None
     try:
         text = instances.record_path(NAME).read_text()
-        instances.record_path(NAME).write_text(text.replace(found.boot, "00000000-0000-0000-0000-000000000000"))
+        instances.record_path(NAME).write_text(text.replace(record.boot, "00000000-0000-0000-0000-000000000000"))
         status = practice_clusters.status(NAME)
         assert status is not None
         assert status.state is PracticeState.STALE
@@ -184,15 +184,16 @@ def test_after_a_restart_of_the_machine_only_files_are_cleared() -> None:
         practice_clusters.down(NAME)
 
 
-def test_an_interrupt_leaves_nothing() -> None:
+def test_interrupted_up_leaves_nothing() -> None:
     words = [sys.executable, "-m", "corotui", "practice", "up", "--name", NAME]
     process = subprocess.Popen(words, stderr=subprocess.PIPE, text=True)
     while process.poll() is None and not one_process():
         time.sleep(0.001)
-    had = slots()
+    used_slots = slots()
     process.send_signal(signal.SIGINT)
-    _, said = process.communicate()
+    _, stderr = process.communicate()
     assert process.returncode == 130
-    assert "Interrupted." in said
-    assert had
-    assert of_instance(NAME, had) == []
+    assert stderr
+    assert "Traceback" not in stderr
+    assert used_slots
+    assert of_instance(NAME, used_slots) == []

@@ -1,7 +1,8 @@
-"""How faults are put into force on real nodes and taken out. `test_doctor` looks at the faults one by one."""
+"""Tests for injecting and healing faults on real nodes. `test_doctor` covers the individual faults."""
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 
@@ -18,7 +19,7 @@ pytestmark = pytest.mark.nodes
 VICTIM = "node2"
 
 
-def test_a_link_goes_down_where_there_are_two(practice_factory: PracticeFactory) -> None:
+def test_link_down_fault_affects_only_last_link(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2, links=2, bare=False)
     form_ring(practice)
     practice_clusters.inject("link-down", VICTIM, name=practice.name)
@@ -28,7 +29,7 @@ def test_a_link_goes_down_where_there_are_two(practice_factory: PracticeFactory)
     assert "disconnected" not in inside(practice, "node1", "corosync-cfgtool -s")
 
 
-def test_several_faults_at_once_are_all_taken_out(ring: PracticeCluster) -> None:
+def test_heal_removes_several_active_faults(ring: PracticeCluster) -> None:
     before = picture(ring)
     practice_clusters.inject("conf-differs", VICTIM, name=ring.name)
     practice_clusters.inject("conf-refused", VICTIM, name=ring.name)
@@ -51,8 +52,8 @@ def test_several_faults_at_once_are_all_taken_out(ring: PracticeCluster) -> None
     ],
     ids=["daemons", "files"],
 )
-def test_heal_takes_out_what_the_doctor_could_have_mended(ring: PracticeCluster, faults: tuple[str, ...]) -> None:
-    """In `test_doctor` the fix comes first, and leaves `heal` little to do. A fault on each node saves two rings."""
+def test_heal_removes_faults_that_doctor_can_fix(ring: PracticeCluster, faults: tuple[str, ...]) -> None:
+    """`test_doctor` fixes these faults before it heals them. One fault per node lets three faults share a cluster."""
     before = picture(ring)
     for fault, node in zip(faults, ring.nodes, strict=True):
         practice_clusters.inject(fault, node.name, name=ring.name)
@@ -61,35 +62,35 @@ def test_heal_takes_out_what_the_doctor_could_have_mended(ring: PracticeCluster,
     assert picture(ring) == before
 
 
-def test_what_the_operator_fixed_stays_as_they_left_it(ring: PracticeCluster) -> None:
-    was = inside(ring, VICTIM, f"cat {CONF}")
+def test_heal_keeps_file_fixed_by_user(ring: PracticeCluster) -> None:
+    original = inside(ring, VICTIM, f"cat {CONF}")
     practice_clusters.inject("conf-refused", VICTIM, name=ring.name)
-    mended = was.replace("token: 1000", "token: 1001") + "\n"
-    inside(ring, VICTIM, f"cat >{CONF}", stdin=mended)
+    fixed = original.replace("token: 1000", "token: 1001") + "\n"
+    inside(ring, VICTIM, f"cat >{CONF}", stdin=fixed)
     practice_clusters.heal(name=ring.name)
-    assert inside(ring, VICTIM, f"cat {CONF}") == mended.strip()
-    inside(ring, VICTIM, f"cat >{CONF}; systemctl restart corosync", stdin=was + "\n")
+    assert inside(ring, VICTIM, f"cat {CONF}") == fixed.strip()
+    inside(ring, VICTIM, f"cat >{CONF}; systemctl restart corosync", stdin=original + "\n")
     wait_for_members(ring, {node.name: 3 for node in ring.nodes})
 
 
-def test_what_cannot_be_injected_is_refused(ring: PracticeCluster) -> None:
-    with pytest.raises(UsageError, match="no fault 'gremlins'"):
+def test_inject_rejects_invalid_requests(ring: PracticeCluster) -> None:
+    with pytest.raises(UsageError, match="'gremlins'"):
         practice_clusters.inject("gremlins", VICTIM, name=ring.name)
-    with pytest.raises(UsageError, match="has no node 'node9'"):
+    with pytest.raises(UsageError, match="'node9'"):
         practice_clusters.inject("host-firewall", "node9", name=ring.name)
-    with pytest.raises(RefusedError, match="needs 2 links"):
+    with pytest.raises(RefusedError, match="--links 2"):
         practice_clusters.inject("link-down", VICTIM, name=ring.name)
     practice_clusters.inject("host-firewall", VICTIM, name=ring.name)
-    with pytest.raises(RefusedError, match="in force on node2 already"):
+    with pytest.raises(RefusedError, match=r"host-firewall .* node2"):
         practice_clusters.inject("host-firewall", VICTIM, name=ring.name)
     practice_clusters.inject("node-off", "node1", name=ring.name)
-    with pytest.raises(RefusedError, match="node1 is off"):
+    with pytest.raises(RefusedError, match=r"majority-lost .* node1"):
         practice_clusters.inject("majority-lost", VICTIM, name=ring.name)
 
 
-def test_faults_that_need_a_ring_say_so_on_bare_nodes(practice_factory: PracticeFactory) -> None:
+def test_bare_nodes_accept_only_faults_that_need_no_corosync(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1)
-    with pytest.raises(RefusedError, match="corosync does not run on node1"):
+    with pytest.raises(RefusedError, match=r"daemon-stopped .* corosync .* node1"):
         practice_clusters.inject("daemon-stopped", "node1", name=practice.name)
     practice_clusters.inject("host-firewall", "node1", name=practice.name)
     assert "dport 5405" in inside(practice, "node1", "nft list ruleset")
@@ -97,7 +98,7 @@ def test_faults_that_need_a_ring_say_so_on_bare_nodes(practice_factory: Practice
     assert inside(practice, "node1", "nft list ruleset") == ""
 
 
-def test_faults_and_heal_from_the_command_line(ring: PracticeCluster) -> None:
+def test_fault_and_heal_commands_update_status(ring: PracticeCluster) -> None:
     def corotui(*words: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [sys.executable, "-m", "corotui", "practice", *words, "--name", ring.name],
@@ -108,13 +109,14 @@ def test_faults_and_heal_from_the_command_line(ring: PracticeCluster) -> None:
 
     assert "host-firewall " in corotui("fault", "--list").stdout
     assert corotui("fault", "daemon-stopped", VICTIM).returncode == 0
-    assert "daemon-stopped on node2" in corotui("status").stdout
+    status = json.loads(corotui("status", "--json").stdout)
+    assert status["faults"] == [{"fault": "daemon-stopped", "node": VICTIM}]
     assert corotui("fault", "daemon-stopped", VICTIM).returncode == 4
     assert corotui("heal").returncode == 0
-    assert "No fault is in force" in corotui("heal").stderr
+    assert json.loads(corotui("heal", "--json").stdout)["healed"] == []
 
 
-def test_down_with_faults_in_force_removes_their_rules_too(practice_factory: PracticeFactory) -> None:
+def test_down_removes_nft_tables_of_active_faults(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2)
     found = instances.load(practice.name)
     assert found is not None

@@ -1,4 +1,4 @@
-"""Pacemaker on practice nodes: it starts with the first ring, and its fence device resets a node that is lost."""
+"""Tests that Pacemaker starts with the cluster on practice nodes and that the fence device resets a lost node."""
 
 from __future__ import annotations
 
@@ -17,14 +17,15 @@ pytestmark = pytest.mark.nodes
 INIT_STARTED = "cut -d' ' -f22 /proc/1/stat"
 
 
-def test_a_node_that_is_cut_off_is_reset_and_its_resources_move(practice_factory: PracticeFactory) -> None:
+def test_isolated_node_is_fenced_and_its_resources_move(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(pacemaker=True)
     form_ring(practice)
-    everybody = {node.name for node in practice.nodes}
-    places = running_resources(practice, "node1", everybody)
-    assert {"db", "vip"} < set(places)
-    victim = places["db"]
-    (watcher, *_) = others = everybody - {victim}
+    all_nodes = {node.name for node in practice.nodes}
+    locations = running_resources(practice, "node1", all_nodes)
+    assert {"db", "vip"} < set(locations)
+    victim = locations["db"]
+    others = all_nodes - {victim}
+    watcher = min(others)
     booted = inside(practice, victim, INIT_STARTED)
 
     practice_clusters.inject("security-group", victim, name=practice.name)
@@ -33,7 +34,7 @@ def test_a_node_that_is_cut_off_is_reset_and_its_resources_move(practice_factory
     assert inside(practice, victim, INIT_STARTED) != booted
 
     practice_clusters.heal(name=practice.name)
-    running_resources(practice, watcher, everybody)
+    running_resources(practice, watcher, all_nodes)
     record = instances.load(practice.name)
     assert record is not None
     (device,) = (process for process in record.processes if process.node == FENCE_DEVICE)

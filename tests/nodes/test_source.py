@@ -1,4 +1,4 @@
-"""From release archives to a ring on real nodes: built on one, installed on three; and all that can go wrong there."""
+"""End-to-end tests that build corosync on one practice node and install it on three, including failures."""
 
 from __future__ import annotations
 
@@ -18,6 +18,8 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
+from corotui.source.builder import DISK_FULL
+from corotui.source.installation import ROLLED_BACK
 from tests.support.nodes.cli_runner import corotui, directory, document, healthy, on_all
 from tests.support.nodes.console_driver import press_enter_until_ring
 from tests.support.nodes.gates import Gated, gate
@@ -30,20 +32,22 @@ from tests.support.terminal import terminal
 pytestmark = [pytest.mark.nodes, pytest.mark.builds, pytest.mark.timeout(1800)]
 
 PACKAGES = "dpkg-query -W -f '${db:Status-Abbrev} ${Package} ${Version}\\n' | grep -v '^rc' | sort"
-HEADERS = "/usr/include/corosync"  # where nothing can be written, a package cannot be unpacked
-LEFT = "/usr/sbin/corosync /var/lib/corotui /etc/corosync /var/lib/corosync /etc/systemd/system/*/corosync*.service"
+HEADERS = "/usr/include/corosync"  # making this read-only prevents the package from being unpacked
+INSTALLED_PATHS = (
+    "/usr/sbin/corosync /var/lib/corotui /etc/corosync /var/lib/corosync /etc/systemd/system/*/corosync*.service"
+)
 BUILD_FOLDER = "/var/lib/corotui-build/build"
 
 
 @dataclass(frozen=True)
-class Ground:
-    """Three bare nodes, a mirror that serves the release archives, and the cluster directory that names both."""
+class BuildCluster:
+    """Three bare nodes, a mirror with the release archives, and a cluster directory that refers to both."""
 
     practice: PracticeCluster
     path: Path
     site: Site
     version: str
-    packages: dict[str, str]  # node -> what was installed before anything
+    packages: dict[str, str]  # the initial package list of each node
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
         return corotui("build", self.path, *words, timeout=1500)
@@ -59,9 +63,12 @@ def archives(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
 
 
 @pytest.fixture(scope="module")
-def ground(possible: None, archives: dict[str, bytes], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ground]:
+def cluster(
+    possible: None, archives: dict[str, bytes], tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[BuildCluster]:
     name = f"t{os.getpid()}-source"
-    version, site = corosync_version(archives), Site(archives)
+    version = corosync_version(archives)
+    site = Site(archives)
     try:
         practice = practice_clusters.up(name, Shape(release="bookworm"))
         quicken_builds(practice)
@@ -71,7 +78,7 @@ def ground(possible: None, archives: dict[str, bytes], tmp_path_factory: pytest.
             toml = practice.directory / "cluster.toml"
             head, _, _ = toml.read_text().partition("[install]")
             toml.write_text(f'{head}[install]\nmethod = "source"\nversion = "{version}"\nmirror = "{mirror}/pub"\n')
-            yield Ground(practice, practice.directory, site, version, on_all(practice, PACKAGES))
+            yield BuildCluster(practice, practice.directory, site, version, on_all(practice, PACKAGES))
     finally:
         practice_clusters.down(name)
 
@@ -83,202 +90,204 @@ def events_until(process: subprocess.Popen[str], when: Callable[[dict[str, Any]]
         events.append(json.loads(line))
         if when(events[-1]):
             return events
-    pytest.fail(f"It ended before: {events[-3:]}")
+    pytest.fail(f"The process exited before the expected event: {events[-3:]}")
 
 
-def read_error_until(process: subprocess.Popen[str], text: str) -> None:
-    """Reads stderr until a line holds the text."""
+def wait_for_stop_notice(process: subprocess.Popen[str]) -> None:
+    """Read stderr until corotui acknowledges the interrupt."""
     assert process.stderr is not None
     lines = []
     for line in process.stderr:
         lines.append(line)
-        if text in line:
+        if "Stopping" in line:
             return
-    pytest.fail(f"It ended before: {lines[-3:]}")
+    pytest.fail(f"The process exited without acknowledging the interrupt: {lines[-3:]}")
 
 
-def at(step: str, detail: str, node: str | None = None) -> Callable[[dict[str, Any]], bool]:
-    """Whether an event shows a step with this detail (on a node)."""
+def at(step: str, detail: str = "", node: str | None = None) -> Callable[[dict[str, Any]], bool]:
+    """Return a predicate for events of a running step with this detail, optionally on one node."""
 
-    def holds(event: dict[str, Any]) -> bool:
+    def matches(event: dict[str, Any]) -> bool:
         return (
             event.get("event") == "step-changed"
             and event["step"] == step
+            and event["state"] == "running"
             and detail in event["detail"]
             and (node is None or event["node"] == node)
         )
 
-    return holds
+    return matches
 
 
-def rest(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
+def remaining_events(process: subprocess.Popen[str]) -> list[dict[str, Any]]:
     assert process.stdout is not None
     events = [json.loads(line) for line in process.stdout]
     process.wait(600)
     return events
 
 
-def test_a_full_disk_on_the_build_node_is_reported(ground: Ground) -> None:
+def test_build_reports_full_disk_on_build_node(cluster: BuildCluster) -> None:
     inside(
-        ground.practice,
+        cluster.practice,
         "node1",
         "id -u corotui-build || useradd --system --user-group --create-home --home-dir /var/lib/corotui-build "
         f"corotui-build; runuser -u corotui-build -- mkdir -p {BUILD_FOLDER};"
         f"mount -t tmpfs -o size=310m,mode=0700,uid=$(id -u corotui-build) tmpfs {BUILD_FOLDER}",
     )
     try:
-        # Room when it is asked for, none when the archive is unpacked.
-        process = ground.started()
+        # Fill the disk after the free space check and before the archive is unpacked.
+        process = cluster.started()
         events_until(process, at("libqb", "unpack"))
-        inside(ground.practice, "node1", f"head -c 400000000 /dev/zero >{BUILD_FOLDER}/fill 2>/dev/null || :")
-        last = rest(process)[-1]
+        inside(cluster.practice, "node1", f"head -c 400000000 /dev/zero >{BUILD_FOLDER}/fill 2>/dev/null || :")
+        last = remaining_events(process)[-1]
         assert process.returncode == 1
-        assert "No space left on device" in last["what"]
-        assert "disk of the build node is full" in last["what"]
-        small = ground.run("--json")
+        assert DISK_FULL in last["what"]
+        small = cluster.run("--json")
         assert small.returncode == 4
-        assert "MB are free" in document(small)["what"]
+        assert BUILD_FOLDER in document(small)["what"]
     finally:
-        inside(ground.practice, "node1", f"umount {BUILD_FOLDER}")
-    assert on_all(ground.practice, "ls /var/lib/corotui 2>/dev/null || :")["node2"] == ""
+        inside(cluster.practice, "node1", f"umount {BUILD_FOLDER}")
+    assert on_all(cluster.practice, "ls /var/lib/corotui 2>/dev/null || :")["node2"] == ""
 
 
-def test_a_build_node_that_dies_in_the_middle_goes_on_where_it_was(ground: Ground) -> None:
-    with gate(ground.practice, "node1", Gated.COMPILE):
-        process = ground.started()
+def test_build_resumes_after_connection_to_build_node_is_lost(cluster: BuildCluster) -> None:
+    with gate(cluster.practice, "node1", Gated.COMPILE):
+        process = cluster.started()
         events_until(process, at("libqb", "make;"))
-        inside(ground.practice, "node1", "kill -9 $(pgrep -u ec2-user,corotui-build)")
-        last = rest(process)[-1]
+        inside(cluster.practice, "node1", "kill -9 $(pgrep -u ec2-user,corotui-build)")
+        last = remaining_events(process)[-1]
     assert (process.returncode, last["node"]) == (3, "node1")
-    assert "goes on there" in last["next"]
-    done = ground.run("--json")
+    assert last["next"]
+    done = cluster.run("--json")
     assert done.returncode == 0, done.stderr[-3000:]
-    commands = [e["command"] for e in map(json.loads, done.stdout.splitlines()) if e["event"] == "command-started"]
+    commands = [
+        event["command"] for event in map(json.loads, done.stdout.splitlines()) if event["event"] == "command-started"
+    ]
     libqb = [line for line in commands if f"cd {BUILD_FOLDER}/libqb-" in line]
     assert not any("tar -xf" in line or "./configure" in line for line in libqb)
     assert any("make -j" in line for line in libqb)
     packages = document(done)["packages"]
     assert len(packages) == 3
-    others = on_all(ground.practice, PACKAGES)
-    assert others["node2"] == ground.packages["node2"]
-    assert others["node3"] == ground.packages["node3"]
+    others = on_all(cluster.practice, PACKAGES)
+    assert others["node2"] == cluster.packages["node2"]
+    assert others["node3"] == cluster.packages["node3"]
     assert "corotui-" not in others["node1"]
-    asked = {path.rsplit("/", 1)[-1].split("-")[0] for path in ground.site.seen}
-    assert asked == {"libqb", "kronosnet", "corosync"}
+    requested = {path.rsplit("/", 1)[-1].split("-")[0] for path in cluster.site.seen}
+    assert requested == {"libqb", "kronosnet", "corosync"}
 
 
-def test_the_account_that_builds_has_no_rights(ground: Ground) -> None:
-    assert ground.run().returncode == 0
-    asked = (
+def test_build_account_has_no_privileges(cluster: BuildCluster) -> None:
+    assert cluster.run().returncode == 0
+    script = (
         "id -Gn corotui-build; stat -c '%A %U' /var/lib/corotui-build; passwd -S corotui-build | cut -d ' ' -f 2; "
         "runuser -u corotui-build -- sudo -n true >/dev/null 2>&1 && echo root; "
         "find /var/lib/corotui-build /home /tmp /var/tmp -user corotui-build -perm /6022 ! -type l | head; "
         f"find {BUILD_FOLDER} ! -user corotui-build | head"
     )
-    assert inside(ground.practice, "node1", asked).split("\n") == [
+    assert inside(cluster.practice, "node1", script).split("\n") == [
         "corotui-build",
         "drwx------ corotui-build",
         "L",
     ]
-    assert "corotui-build" not in inside(ground.practice, "node2", "getent passwd")
+    assert "corotui-build" not in inside(cluster.practice, "node2", "getent passwd")
 
 
-def test_cancelling_leaves_the_nodes_as_they_were(ground: Ground) -> None:
-    assert ground.run().returncode == 0  # built, so that the package manager has nothing to do but the installation
-    with gate(ground.practice, "node2", Gated.INSTALL) as open_gate:
-        process = ground.started("--install")
-        events_until(process, at("install", "the package manager works", "node2"))
+def test_cancelled_install_restores_nodes(cluster: BuildCluster) -> None:
+    assert cluster.run().returncode == 0  # build first, so that the next package manager run is the installation
+    with gate(cluster.practice, "node2", Gated.INSTALL) as open_gate:
+        process = cluster.started("--install")
+        events_until(process, at("install", node="node2"))
         process.send_signal(signal.SIGINT)
-        read_error_until(process, "Stopping at the next safe point.")
+        wait_for_stop_notice(process)
         open_gate()
-        rest(process)
+        remaining_events(process)
     assert process.returncode == 130
-    assert on_all(ground.practice, PACKAGES) == ground.packages
+    assert on_all(cluster.practice, PACKAGES) == cluster.packages
 
 
-def test_one_node_that_fails_is_put_back_and_the_others_have_theirs(ground: Ground) -> None:
-    inside(ground.practice, "node3", f"mkdir -p {HEADERS}; mount -t tmpfs -o ro tmpfs {HEADERS}")
+def test_failed_node_is_rolled_back_and_others_keep_packages(cluster: BuildCluster) -> None:
+    inside(cluster.practice, "node3", f"mkdir -p {HEADERS}; mount -t tmpfs -o ro tmpfs {HEADERS}")
     try:
-        failed = ground.run("--install", "--json")
+        failed = cluster.run("--install", "--json")
         assert failed.returncode == 1, failed.stderr[-3000:]
         error = document(failed)
         assert error["node"] == "node3"
-        assert "as it was before" in error["changed"]
-        assert "node1, node2: installed" in error["changed"]
-        now = on_all(ground.practice, PACKAGES)
-        assert now["node3"] == ground.packages["node3"]
+        assert ROLLED_BACK in error["changed"]
+        assert "node1, node2" in error["changed"]
+        now = on_all(cluster.practice, PACKAGES)
+        assert now["node3"] == cluster.packages["node3"]
         assert "corotui-corosync" in now["node2"]
     finally:
-        inside(ground.practice, "node3", f"umount {HEADERS}; rmdir {HEADERS}")
-    again = ground.run("--install", "--json")
+        inside(cluster.practice, "node3", f"umount {HEADERS}; rmdir {HEADERS}")
+    again = cluster.run("--install", "--json")
     assert again.returncode == 0, again.stderr[-3000:]
     skipped = [
-        (e["step"], e["node"])
-        for e in map(json.loads, again.stdout.splitlines())
-        if e["event"] == "step-changed" and e["state"] == "skipped"
+        (event["step"], event["node"])
+        for event in map(json.loads, again.stdout.splitlines())
+        if event["event"] == "step-changed" and event["state"] == "skipped"
     ]
     assert {("install", "node1"), ("install", "node2")} <= set(skipped)
     assert ("install", "node3") not in skipped
 
 
-def test_apply_makes_a_quorate_ring_of_them(ground: Ground) -> None:
-    done = corotui("apply", ground.path, "--yes", timeout=1500)
+def test_apply_forms_quorate_cluster_from_built_packages(cluster: BuildCluster) -> None:
+    done = corotui("apply", cluster.path, "--yes", timeout=1500)
     assert done.returncode == 0, done.stderr[-3000:]
-    status = healthy(ground.path)
+    status = healthy(cluster.path)
     assert status["members"] == ["node1", "node2", "node3"]
-    assert {node["corosync"] for node in status["nodes"]} == {ground.version}
-    where = on_all(ground.practice, "dpkg -S /usr/sbin/corosync; ldconfig -p | grep -c 'libqb\\|libknet'")
-    assert all("corotui-corosync: /usr/sbin/corosync" in said for said in where.values())
-    refused = ground.run("--remove", "--json")
+    assert {node["corosync"] for node in status["nodes"]} == {cluster.version}
+    owners = on_all(cluster.practice, "dpkg -S /usr/sbin/corosync; ldconfig -p | grep -c 'libqb\\|libknet'")
+    assert all("corotui-corosync: /usr/sbin/corosync" in output for output in owners.values())
+    refused = cluster.run("--remove", "--json")
     assert refused.returncode == 4
-    assert "corosync runs on node1, node2, node3" in document(refused)["what"]
+    assert "node1, node2, node3" in document(refused)["what"]
 
 
-def test_removal_restores_what_was_there(ground: Ground) -> None:
+def test_remove_restores_previous_packages(cluster: BuildCluster) -> None:
     on_all(
-        ground.practice, "systemctl stop corosync 2>/dev/null || :; rm -f /etc/corosync/authkey /etc/corosync/*.conf"
+        cluster.practice, "systemctl stop corosync 2>/dev/null || :; rm -f /etc/corosync/authkey /etc/corosync/*.conf"
     )
-    if "corotui" not in on_all(ground.practice, PACKAGES)["node2"]:
-        assert ground.run("--install").returncode == 0
-    done = ground.run("--remove", "--json")
+    if "corotui" not in on_all(cluster.practice, PACKAGES)["node2"]:
+        assert cluster.run("--install").returncode == 0
+    done = cluster.run("--remove", "--json")
     assert done.returncode == 0, done.stderr[-3000:]
     assert document(done)["removed"] == ["node1", "node2", "node3"]
-    assert on_all(ground.practice, PACKAGES) == ground.packages
-    gone = on_all(ground.practice, f"ls -d {LEFT} {BUILD_FOLDER} 2>/dev/null || :")
+    assert on_all(cluster.practice, PACKAGES) == cluster.packages
+    gone = on_all(cluster.practice, f"ls -d {INSTALLED_PATHS} {BUILD_FOLDER} 2>/dev/null || :")
     assert set(gone.values()) == {""}
 
 
-def test_the_console_makes_a_quorate_ring_of_them(ground: Ground, tmp_path: Path) -> None:
-    path = directory(ground.practice, tmp_path / "db")
-    with terminal(str(path)) as it:
-        press_enter_until_ring(it)
-        it.press("q")
-        assert it.end() == 0
+def test_console_forms_quorate_cluster_from_built_packages(cluster: BuildCluster, tmp_path: Path) -> None:
+    path = directory(cluster.practice, tmp_path / "db")
+    with terminal(str(path)) as console:
+        press_enter_until_ring(console)
+        console.press("q")
+        assert console.end() == 0
     status = healthy(path)
     assert (status["members"], status["quorate"]) == (["node1", "node2", "node3"], True)
-    assert {node["corosync"] for node in status["nodes"]} == {ground.version}
-    owner = on_all(ground.practice, "dpkg -S /usr/sbin/corosync; systemctl stop corosync")
-    assert all("corotui-corosync: /usr/sbin/corosync" in said for said in owner.values())
+    assert {node["corosync"] for node in status["nodes"]} == {cluster.version}
+    owner = on_all(cluster.practice, "dpkg -S /usr/sbin/corosync; systemctl stop corosync")
+    assert all("corotui-corosync: /usr/sbin/corosync" in output for output in owner.values())
     assert corotui("build", path, "--remove", timeout=600).returncode == 0
-    assert on_all(ground.practice, PACKAGES) == ground.packages
+    assert on_all(cluster.practice, PACKAGES) == cluster.packages
 
 
-def test_libraries_of_the_distribution_come_back(ground: Ground) -> None:
-    """node2 has the distribution's libqb; ours takes its place, and gives it back."""
+def test_remove_reinstalls_distribution_libraries(cluster: BuildCluster) -> None:
+    """The built libqb replaces the distribution's libqb on node2, and the removal restores it."""
     inside(
-        ground.practice,
+        cluster.practice,
         "node2",
         "n=0; until apt-get -q update && apt-get -q install -y libqb100; do n=$((n+1)); [ $n -lt 4 ] || exit 1; done",
     )
-    before = on_all(ground.practice, PACKAGES)
-    done = ground.run("--install")
+    before = on_all(cluster.practice, PACKAGES)
+    done = cluster.run("--install")
     assert done.returncode == 0, done.stderr[-3000:]
-    assert " libqb100 " not in on_all(ground.practice, PACKAGES)["node2"]
-    assert ground.run("--remove").returncode == 0
-    assert on_all(ground.practice, PACKAGES) == before
+    assert " libqb100 " not in on_all(cluster.practice, PACKAGES)["node2"]
+    assert cluster.run("--remove").returncode == 0
+    assert on_all(cluster.practice, PACKAGES) == before
 
 
-UNKNOWN = """
+SIMULATE_UNKNOWN_OS = """
 export DEBIAN_FRONTEND=noninteractive
 n=0; until apt-get -q update >/dev/null; do n=$((n+1)); [ $n -lt 5 ] || exit 1; sleep 3; done
 apt-get -q install -y --no-install-recommends curl gcc make pkg-config xz-utils libc6-dev libxml2-dev libnss3-dev \
@@ -287,43 +296,44 @@ rm -f /etc/os-release
 printf 'ID=unheard\\nNAME=Unheard\\nVERSION_ID=1\\n' >/etc/os-release
 """
 FILES = "find /etc /usr/local /var/lib/corotui /var/lib/corosync -type f 2>/dev/null | sort"
-LAST = (
-    "test_a_node_fetches_for_itself_and_does_not_build_as_root",
-    "test_a_system_without_a_known_package_manager_gets_a_prefix",
+PREFIX_TESTS = (
+    "test_node_downloads_archives_and_does_not_build_as_root",
+    "test_unknown_package_manager_installs_under_prefix",
 )
 
 
 @dataclass(frozen=True)
-class Elsewhere:
-    """One node of a system that nobody knows. root logs in there, and it fetches the archives itself."""
+class PrefixNode:
+    """A node with an unknown operating system. It uses the root login and downloads the archives itself."""
 
     practice: PracticeCluster
-    cache: Path  # where this machine would keep archives
-    building: Future[str]  # the node's files before the build, once it is done
+    cache: Path  # the local archive cache
+    building: Future[str]  # resolves after the build, to the node's file list from before the build
 
 
 @pytest.fixture(scope="module", autouse=True)
-def elsewhere(
+def prefix_node(
     request: pytest.FixtureRequest, archives: dict[str, bytes], tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Elsewhere | None]:
-    """The build there goes on beside the other tests, for `configure` uses one processor only."""
-    if not any(item.name in LAST for item in request.session.items):
+) -> Iterator[PrefixNode | None]:
+    """Run this build in parallel with the other tests, because `configure` uses only one CPU."""
+    if not any(item.name in PREFIX_TESTS for item in request.session.items):
         yield None
         return
-    cache, name = tmp_path_factory.mktemp("elsewhere"), f"t{os.getpid()}-prefix"
+    cache = tmp_path_factory.mktemp("prefix")
+    name = f"t{os.getpid()}-prefix"
     try:
         practice = practice_clusters.up(name, Shape(nodes=1, user="root", release="bookworm"))
         quicken_builds(practice)
         gateway = str(ip_network(f"{practice.nodes[0].addresses[0]}/24", strict=False)[254])
         with http_server(Site(archives), address=gateway) as mirror, ThreadPoolExecutor(1) as pool:
             words = ["--corosync", corosync_version(archives), "--mirror", mirror, "--fetch-on-node"]
-            yield Elsewhere(practice, cache, pool.submit(_build_elsewhere, practice, words, cache))
+            yield PrefixNode(practice, cache, pool.submit(_build_on_prefix_node, practice, words, cache))
     finally:
         practice_clusters.down(name)
 
 
-def _build_elsewhere(practice: PracticeCluster, words: list[str], cache: Path) -> str:
-    inside_long(practice, UNKNOWN)
+def _build_on_prefix_node(practice: PracticeCluster, words: list[str], cache: Path) -> str:
+    inside_long(practice, SIMULATE_UNKNOWN_OS)
     before = inside(practice, "node1", FILES)
     built = subprocess.run(
         [sys.executable, "-m", "corotui", "build", str(practice.directory), "--install", *words],
@@ -341,21 +351,19 @@ def inside_long(practice: PracticeCluster, script: str) -> None:
     assert done.returncode == 0, done.stderr[-1000:]
 
 
-def test_a_node_fetches_for_itself_and_does_not_build_as_root(elsewhere: Elsewhere) -> None:
-    elsewhere.building.result()
-    practice = elsewhere.practice
+def test_node_downloads_archives_and_does_not_build_as_root(prefix_node: PrefixNode) -> None:
+    prefix_node.building.result()
+    practice = prefix_node.practice
     fetched = inside(practice, "node1", f"cd {BUILD_FOLDER} && stat -c '%U %n' */*.tar.?z").splitlines()
     assert len(fetched) == 3
     assert all(line.startswith("corotui-build ") for line in fetched)
     assert inside(practice, "node1", f"find {BUILD_FOLDER} ! -user corotui-build") == ""
-    assert [path for path in elsewhere.cache.rglob("*.tar.*") if path.is_file()] == []
+    assert [path for path in prefix_node.cache.rglob("*.tar.*") if path.is_file()] == []
 
 
-def test_a_system_without_a_known_package_manager_gets_a_prefix(
-    archives: dict[str, bytes], elsewhere: Elsewhere
-) -> None:
-    practice = elsewhere.practice
-    before = elsewhere.building.result()
+def test_unknown_package_manager_installs_under_prefix(archives: dict[str, bytes], prefix_node: PrefixNode) -> None:
+    practice = prefix_node.practice
+    before = prefix_node.building.result()
     assert inside(practice, "node1", "command -v corosync") == "/usr/local/sbin/corosync"
     assert f"'{corosync_version(archives)}'" in inside(practice, "node1", "corosync -v")
     assert "ExecStart=/usr/local/sbin/corosync" in inside(practice, "node1", "systemctl cat corosync")

@@ -1,4 +1,4 @@
-"""The same where rpm rules: `make rpm` on one node, dnf on two, a ring of them."""
+"""End-to-end test of an RPM build: run `make rpm` on one node, install with dnf on two, and form a cluster."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ PACKAGES = "rpm -qa | sort"
 
 
 @pytest.fixture(scope="module")
-def dressed(possible: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[PracticeCluster, Path, str]]:
-    """Two RPM nodes, one of which builds, their cluster directory with method = "source", and the version it names."""
+def rpm_cluster(
+    possible: None, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[tuple[PracticeCluster, Path, str]]:
+    """Yield two RPM nodes, their cluster directory with method = "source", and the corosync version to build."""
     archives = release_archives(tmp_path_factory.mktemp("apt"))
     version = corosync_version(archives)
     name = f"t{os.getpid()}-rpm"
@@ -42,8 +44,8 @@ def dressed(possible: None, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         practice_clusters.down(name)
 
 
-def test_rpms_of_the_release_form_a_ring_and_go_again(dressed: tuple[PracticeCluster, Path, str]) -> None:
-    practice, path, version = dressed
+def test_built_rpms_form_cluster_and_can_be_removed(rpm_cluster: tuple[PracticeCluster, Path, str]) -> None:
+    practice, path, version = rpm_cluster
     before = on_all(practice, PACKAGES)
     planned = corotui("build", path, "--plan", "--json")
     assert document(planned)["kinds"][0]["form"] == "rpm"
@@ -53,10 +55,10 @@ def test_rpms_of_the_release_form_a_ring_and_go_again(dressed: tuple[PracticeClu
     assert status["members"] == ["node1", "node2"]
     assert {node["corosync"] for node in status["nodes"]} == {version}
     owners = on_all(practice, "rpm -qf /usr/sbin/corosync; rpm -q libqb libknet1 corosynclib >/dev/null && echo all")
-    assert {said.splitlines()[-1] for said in owners.values()} == {"all"}
-    assert all(said.startswith(f"corosync-{version}-1") for said in owners.values())
+    assert {output.splitlines()[-1] for output in owners.values()} == {"all"}
+    assert all(output.startswith(f"corosync-{version}-1") for output in owners.values())
     again = corotui("build", path, "--install", "--json")
-    assert again.returncode == 4, "corosync runs: its files are not changed under it"
+    assert again.returncode == 4, "the installation must be refused while corosync is running"
     on_all(practice, "systemctl disable --now corosync; rm -rf /etc/corosync/* /var/lib/corosync/*")
     removed = corotui("build", path, "--remove", "--json", timeout=600)
     assert removed.returncode == 0, removed.stderr[-3000:]

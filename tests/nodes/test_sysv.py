@@ -71,9 +71,7 @@ def test_apply_forms_a_ring_and_finds_nothing_to_change_then(old: PracticeCluste
     assert all("runs" in said and "S" in said.splitlines()[-1] for said in state.values()), state
     assert "Nothing to change." in corotui("apply", path, "--yes").stderr
     assert corotui("doctor", path).returncode == 0
-    assert document(corotui("build", path, "--install", "--json"))["next"].startswith(
-        "Stop it there first: service corosync stop"
-    )
+    assert "service corosync stop" in document(corotui("build", path, "--install", "--json"))["next"]
 
 
 def test_a_changed_token_is_restarted_node_by_node(old: PracticeCluster, path: Path) -> None:

@@ -1,4 +1,4 @@
-"""A record of a practice cluster that needs no machine."""
+"""Fixtures for practice cluster tests that start no nodes."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from tests.support.described_documents import _described_documents as _described
 
 
 @pytest.fixture
-def made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
-    """Not saved yet."""
+def sample_record(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
+    """Return an unsaved record of a practice cluster with one node."""
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path / "state"))
     instances.make_folders()
     return InstanceRecord(

@@ -1,4 +1,4 @@
-"""`corotui practice …` as words in, shapes and exit codes out; the practice cluster is a stand-in here."""
+"""Tests for the arguments, output and exit codes of `corotui practice`, with a fake practice cluster."""
 
 from __future__ import annotations
 
@@ -25,26 +25,27 @@ from corotui.practice import (
     Shape,
     lifecycle,
 )
+from corotui.practice.faults import FAULTS_BY_NAME
 from corotui.practice.instances import ActiveFault
 
 NODE = PracticeNode("node1", ("10.77.0.1",), "ec2-user", "trixie")
 
 
 @dataclass
-class StandIn:
-    """Notes what it is asked for."""
+class FakeLifecycle:
+    """Records the calls that it receives."""
 
-    asked: list[tuple[object, ...]] = field(default_factory=list)
+    calls: list[tuple[object, ...]] = field(default_factory=list)
     state: str = "up"
     lost_supervisor: bool = False
 
     def up(self, name: str, shape: Shape, *, directory: Path | None, ask: object, report: object) -> PracticeCluster:
         assert callable(report)
-        report(Note(text="Bringing it up."))
-        self.asked.append(("up", name, shape, directory))
+        report(Note(text="A progress note."))
+        self.calls.append(("up", name, shape, directory))
         password = "s3cret" if shape.password_sudo else ""
-        made = directory or Path("/made")
-        return PracticeCluster(name, made, (NODE,), shape, made / "key", password=password)
+        path = directory or Path("/made")
+        return PracticeCluster(name, path, (NODE,), shape, path / "key", password=password)
 
     def status(self, name: str) -> PracticeStatus | None:
         if self.state == "down":
@@ -54,28 +55,28 @@ class StandIn:
         return PracticeStatus(cluster, PracticeState(self.state), nodes, (ActiveFault("host-firewall", "node1"),))
 
     def down(self, name: str, *, report: object) -> bool:
-        self.asked.append(("down", name))
+        self.calls.append(("down", name))
         return self.state != "down"
 
     def inject(self, fault: str, node: str, *, name: str, report: object) -> None:
-        self.asked.append(("inject", fault, node, name))
+        self.calls.append(("inject", fault, node, name))
 
     def heal(self, *, name: str, report: object) -> tuple[ActiveFault, ...]:
         return (ActiveFault("host-firewall", "node1"),) if self.state == "up" else ()
 
     def attached(self, name: str, node: str, words: list[str]) -> int:
-        self.asked.append(("exec", name, node, *words))
+        self.calls.append(("exec", name, node, *words))
         return 7
 
 
 @pytest.fixture
-def stand_in(monkeypatch: pytest.MonkeyPatch) -> StandIn:
-    stand_in = StandIn()
-    for verb in ("up", "status", "down", "attached"):
-        monkeypatch.setattr(lifecycle, verb, getattr(stand_in, verb))
-    for verb in ("inject", "heal"):
-        monkeypatch.setattr(f"corotui.cli.commands.practice.{verb}", getattr(stand_in, verb))
-    return stand_in
+def fake(monkeypatch: pytest.MonkeyPatch) -> FakeLifecycle:
+    fake = FakeLifecycle()
+    for function in ("up", "status", "down", "attached"):
+        monkeypatch.setattr(lifecycle, function, getattr(fake, function))
+    for function in ("inject", "heal"):
+        monkeypatch.setattr(f"corotui.cli.commands.practice.{function}", getattr(fake, function))
+    return fake
 
 
 @pytest.mark.parametrize(
@@ -90,105 +91,112 @@ def stand_in(monkeypatch: pytest.MonkeyPatch) -> StandIn:
         ("--pacemaker --release trixie,forky", "practice", Shape(pacemaker=True, release="trixie,forky"), None),
     ],
 )
-def test_up_takes_a_shape(stand_in: StandIn, words: str, name: str, shape: Shape, directory: Path | None) -> None:
+def test_up_converts_options_to_shape(
+    fake: FakeLifecycle, words: str, name: str, shape: Shape, directory: Path | None
+) -> None:
     assert main(["practice", "up", *words.split()]) == 0
-    assert stand_in.asked == [("up", name, shape, directory)]
+    assert fake.calls == [("up", name, shape, directory)]
 
 
-def test_up_ends_with_one_json_document(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+def test_up_json_prints_one_document(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["practice", "up", "--json", "--password-sudo"]) == 0
-    said = capsys.readouterr()
-    (line,) = said.out.splitlines()
+    output = capsys.readouterr()
+    (line,) = output.out.splitlines()
     document = json.loads(line)
     assert document["directory"] == "/made"
     assert document["nodes"] == [
         {"name": "node1", "host": "10.77.0.1", "user": "ec2-user", "addresses": ["10.77.0.1"], "release": "trixie"}
     ]
     assert document["password"] == "s3cret"
-    assert "Bringing it up." in said.err
+    assert "A progress note." in output.err
 
 
-def test_up_in_words(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+def test_up_prints_nodes_and_console_command(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     main(["practice", "up"])
-    assert capsys.readouterr().out.splitlines() == [
-        "node1    ec2-user@10.77.0.1",
-        "Open the console on it: corotui /made",
-    ]
+    node_line, hint = capsys.readouterr().out.splitlines()
+    assert node_line == "node1    ec2-user@10.77.0.1"
+    assert hint.endswith(" corotui /made")
     main(["practice", "up", "--directory", "/my clusters/db"])
-    assert "Open the console on it: corotui '/my clusters/db'\n" in capsys.readouterr().out
+    assert " corotui '/my clusters/db'\n" in capsys.readouterr().out
 
 
-def test_exec_hands_the_words_over_untouched(stand_in: StandIn) -> None:
+def test_exec_passes_arguments_unchanged(fake: FakeLifecycle) -> None:
     assert main(["practice", "exec", "--name", "db", "node1", "--", "sh", "-c", "echo --json; exit 7"]) == 7
     assert main(["practice", "exec", "node1", "ip", "--json", "addr"]) == 7
-    assert stand_in.asked == [
+    assert fake.calls == [
         ("exec", "db", "node1", "sh", "-c", "echo --json; exit 7"),
         ("exec", "practice", "node1", "ip", "--json", "addr"),
     ]
 
 
-def test_exec_without_a_command_is_refused(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+def test_exec_without_command_is_usage_error(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["practice", "exec", "node1", "--"]) == 2
-    assert "exec needs a command" in capsys.readouterr().err
-    assert not stand_in.asked
+    assert "corotui practice exec node1 -- " in capsys.readouterr().err
+    assert not fake.calls
 
 
-def test_status_says_that_a_machine_lost_its_supervisor(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
-    stand_in.state, stand_in.lost_supervisor = "partly", True
+def test_status_reports_lost_supervisor(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.state = "partly"
+    fake.lost_supervisor = True
     assert main(["practice", "status", "--name", "db"]) == 0
-    assert "its processes have not; `corotui practice heal --name db`" in capsys.readouterr().out
+    assert "`corotui practice heal --name db`" in capsys.readouterr().out
     assert main(["practice", "status", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["nodes"][0]["lost_supervisor"] is True
 
 
-def test_status_in_words_and_json(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_lists_nodes_and_faults(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["practice", "status"]) == 0
-    assert capsys.readouterr().out.splitlines() == [
-        "practice is up, in /made",
-        "  node1    ec2-user@10.77.0.1       trixie   runs, no ssh",
-        "  fault    host-firewall on node1",
-    ]
-    stand_in.state = "down"
+    cluster_line, node_line, fault_line = capsys.readouterr().out.splitlines()
+    assert "up" in cluster_line.split()
+    assert "/made" in cluster_line
+    assert node_line.split()[:3] == ["node1", "ec2-user@10.77.0.1", "trixie"]
+    assert "SSH" in node_line
+    assert {"host-firewall", "node1"} <= set(fault_line.split())
+    fake.state = "down"
     assert main(["practice", "status", "--json"]) == 0
     assert json.loads(capsys.readouterr().out) == {"schema": 1, "name": "practice", "state": "down", "nodes": []}
-    assert main(["practice", "status"]) == 0
-    assert capsys.readouterr().out == "There is no practice cluster practice.\n"
+    assert main(["practice", "status", "--name", "db"]) == 0
+    (line,) = capsys.readouterr().out.splitlines()
+    assert "db" in line
 
 
-def test_down_of_nothing_says_so(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
-    stand_in.state = "down"
+def test_down_succeeds_for_missing_cluster(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+    fake.state = "down"
     assert main(["practice", "down", "--name", "db"]) == 0
-    assert capsys.readouterr().err == "There is no practice cluster db.\n"
+    assert "db" in capsys.readouterr().err
     assert main(["practice", "down", "--json"]) == 0
     assert json.loads(capsys.readouterr().out) == {"schema": 1, "name": "practice", "removed": False}
 
 
-def test_faults(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+def test_fault_lists_injects_and_heals(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["practice", "fault", "--list", "--json"]) == 0
-    assert {"fault": "node-off", "title": "the node has no power"} in json.loads(capsys.readouterr().out)["faults"]
+    listed = json.loads(capsys.readouterr().out)["faults"]
+    assert {"fault": "node-off", "title": FAULTS_BY_NAME["node-off"].title} in listed
     assert main(["practice", "fault", "node-off", "node1", "--name", "db"]) == 0
-    assert stand_in.asked == [("inject", "node-off", "node1", "db")]
+    assert fake.calls == [("inject", "node-off", "node1", "db")]
     assert main(["practice", "fault", "node-off"]) == 2
     assert main(["practice", "heal", "--json"]) == 0
     healed = json.loads(capsys.readouterr().out.splitlines()[-1])
     assert healed["healed"] == [{"fault": "host-firewall", "node": "node1"}]
 
 
-@pytest.mark.parametrize("verb", ["up", "status", "heal", "down", "drill", "exec node1 true", "fault node-off node1"])
-def test_without_sudo_it_says_so(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], verb: str
+@pytest.mark.parametrize(
+    "subcommand", ["up", "status", "heal", "down", "drill", "exec node1 true", "fault node-off node1"]
+)
+def test_unprivileged_user_is_refused_with_sudo_command(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], subcommand: str
 ) -> None:
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path / "state"))
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "access", lambda path, mode: path == tmp_path and mode == os.F_OK)
-    assert main(["practice", *verb.split()]) == 4
-    said = capsys.readouterr().err
+    assert main(["practice", *subcommand.split()]) == 4
+    output = capsys.readouterr().err
     python = sys.orig_argv[0]
-    assert f"Practice clusters belong to root. Nothing was changed. Call this with sudo: sudo {python} " in said
+    assert f" sudo {python} " in output
 
 
-class Opened(Exception):
-    """The process became the console."""
+class ConsoleOpened(Exception):
+    """Raised in place of executing the console."""
 
 
 @pytest.fixture
@@ -197,7 +205,7 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     def execv(program: str, words: list[str]) -> None:
         opened.extend(words[1:])
-        raise Opened
+        raise ConsoleOpened
 
     monkeypatch.setattr(os, "execv", execv)
     monkeypatch.setattr(sys, "orig_argv", ["python3", "-m", "corotui", "practice"])
@@ -206,31 +214,31 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return opened
 
 
-def opens(*words: str) -> None:
+def open_console(*words: str) -> None:
     args = VERBS["practice"].parser().parse_args(list(words))
-    with pytest.raises(Opened):
+    with pytest.raises(ConsoleOpened):
         asyncio.run(practice(args, Output(json=False)))
 
 
-def test_alone_it_opens_the_console_on_what_is_up(stand_in: StandIn, terminal: list[str]) -> None:
-    opens()
+def test_no_subcommand_opens_console_on_running_cluster(fake: FakeLifecycle, terminal: list[str]) -> None:
+    open_console()
     assert terminal == ["-m", "corotui", "/made"]
-    assert stand_in.asked == []
+    assert fake.calls == []
 
 
-def test_the_tour_is_the_console_with_a_guide(stand_in: StandIn, terminal: list[str]) -> None:
-    opens("tour", "--name", "db")
+def test_tour_opens_console_with_tour_option(fake: FakeLifecycle, terminal: list[str]) -> None:
+    open_console("tour", "--name", "db")
     assert terminal == ["-m", "corotui", "--tour", "/made"]
 
 
-def test_alone_it_brings_up_what_is_not(stand_in: StandIn, terminal: list[str]) -> None:
-    stand_in.state = "down"
-    opens("--name", "db")
-    assert stand_in.asked == [("up", "db", Shape(), None)]
+def test_no_subcommand_starts_missing_cluster(fake: FakeLifecycle, terminal: list[str]) -> None:
+    fake.state = "down"
+    open_console("--name", "db")
+    assert fake.calls == [("up", "db", Shape(), None)]
     assert terminal == ["-m", "corotui", "/made"]
 
 
-def test_alone_without_a_terminal_nothing_is_brought_up(stand_in: StandIn, capsys: pytest.CaptureFixture[str]) -> None:
+def test_no_subcommand_without_terminal_starts_nothing(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["practice"]) == 4
-    assert "The console needs a terminal." in capsys.readouterr().err
-    assert stand_in.asked == []
+    assert "`corotui practice up`" in capsys.readouterr().err
+    assert fake.calls == []

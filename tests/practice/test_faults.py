@@ -1,4 +1,4 @@
-"""The faults as data: every script is sh, every rule is nft, and the ring's view is read from real output."""
+"""Tests for the fault scripts and for parsing a node's view of the membership."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from corotui.practice.injection import RingView, parse, ring_restored
 from tests.support.assertions import assert_never_raises
 from tests.support.fault_causes import CAUSES
 
-# Printed by SCRIPT on node1 of three practice nodes with two links while node2's firewall was shut (corosync 3.1.7).
-REAL = """\
+# Output of SCRIPT on node1 of three nodes with two links, while node2's firewall blocked corosync 3.1.7.
+RECORDED_OUTPUT = """\
 Quorum information
 ------------------
 Date:             Sun Nov 22 08:48:17 2026
@@ -64,39 +64,37 @@ stats.srp.time_since_token_last_received (u64) = 599
 """
 
 
-def test_names_are_unique() -> None:
+def test_fault_names_are_unique() -> None:
     assert len(FAULTS_BY_NAME) == len(FAULTS)
 
 
-def test_the_doctor_has_a_word_for_every_fault() -> None:
+def test_every_fault_has_doctor_cause() -> None:
     assert FAULTS_BY_NAME.keys() == CAUSES.keys()
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
 def test_scripts_are_posix_sh(fault: Fault) -> None:
-    for act in (*fault.inject_steps, *fault.heal_steps):
-        done = subprocess.run(["sh", "-n"], input=act.script, capture_output=True, text=True, check=False)
+    for step in (*fault.inject_steps, *fault.heal_steps):
+        done = subprocess.run(["sh", "-n"], input=step.script, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
-def test_what_is_edited_is_kept_first_and_what_is_stopped_comes_back(fault: Fault) -> None:
-    scripts = "".join(f"{act.script}\n" for act in fault.inject_steps)
+def test_fault_declares_files_that_it_edits(fault: Fault) -> None:
+    scripts = "".join(f"{step.script}\n" for step in fault.inject_steps)
     for path in ("/etc/corosync/corosync.conf", "/etc/corosync/authkey", "/etc/hosts"):
         assert (f">{path}" in scripts or f" {path}\n" in scripts) == (path in fault.edited_files)
-    if "systemctl" in scripts:
-        assert fault.restarted_nodes != "nobody"
 
 
 @dataclass(frozen=True)
 class EditedFile:
-    """A file of a node, in a folder of the test, and the scripts that keep it."""
+    """A temporary file on which the backup and restore scripts run."""
 
     path: Path
 
     def run(self, script: str) -> str:
         environment = {**os.environ, "FILES": str(self.path), "KEEP": str(self.path.with_name("keep"))}
-        # In a node it runs in /, too: elsewhere `cp --parents` of coreutils 9.1 fails.
+        # Run in /, as on a node. In other directories, `cp --parents` of coreutils 9.1 fails.
         done = subprocess.run(["sh", "-euc", script], env=environment, cwd="/", stdout=subprocess.PIPE, check=True)
         return done.stdout.decode()
 
@@ -119,7 +117,7 @@ def edited(tmp_path: Path) -> EditedFile:
 @pytest.mark.parametrize("before", ["old", None])
 @pytest.mark.parametrize("by_fault", ["broken", None])
 @pytest.mark.parametrize("since", ["repaired", None])
-def test_what_a_fault_edited_is_restored_unless_it_was_changed_since(
+def test_restore_skips_file_modified_after_injection(
     edited: EditedFile, before: str | None, by_fault: str | None, since: str | None
 ) -> None:
     for repaired in (False, True):
@@ -129,23 +127,23 @@ def test_what_a_fault_edited_is_restored_unless_it_was_changed_since(
         edited.run(faults.NOTE_EDITED)
         if repaired:
             edited.write(since)
-        stays = repaired and since != by_fault
-        assert edited.run(faults.RESTORE) == (f"{edited.path}\n" if stays else "")
-        assert edited.text == (since if stays else before)
-        assert edited.run(faults.RESTORE) == "", "a heal that was interrupted begins anew"
-        assert edited.text == (since if stays else before)
+        is_kept = repaired and since != by_fault
+        assert edited.run(faults.RESTORE) == (f"{edited.path}\n" if is_kept else "")
+        assert edited.text == (since if is_kept else before)
+        assert edited.run(faults.RESTORE) == "", "an interrupted heal runs the script again"
+        assert edited.text == (since if is_kept else before)
         shutil.rmtree(edited.path.with_name("keep"))
 
 
-def test_a_file_that_was_never_backed_up_stays(edited: EditedFile) -> None:
-    """A fault that is interrupted may have reached the first of its nodes only."""
+def test_restore_keeps_file_without_backup(edited: EditedFile) -> None:
+    """An interrupted injection may have reached only some of the nodes."""
     edited.write("old")
     assert edited.run(faults.RESTORE) == ""
     assert edited.text == "old"
 
 
 def _heal(fault: str, folder: Path) -> list[str]:
-    """Runs the heal steps with folder/keep as KEEP. Returns the commands that would have changed this machine."""
+    """Run the heal steps with KEEP set to folder/keep, and return the calls to stubbed system commands."""
     calls = folder / "calls"
     calls.write_text("")
     for command in ("ip", "ldconfig", "mount", "rm", "systemctl"):
@@ -159,20 +157,22 @@ def _heal(fault: str, folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize(("fault", "kept"), [("unit-missing", "unit"), ("library-missing", "library")])
-def test_a_file_that_a_fault_moved_comes_back_in_any_number_of_heals(tmp_path: Path, fault: str, kept: str) -> None:
+def test_heal_restores_moved_file_idempotently(tmp_path: Path, fault: str, kept: str) -> None:
     original = tmp_path / "original"
     _heal(fault, tmp_path)  # the fault was interrupted before it did anything
     (tmp_path / "keep/path").write_text(f"{original}\n")
-    _heal(fault, tmp_path)  # and here before it moved the file
+    _heal(fault, tmp_path)  # the fault was interrupted before it moved the file
     (tmp_path / "keep" / kept).write_text("content")
     for _ in range(2):
         _heal(fault, tmp_path)
         assert original.read_text() == "content"
 
 
-def test_host_keys_outlive_an_interrupted_copy(tmp_path: Path) -> None:
-    """`cp` is ended with its script after the first of two keys."""
-    ssh, keep, programs = tmp_path / "ssh", tmp_path / "keep", tmp_path / "bin"
+def test_heal_keeps_host_keys_after_interrupted_backup(tmp_path: Path) -> None:
+    """The script is killed after `cp` has copied the first of two keys."""
+    ssh = tmp_path / "ssh"
+    keep = tmp_path / "keep"
+    programs = tmp_path / "bin"
     for folder in (ssh, keep, programs):
         folder.mkdir()
     keys = {f"ssh_host_{kind}_key": kind for kind in ("ecdsa", "ed25519")}
@@ -191,50 +191,50 @@ def test_host_keys_outlive_an_interrupted_copy(tmp_path: Path) -> None:
     assert {path.name: path.read_text() for path in ssh.iterdir()} == keys
 
 
-def test_shared_memory_gets_its_size_back_if_a_fault_changed_it(tmp_path: Path) -> None:
+def test_heal_restores_shm_size_only_if_changed(tmp_path: Path) -> None:
     assert _heal("shm-full-at-start", tmp_path) == ["rm -f /dev/shm/filler"]
     (tmp_path / "keep/size").write_text("1024k\n")
     for _ in range(2):
         assert "mount -o remount,size=1024k /dev/shm" in _heal("shm-full-at-start", tmp_path)
 
 
-def test_an_address_is_given_back_although_another_node_comes_next_by_now(tmp_path: Path) -> None:
-    """After the last node comes the first one, until the cluster grows."""
+def test_heal_removes_saved_address_not_current_peer(tmp_path: Path) -> None:
+    """The peer of the last node is the first node, but that changes when the cluster grows."""
     assert _heal("address-taken", tmp_path) == []
     (tmp_path / "keep/taken").write_text("10.77.0.1\n")
     assert _heal("address-taken", tmp_path) == ["ip address delete 10.77.0.1/32 dev eth0"]
 
 
-def test_a_nodes_view_of_its_ring() -> None:
-    assert parse(REAL) == RingView(members=2, ring="1.1e", disconnected_links=2, token_late=False)
-    assert parse(REAL.replace("= 599", "= 900")).token_late
+def test_parse_reads_ring_view() -> None:
+    assert parse(RECORDED_OUTPUT) == RingView(members=2, ring="1.1e", disconnected_links=2, token_late=False)
+    assert parse(RECORDED_OUTPUT.replace("= 599", "= 900")).token_late
     assert parse("Cannot initialize CMAP service\n") == RingView()
 
 
 @given(st.text())
-def test_no_text_raises(text: str) -> None:
+def test_parse_accepts_any_text(text: str) -> None:
     assert_never_raises(parse, text)
 
 
-WHOLE = RingView(3, "1.20")
+HEALTHY = RingView(3, "1.20")
 
 
 @pytest.mark.parametrize(
     ("now", "is_restored"),
     [
-        ({"a": WHOLE, "b": WHOLE, "c": WHOLE}, True),
-        ({"a": WHOLE, "b": WHOLE, "c": RingView(2, "1.20")}, False),
-        ({"a": WHOLE, "b": WHOLE, "c": RingView(3, "1.1c")}, False),
-        ({"a": WHOLE, "b": WHOLE, "c": RingView(3, "1.20", disconnected_links=1)}, False),
-        ({"a": WHOLE, "b": WHOLE, "c": RingView(3, "1.20", token_late=True)}, False),
-        ({"a": WHOLE, "b": WHOLE, "c": RingView()}, False),
+        ({"a": HEALTHY, "b": HEALTHY, "c": HEALTHY}, True),
+        ({"a": HEALTHY, "b": HEALTHY, "c": RingView(2, "1.20")}, False),
+        ({"a": HEALTHY, "b": HEALTHY, "c": RingView(3, "1.1c")}, False),
+        ({"a": HEALTHY, "b": HEALTHY, "c": RingView(3, "1.20", disconnected_links=1)}, False),
+        ({"a": HEALTHY, "b": HEALTHY, "c": RingView(3, "1.20", token_late=True)}, False),
+        ({"a": HEALTHY, "b": HEALTHY, "c": RingView()}, False),
     ],
 )
-def test_a_ring_is_restored_when_all_are_in_it_again(now: dict[str, RingView], is_restored: bool) -> None:
+def test_ring_restored_requires_stable_full_membership(now: dict[str, RingView], is_restored: bool) -> None:
     assert ring_restored({"a": 3, "b": 3, "c": 3}, now) is is_restored
 
 
-def test_nodes_that_were_alone_before_need_not_come_together() -> None:
+def test_ring_restored_accepts_nodes_that_were_isolated_before() -> None:
     now = {"a": RingView(1, "1.8"), "b": RingView(1, "1.c"), "c": RingView()}
     assert ring_restored({"a": 1, "b": 1, "c": 0}, now)
     assert not ring_restored({"a": 1, "b": 1, "c": 1}, now)

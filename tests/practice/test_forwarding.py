@@ -1,4 +1,4 @@
-"""The way through a firewall of this machine's, with real nft in a network namespace of its own."""
+"""Tests for the forwarding rules in the host's firewall, using real nft in a private network namespace."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ import sys
 import pytest
 
 pytestmark = [
-    pytest.mark.nodes,  # it needs nft, which the fast part does not install
-    pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces are root's"),
+    pytest.mark.nodes,  # needs nft, which --fast does not install
+    pytest.mark.skipif(os.geteuid() != 0, reason="creating network namespaces requires root"),
 ]
 
 FIREWALL = """\
@@ -38,11 +38,11 @@ show()
 """
 
 
-def test_rules_go_where_forwarding_is_dropped_and_are_taken_away_again() -> None:
+def test_forwarding_rules_are_added_to_dropping_chains_and_removed() -> None:
     script = f"FIREWALL = {FIREWALL!r}\n{SCRIPT}"
     words = ["unshare", "--net", sys.executable, "-c", script]
-    said = subprocess.run(words, capture_output=True, text=True, check=True).stdout
-    before, opened, one_left, after, _ = said.split("====\n")
+    output = subprocess.run(words, capture_output=True, text=True, check=True).stdout
+    before, opened, one_left, after, _ = output.split("====\n")
     assert opened.count("corotui practice") == 4
     forward = opened.split("chain FORWARD")[1]
     assert forward.index('iifname "cptb0l*" accept') < forward.index("theirs")
@@ -51,7 +51,7 @@ def test_rules_go_where_forwarding_is_dropped_and_are_taken_away_again() -> None
     assert after == before
 
 
-VANISHING = """\
+CONCURRENT_REMOVAL = """\
 from corotui.practice import network as forwarding
 from corotui.practice.subprocesses import run
 run(["nft", "-f", "-"], stdin=FIREWALL)
@@ -64,10 +64,10 @@ print(run(["nft", "list", "ruleset"]).stdout.decode())
 """
 
 
-def test_rules_are_taken_away_while_another_table_vanishes() -> None:
-    """As that of another practice cluster, which goes down at the same time."""
-    words = ["unshare", "--net", sys.executable, "-c", f"FIREWALL = {FIREWALL!r}\n{VANISHING}"]
-    said = subprocess.run(words, capture_output=True, text=True, check=False)
-    assert said.returncode == 0, said.stderr
-    assert "theirs" in said.stdout
-    assert "corotui practice" not in said.stdout
+def test_remove_forwarding_tolerates_concurrently_deleted_table() -> None:
+    """This happens if another practice cluster is removed at the same time."""
+    words = ["unshare", "--net", sys.executable, "-c", f"FIREWALL = {FIREWALL!r}\n{CONCURRENT_REMOVAL}"]
+    output = subprocess.run(words, capture_output=True, text=True, check=False)
+    assert output.returncode == 0, output.stderr
+    assert "theirs" in output.stdout
+    assert "corotui practice" not in output.stdout

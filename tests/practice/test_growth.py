@@ -1,4 +1,4 @@
-"""Nodes that are added to a practice cluster, on a record alone: nothing is booted here."""
+"""Tests for adding nodes to a practice cluster. No node is booted."""
 
 from __future__ import annotations
 
@@ -19,10 +19,12 @@ def nothing(*_: object, **__: object) -> None:
 
 
 @pytest.fixture
-def small(made: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
-    """A cluster of one node, on a machine where only folders are created."""
+def small(sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
+    """Return a one-node cluster for which everything except directory creation is stubbed."""
     home = instances.record_path("db").parent
-    record = replace(made, shape=Shape(nodes=1), tmpfs=str(home / "memory"), directory=str(home), complete=True)
+    record = replace(
+        sample_record, shape=Shape(nodes=1), tmpfs=str(home / "memory"), directory=str(home), complete=True
+    )
     instances.save(record)
     Path(record.tmpfs).mkdir()
     (home / ".corotui").mkdir()
@@ -51,11 +53,10 @@ def small(made: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> InstanceReco
     return record
 
 
-def test_a_cluster_that_grows_is_complete_only_when_all_nodes_answer(
-    small: InstanceRecord, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The next `up` clears what a killed one left by that; and the kernel gets room for the new nodes before."""
-    limits, complete = list[int](), list[bool]()
+def test_record_is_incomplete_until_added_nodes_respond(small: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The flag lets the next `up` clean up after a kill. The kernel limits must also cover the new nodes."""
+    limits: list[int] = []
+    complete: list[bool] = []
 
     def wait_for_ssh(*_: object) -> None:
         record = instances.load("db")
@@ -70,13 +71,13 @@ def test_a_cluster_that_grows_is_complete_only_when_all_nodes_answer(
     assert limits == [3]
 
 
-def test_a_cluster_can_grow_after_a_node_did_not_boot(small: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_can_be_added_after_failed_boot(small: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
     def wait_for_ssh(*_: object) -> None:
         monkeypatch.setattr(nspawn, "wait_for_ssh", nothing)
-        raise WorkError("The practice node node2 does not answer ssh after 60 s.")
+        raise WorkError("simulated boot failure")
 
     monkeypatch.setattr(nspawn, "wait_for_ssh", wait_for_ssh)
-    with pytest.raises(WorkError, match="does not answer"):
+    with pytest.raises(WorkError, match="simulated boot failure"):
         lifecycle.up("db", replace(small.shape, nodes=2))
     assert list(Path(small.tmpfs).iterdir()) == []
     assert len(lifecycle.up("db", replace(small.shape, nodes=2)).nodes) == 2

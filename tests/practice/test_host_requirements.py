@@ -1,4 +1,4 @@
-"""Where practice nodes cannot run, it says precisely why and changes nothing."""
+"""Tests that an unsuitable host is refused with a reason and without changes."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from corotui.cli.main import main
-from corotui.errors import RefusedError
+from corotui.errors import NOTHING_CHANGED, RefusedError
 from corotui.practice import host_requirements
 
-AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="asks what root may do")
+AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="tests the capabilities of root")
 
 
 def corotui(*before: str, state: Path) -> subprocess.CompletedProcess[str]:
@@ -23,43 +23,46 @@ def corotui(*before: str, state: Path) -> subprocess.CompletedProcess[str]:
 
 
 @AS_ROOT
-@pytest.mark.parametrize("right", ["sys_admin", "net_admin"])
-def test_root_without_a_right(tmp_path: Path, right: str) -> None:
-    drop = ["setpriv", f"--bounding-set=-{right}", f"--inh-caps=-{right}"]
+@pytest.mark.parametrize("capability", ["sys_admin", "net_admin"])
+def test_up_refuses_root_without_capability(tmp_path: Path, capability: str) -> None:
+    drop = ["setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}"]
     done = corotui(*drop, state=tmp_path / "state")
     assert done.returncode == 4
-    assert "does not let root make practice nodes" in done.stderr
-    assert "Nothing was changed." in done.stderr
+    assert "Operation not permitted" in done.stderr  # the output of the failed probe
+    assert NOTHING_CHANGED in done.stderr
     assert not (tmp_path / "state").exists()
 
 
-def test_not_root(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ensure_requirements_refuses_unprivileged_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    assert host_requirements.obstacles() == ["Practice nodes are made by root; call this with sudo."]
-    with pytest.raises(RefusedError, match="made by root"):
+    (reason,) = host_requirements.obstacles()
+    assert "sudo" in reason
+    with pytest.raises(RefusedError) as refused:
         host_requirements.ensure_requirements(ask=lambda question: True)
+    assert refused.value.what == reason
 
 
-def test_not_linux(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_obstacles_reports_non_linux_platform(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "platform", "darwin")
-    assert host_requirements.obstacles() == ["Practice nodes need Linux; this is darwin."]
+    (reason,) = host_requirements.obstacles()
+    assert "darwin" in reason
 
 
 @pytest.mark.parametrize("action", ["up", "drill", "heal"])
-def test_elsewhere_than_on_linux_nobody_is_sent_to_sudo(
+def test_non_linux_error_does_not_suggest_sudo(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], action: str
 ) -> None:
     monkeypatch.setattr(sys, "platform", "darwin")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "access", lambda path, mode: mode == os.F_OK)
     assert main(["practice", action, "--name", "never"]) == 4
-    said = capsys.readouterr().err
-    assert "Practice nodes need Linux; this is darwin." in said
-    assert "sudo" not in said
+    output = capsys.readouterr().err
+    assert "darwin" in output
+    assert "sudo" not in output
 
 
 class Packages:
-    """A machine without some programs, until apt-get installs them; that works after `apt-get update` only."""
+    """A fake host with missing programs. Installing them succeeds only after `apt-get update`."""
 
     def __init__(self) -> None:
         self.missing = {"debootstrap", "systemd-nspawn"}
@@ -85,17 +88,19 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Packages:
     return machine
 
 
-def test_missing_packages_are_asked_for_once_and_installed(machine: Packages) -> None:
+def test_missing_packages_are_installed_after_one_prompt(machine: Packages) -> None:
     questions: list[str] = []
     host_requirements.ensure_requirements(ask=lambda question: not questions.append(question))
-    assert questions == ["Practice nodes need debootstrap systemd-container. Install with apt-get?"]
+    (question,) = questions
+    assert "debootstrap systemd-container" in question
     assert machine.commands == ["-y", "update", "-y"]
     assert host_requirements.unmet_requirements() == []
 
 
 @pytest.mark.parametrize("apt", [True, False])
-def test_what_is_not_installed_is_refused_with_the_command(machine: Packages, apt: bool) -> None:
-    machine.missing |= set() if apt else {"apt-get"}
+def test_uninstalled_packages_are_refused_with_install_command(machine: Packages, apt: bool) -> None:
+    if not apt:
+        machine.missing.add("apt-get")
     with pytest.raises(RefusedError, match=r"apt-get install debootstrap systemd-container.*--yes"):
         host_requirements.ensure_requirements(ask=lambda question: not apt)
     assert machine.commands == []

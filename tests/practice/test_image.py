@@ -1,4 +1,4 @@
-"""Images are built once, whole or not at all; debootstrap stands in by a script of the test's."""
+"""Tests that images are built once and atomically. A test script replaces debootstrap."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from corotui.errors import RefusedError, UsageError, WorkError
 from corotui.practice import image, instances
 from corotui.practice.image import AptArchive, ImageSpec
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="images are root's")
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="building images requires root")
 
 BUILDS = """\
 #!/bin/sh
@@ -33,11 +33,13 @@ FAILS = BUILDS + "echo 'E: Failed getting release file' >&2\nexit 1\n"
 HANGS = BUILDS + 'mount -t tmpfs tmpfs "$target/proc"\nsleep 987654 &\necho $! >"$COUNT.started"\nwait\n'
 
 
-class Workshop:
-    """A state directory, a recipe, and a debootstrap whose script a test gives."""
+class ImageBuilder:
+    """Provides a state directory, an image specification and a replaceable debootstrap script."""
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.folder, self.count, self.said = folder, folder / "count", list[str]()
+        self.folder = folder
+        self.count = folder / "count"
+        self.notes: list[str] = []
         (folder / "bin").mkdir()
         monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(folder / "state"))
         monkeypatch.setenv("COUNT", str(self.count))
@@ -53,61 +55,61 @@ class Workshop:
         path.write_text(script)
         path.chmod(0o755)
 
-    def provide(self, kind: image.Image = image.Image.BASE, release: str = "bookworm") -> Path:
+    def ensure(self, kind: image.Image = image.Image.BASE, release: str = "bookworm") -> Path:
         def report(event: Event) -> None:
             assert isinstance(event, Note)
-            self.said.append(event.text)
+            self.notes.append(event.text)
 
         return image.ensure_image(kind, release, report=report)
 
     def runs(self) -> int:
         return len(self.count.read_text().splitlines()) if self.count.exists() else 0
 
-    def images(self) -> list[str]:
+    def image_types(self) -> list[str]:
         return sorted(path.name.split("-")[0] for path in instances.images().iterdir())
 
 
 @pytest.fixture
-def workshop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Workshop:
-    return Workshop(tmp_path, monkeypatch)
+def images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ImageBuilder:
+    return ImageBuilder(tmp_path, monkeypatch)
 
 
-def test_an_image_is_built_once_and_says_so(workshop: Workshop) -> None:
+def test_image_is_built_once_with_progress_note(images: ImageBuilder) -> None:
     instances.make_folders()
-    base = workshop.provide()
-    assert workshop.provide() == base
-    assert workshop.runs() == 1
-    assert len(workshop.said) == 1
-    assert workshop.said[0].startswith("Building the base image (bookworm), once")
-    installed = workshop.provide(image.Image.INSTALLED)
+    base = images.ensure()
+    assert images.ensure() == base
+    assert images.runs() == 1
+    assert len(images.notes) == 1
+    assert "bookworm" in images.notes[0]
+    installed = images.ensure(image.Image.INSTALLED)
     assert installed != base
-    assert workshop.runs() == 1
-    assert workshop.images() == ["base", "installed"]
-    assert workshop.provide(image.Image.QNETD) not in (base, installed)
-    assert workshop.runs() == 1
-    assert workshop.images() == ["base", "installed", "qnetd"]
-    assert "corosync-qnetd installed" in workshop.said[-1]
-    assert workshop.provide(release="trixie") != base
-    assert workshop.provide() == base
-    assert workshop.runs() == 2
+    assert images.runs() == 1
+    assert images.image_types() == ["base", "installed"]
+    assert images.ensure(image.Image.QNETD) not in (base, installed)
+    assert images.runs() == 1
+    assert images.image_types() == ["base", "installed", "qnetd"]
+    assert "corosync-qnetd" in images.notes[-1]
+    assert images.ensure(release="trixie") != base
+    assert images.ensure() == base
+    assert images.runs() == 2
 
 
-def test_no_machines_own_things_are_in_it(workshop: Workshop) -> None:
+def test_image_has_no_host_keys_and_protects_credentials(images: ImageBuilder) -> None:
     instances.make_folders()
-    base = workshop.provide()
+    base = images.ensure()
     assert not list((base / "etc/ssh").glob("ssh_host_*"))
     assert stat.S_IMODE((base / "etc/apt/auth.conf.d/a.conf").stat().st_mode) == 0o600
     assert (base / "etc/systemd/system/apt-daily.timer").readlink() == Path("/dev/null")
 
 
-def test_the_login_of_a_mirror_is_no_argument(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
-    """debootstrap has wget fetch from the URI that it is given; here the script does."""
-    asked: list[str] = []
+def test_mirror_credentials_are_not_passed_as_arguments(images: ImageBuilder, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The test script calls wget with the given URI, as debootstrap does."""
+    logins: list[str] = []
 
     class Mirror(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             login = self.headers.get("Authorization", "")
-            asked.append(b64decode(login.removeprefix("Basic ")).decode())
+            logins.append(b64decode(login.removeprefix("Basic ")).decode())
             self.send_response(200 if login else 401)
             self.send_header("WWW-Authenticate", 'Basic realm="mirror"')
             self.end_headers()
@@ -116,72 +118,70 @@ def test_the_login_of_a_mirror_is_no_argument(workshop: Workshop, monkeypatch: p
             pass
 
     instances.make_folders()
-    workshop.debootstrap(
-        BUILDS + 'echo "$@" >"$COUNT.words"\nfor uri in "$@"; do :; done\nwget -q -O /dev/null "$uri"\n'
-    )
+    images.debootstrap(BUILDS + 'echo "$@" >"$COUNT.words"\nfor uri in "$@"; do :; done\nwget -q -O /dev/null "$uri"\n')
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     with ThreadingHTTPServer(("127.0.0.1", 0), Mirror) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         address = f"127.0.0.1:{server.server_port}/debian"
         mirror = f"http://eva:se%22cr%5Cet%20%40@{address}"
         monkeypatch.setattr(image, "spec_of_this_machine", lambda _: ImageSpec("bookworm", mirror, {}))
-        workshop.provide()
+        images.ensure()
         server.shutdown()
-    assert asked == ["", 'eva:se"cr\\et @']
-    assert workshop.count.with_name("count.words").read_text().endswith(f" http://{address}\n")
-    assert workshop.images() == ["base"]
+    assert logins == ["", 'eva:se"cr\\et @']
+    assert images.count.with_name("count.words").read_text().endswith(f" http://{address}\n")
+    assert images.image_types() == ["base"]
 
 
-def test_a_failed_build_is_said_and_the_next_starts_anew(workshop: Workshop) -> None:
+def test_failed_build_raises_and_next_build_succeeds(images: ImageBuilder) -> None:
     instances.make_folders()
-    workshop.debootstrap(FAILS)
+    images.debootstrap(FAILS)
     with pytest.raises(WorkError, match="Failed getting release file") as caught:
-        workshop.provide()
-    assert "No image was kept." in str(caught.value)
-    assert workshop.images() == ["building"]
-    workshop.debootstrap(BUILDS)
-    assert workshop.provide().is_dir()
-    assert workshop.images() == ["base"]
+        images.ensure()
+    assert "apt-get update" in caught.value.next_step
+    assert images.image_types() == ["building"]
+    images.debootstrap(BUILDS)
+    assert images.ensure().is_dir()
+    assert images.image_types() == ["base"]
 
 
-def test_an_image_that_nobody_used_for_a_week_makes_room(workshop: Workshop) -> None:
+def test_image_unused_for_a_week_is_removed(images: ImageBuilder) -> None:
     instances.make_folders()
     for name, days in (("base-old", 8), ("base-recent", 6)):
         (instances.images() / name).mkdir()
         then = time.time() - days * 24 * 3600
         os.utime(instances.images() / name, (then, then))
     (instances.images() / "building-home").mkdir()
-    base = workshop.provide()
+    base = images.ensure()
     assert {path.name for path in instances.images().iterdir()} == {"base-recent", base.name}
     os.utime(base, (0, 0))
-    workshop.provide()
+    images.ensure()
     assert base.stat().st_mtime > time.time() - 3600
 
 
-def test_a_base_that_is_old_is_used_for_another_image_and_not_built_again(workshop: Workshop) -> None:
+def test_old_base_image_is_reused_for_derived_image(images: ImageBuilder) -> None:
     instances.make_folders()
-    os.utime(workshop.provide(), (0, 0))
-    workshop.provide(image.Image.QNETD)
-    assert workshop.runs() == 1
+    os.utime(images.ensure(), (0, 0))
+    images.ensure(image.Image.QNETD)
+    assert images.runs() == 1
 
 
-def test_many_at_once_build_it_once(workshop: Workshop) -> None:
+def test_concurrent_requests_build_image_once(images: ImageBuilder) -> None:
     instances.make_folders()
-    threads = [threading.Thread(target=workshop.provide) for _ in range(4)]
+    threads = [threading.Thread(target=images.ensure) for _ in range(4)]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
-    assert workshop.runs() == 1
+    assert images.runs() == 1
 
 
-def test_a_killed_build_leaves_no_process_no_mount_and_no_image(workshop: Workshop) -> None:
+def test_killed_build_leaves_no_process_mount_or_image(images: ImageBuilder) -> None:
     instances.make_folders()
-    workshop.debootstrap(HANGS)
+    images.debootstrap(HANGS)
     words = ["debootstrap", str(instances.images() / "building-base")]
     script = f"from corotui.practice.subprocesses import die_with_parent, run\nrun(die_with_parent({words!r}))"
     builder = subprocess.Popen([sys.executable, "-c", script])
-    started = workshop.count.with_name("count.started")
+    started = images.count.with_name("count.started")
     deadline = time.monotonic() + 120
     while not started.exists() and time.monotonic() < deadline:
         time.sleep(0.01)
@@ -192,9 +192,9 @@ def test_a_killed_build_leaves_no_process_no_mount_and_no_image(workshop: Worksh
         time.sleep(0.01)
     assert _sleepers() == []
     assert str(instances.images()) not in Path("/proc/self/mountinfo").read_text()
-    workshop.debootstrap(BUILDS)
-    workshop.provide()
-    assert workshop.images() == ["base"]
+    images.debootstrap(BUILDS)
+    images.ensure()
+    assert images.image_types() == ["base"]
 
 
 def _sleepers() -> list[str]:
@@ -209,9 +209,9 @@ def _sleepers() -> list[str]:
     return found
 
 
-def test_a_machine_without_an_archive_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_host_without_apt_archive_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image, "run", lambda words, **options: subprocess.CompletedProcess(words, 0, b"", b""))
-    with pytest.raises(RefusedError, match="knows no Debian or Ubuntu archive"):
+    with pytest.raises(RefusedError, match=r"/etc/apt/sources\.list\.d"):
         image.spec_of_this_machine(image.releases()[0])
 
 
@@ -223,7 +223,7 @@ def test_a_machine_without_an_archive_is_refused(monkeypatch: pytest.MonkeyPatch
         ("nameserver 127.0.0.1\nnameserver ::1\n", None, ""),
     ],
 )
-def test_nodes_ask_a_resolver_that_they_can_reach(
+def test_resolver_skips_loopback_name_servers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, resolv: str, systemd: str | None, expected: str
 ) -> None:
     files = [tmp_path / "resolv.conf", tmp_path / "systemd.conf"]
@@ -245,7 +245,7 @@ https://third.example/apt tools-bookworm tools-bookworm main
 """
 
 
-def test_another_release_comes_from_the_archives_of_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_other_release_uses_host_archives(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         image, "run", lambda words, **options: subprocess.CompletedProcess(words, 0, LISTED.encode(), b"")
     )
@@ -260,8 +260,8 @@ def test_another_release_comes_from_the_archives_of_this_machine(monkeypatch: py
     ]
 
 
-def test_a_release_that_nodes_cannot_have_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unavailable_release_error_lists_choices(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("platform.freedesktop_os_release", lambda: {"ID": "ubuntu", "VERSION_CODENAME": "noble"})
     assert image.releases() == ("noble",)
-    with pytest.raises(UsageError, match="--release takes noble, not 'trixie'"):
+    with pytest.raises(UsageError, match=r"--release 'trixie'.* noble"):
         image.spec_of_this_machine("trixie")

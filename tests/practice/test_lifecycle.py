@@ -1,4 +1,4 @@
-"""What is refused, and what is removed, as far as records tell. Nothing is booted here."""
+"""Tests for refusals and removals that depend only on the records. No node is booted."""
 
 from __future__ import annotations
 
@@ -15,20 +15,21 @@ from corotui.practice.instances import InstanceRecord
 from corotui.practice.model import DEFAULT_NAME, Shape
 
 
-def test_each_next_step_names_its_cluster(made: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`corotui practice down` alone would remove another one."""
+def test_next_steps_include_cluster_name(sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without --name, `corotui practice down` would remove the default cluster instead."""
     monkeypatch.setattr(nspawn, "is_running", lambda record, node: False)
-    up = replace(made, complete=True, faults=())
-    firewall, power = FAULTS_BY_NAME["host-firewall"], FAULTS_BY_NAME["node-off"]
+    up = replace(sample_record, complete=True, faults=())
+    firewall = FAULTS_BY_NAME["host-firewall"]
+    power = FAULTS_BY_NAME["node-off"]
     steps = []
     for record, refused in (
         (None, lambda: lifecycle.load_running("db")),
-        (made, lambda: lifecycle.load_running("db")),
+        (sample_record, lambda: lifecycle.load_running("db")),
         (up, lambda: drill.current("db")),
         (up, lambda: lifecycle._check_same(up, Shape(nodes=1), None)),
         (up, lambda: lifecycle._check_same(up, up.shape, None)),
         (up, lambda: lifecycle.nsenter_command(up, "node1", ["true"])),
-        (up, lambda: injection._check_injectable(made, firewall, "node1")),
+        (up, lambda: injection._check_injectable(sample_record, firewall, "node1")),
         (up, lambda: injection._check_injectable(up, power, "node1")),
     ):
         if record is not None:
@@ -39,22 +40,27 @@ def test_each_next_step_names_its_cluster(made: InstanceRecord, monkeypatch: pyt
     assert [step for step in steps if " --name db" not in step] == []
     with pytest.raises(RefusedError) as caught:
         lifecycle.load_running(DEFAULT_NAME)
-    assert caught.value.next_step == "Bring it up: corotui practice up"
+    assert caught.value.next_step.endswith(" corotui practice up")
 
 
 @pytest.fixture
-def beside_damaged(made: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
-    """The record of a cluster on a machine where that of another one is damaged."""
-    for module, name in ((nspawn, "stop"), (nspawn, "unmount"), (network, "remove_network"), (lifecycle, "remove")):
+def beside_damaged(sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> InstanceRecord:
+    """Return a valid record on a host where another cluster's record is corrupt."""
+    for module, name in (
+        (nspawn, "stop"),
+        (nspawn, "unmount"),
+        (network, "remove_network"),
+        (lifecycle, "remove_cluster_directory"),
+    ):
         monkeypatch.setattr(module, name, lambda *_: None)
-    instances.save(made)
+    instances.save(sample_record)
     damaged = instances.record_path("damaged")
     damaged.parent.mkdir()
     damaged.write_text('{"format": 1, "na')
-    return made
+    return sample_record
 
 
-def test_a_damaged_record_is_in_the_way_of_its_own_cluster_only(
+def test_corrupt_record_blocks_only_its_own_cluster(
     beside_damaged: InstanceRecord, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     calls: list[object] = []
@@ -62,16 +68,17 @@ def test_a_damaged_record_is_in_the_way_of_its_own_cluster_only(
     monkeypatch.setattr(network, "restore_limits", lambda: calls.append("restored"))
     lifecycle._raise_limits(2)
     assert lifecycle.down("db")
-    assert calls == [3], "the other cluster may run and need them"
-    with pytest.raises(WorkError, match=r"restart this machine, .* and delete .*/instances/damaged"):
+    assert calls == [3], "the other cluster may be running and need the raised limits"
+    with pytest.raises(WorkError) as failed:
         lifecycle.down("damaged")
+    assert str(instances.instance("damaged")) in failed.value.next_step
     shutil.rmtree(instances.instance("damaged"))
     instances.save(beside_damaged)
     assert lifecycle.down("db")
     assert calls == [3, "restored"]
 
 
-def test_no_image_is_removed_while_a_record_cannot_be_read(beside_damaged: InstanceRecord) -> None:
+def test_images_are_kept_while_any_record_is_unreadable(beside_damaged: InstanceRecord) -> None:
     old = instances.images() / "base-old"
     old.mkdir()
     os.utime(old, (0, 0))

@@ -18,32 +18,30 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "state"
 
 
-def test_only_root_may_look_in(state: Path) -> None:
+def test_state_directory_is_private(state: Path) -> None:
     assert state.stat().st_mode & 0o777 == 0o700
 
 
-def test_its_path_is_the_one_that_the_kernel_lists(
-    state: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """`down` looks for mounts below it."""
+def test_state_directory_path_is_resolved(state: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`down` compares this path with the kernel's mount list."""
     (tmp_path / "link").symlink_to(state)
     monkeypatch.chdir(tmp_path)
-    for named in (str(tmp_path / "link"), "state"):
-        monkeypatch.setenv("COROTUI_PRACTICE_STATE", named)
+    for configured in (str(tmp_path / "link"), "state"):
+        monkeypatch.setenv("COROTUI_PRACTICE_STATE", configured)
         assert instances.instance("db") == state.resolve() / "instances" / "db"
 
 
-def test_a_lock_is_held_by_one(state: Path) -> None:
+def test_lock_is_exclusive_per_name(state: Path) -> None:
     with instances.lock("instance-db"):
-        with pytest.raises(LockedError, match="Another corotui works on db"), instances.lock("instance-db", wait=False):
-            pytest.fail("two hold it")
+        with pytest.raises(LockedError, match=r"\bdb\b"), instances.lock("instance-db", wait=False):
+            pytest.fail("the lock was acquired twice")
         with instances.lock("instance-other", wait=False):
             pass
     with instances.lock("instance-db", wait=False):
         pass
 
 
-def test_a_lock_goes_with_the_process_that_held_it(state: Path) -> None:
+def test_lock_is_released_when_holder_is_killed(state: Path) -> None:
     lines = [
         "import os",
         "from corotui.practice import instances",
@@ -55,7 +53,7 @@ def test_a_lock_goes_with_the_process_that_held_it(state: Path) -> None:
         pass
 
 
-def test_a_slot_is_one_that_nobody_has_and_this_machine_does_not_know(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_free_slot_skips_taken_slots_and_host_networks(monkeypatch: pytest.MonkeyPatch) -> None:
     import ipaddress
 
     known = [ipaddress.IPv4Network("10.79.2.0/24"), ipaddress.IPv4Network("192.0.2.0/24")]
@@ -65,12 +63,12 @@ def test_a_slot_is_one_that_nobody_has_and_this_machine_does_not_know(monkeypatc
     assert network.free_slot([], first=1) == 1
 
 
-def test_interface_names_fit_the_kernel() -> None:
+def test_interface_names_fit_kernel_limit() -> None:
     assert max(len(network.veth(255, 48, 7)), len(network.bridge(255, 7))) <= 15
 
 
-def test_a_lock_that_is_freed_in_a_moment_is_no_refusal(monkeypatch):
-    """The child of a corotui that was killed has the lock until it becomes its own program."""
+def test_lock_waits_briefly_before_refusing(monkeypatch):
+    """The child of a killed corotui process holds the lock until it calls exec."""
     with ExitStack() as holder:
         holder.enter_context(instances.lock("instance-db"))
         pauses = []

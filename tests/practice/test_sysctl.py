@@ -1,4 +1,4 @@
-"""Settings of the kernel, on files that stand in for it."""
+"""Tests for raising and restoring kernel settings, using temporary files in place of /proc/sys."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from corotui.practice import instances, network
 
 class Kernel:
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.forward, self.inotify = folder / "ip_forward", folder / "max_user_instances"
+        self.forward = folder / "ip_forward"
+        self.inotify = folder / "max_user_instances"
         self.forward.write_text("0\n")
         self.inotify.write_text("128\n")
         monkeypatch.setattr(network, "FORWARD", self.forward)
@@ -28,7 +29,7 @@ def kernel(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Kernel:
     return Kernel(tmp_path, monkeypatch)
 
 
-def test_what_was_raised_is_given_back(kernel: Kernel) -> None:
+def test_restore_limits_reverts_raised_values(kernel: Kernel) -> None:
     network.raise_limits(3)
     assert kernel.values() == (1, 128 + 36)
     network.raise_limits(30)
@@ -39,7 +40,7 @@ def test_what_was_raised_is_given_back(kernel: Kernel) -> None:
     assert kernel.values() == (0, 128)
 
 
-def test_what_is_enough_is_left_alone(kernel: Kernel) -> None:
+def test_sufficient_values_are_not_changed(kernel: Kernel) -> None:
     kernel.forward.write_text("1\n")
     kernel.inotify.write_text("8192\n")
     network.raise_limits(16)
@@ -47,14 +48,14 @@ def test_what_is_enough_is_left_alone(kernel: Kernel) -> None:
     assert kernel.values() == (1, 8192)
 
 
-def test_what_somebody_else_set_since_stays(kernel: Kernel) -> None:
+def test_restore_limits_keeps_value_changed_by_others(kernel: Kernel) -> None:
     network.raise_limits(3)
     kernel.inotify.write_text("4096\n")
     network.restore_limits()
     assert kernel.values() == (0, 4096)
 
 
-def test_it_is_noted_before_it_is_done(kernel: Kernel) -> None:
+def test_restore_limits_works_after_raise_limits_fails_midway(kernel: Kernel) -> None:
     kernel.inotify.chmod(0o444)
     kernel.inotify.rename(kernel.inotify.with_name("gone"))
     with pytest.raises(FileNotFoundError):

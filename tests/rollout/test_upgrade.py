@@ -112,10 +112,10 @@ def offer_build(tools: Path, script: str) -> None:
     [
         ("3.1.9", "exit 0", ()),
         ("next-unencrypted", "exit 0", ()),
-        ("next-default", "exit 0", ("does not take this ring", READY)),
-        ("3.1.9", f"echo '{UDPU}'; exit 8", ("does not take this ring: Invalid transport type. Should be knet", READY)),
-        ("3.1.9", "exit 8", ("does not take this ring", "`corotui conf check --corosync 3.1.8`")),
-        ("", "exit 0", ("does not run there: libknet.so.9: cannot open", "--to")),
+        ("next-default", "exit 0", (NEW, READY)),
+        ("3.1.9", f"echo '{UDPU}'; exit 8", ("Invalid transport type. Should be knet", READY)),
+        ("3.1.9", "exit 8", (NEW, "`corotui conf check --corosync 3.1.8`")),
+        ("", "exit 0", ("libknet.so.9: cannot open", "--to")),
     ],
 )
 @pytest.mark.parametrize("tool", ["apt", "dnf"])
@@ -331,7 +331,7 @@ def test_the_service_is_kept_from_starting_while_packages_change() -> None:
     assert swap.install_line.startswith("systemctl --runtime mask corosync.service && {")
     assert f"corosync={NEW} libcfg7={NEW}" in swap.install_line
     assert "unmask" in swap.install_line
-    assert "/var/lib/corotui/kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb" in swap.back_line
+    assert "/var/lib/corotui/kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb" in swap.rollback_line
 
 
 async def test_a_tool_that_cannot_put_packages_back_is_refused() -> None:
@@ -358,6 +358,6 @@ async def test_packages_that_were_built_take_the_place_of_the_distributions(runn
     assert swap.version_before == OLD
     assert "/var/lib/corotui/packages/c.deb" in swap.install_line
     assert "sha256sum -c" in swap.install_line
-    assert "kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb corotui-corosync-" in swap.back_line
+    assert "kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb corotui-corosync-" in swap.rollback_line
     again = plan_from_json(plan_to_json(made), made.conf)
     assert again.node("node1").packages == swap

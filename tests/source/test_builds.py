@@ -1,4 +1,4 @@
-"""Which built packages an upgrade takes, and what it finds on the nodes."""
+"""Tests for selecting built packages for an upgrade and for parsing the packages installed on a node."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ FACTS = {"a": facts("a")}
 
 
 def build(store: PackageStore, *components: str) -> None:
-    """Keeps a package of each component, as a build of them does."""
+    """Store one package for each component, as a real build would."""
     releases = tuple(
         release for release in select_releases(read_manifest(), VERSION) if release.component in components
     )
-    (kind,) = plan_from_facts(FACTS, releases).platforms
-    for release, key in zip(releases, job_keys(releases, kind.platform, "deb"), strict=True):
+    (target,) = plan_from_facts(FACTS, releases).platforms
+    for release, key in zip(releases, job_keys(releases, target.platform, "deb"), strict=True):
         data = release.component.encode()
         package = Package(release.component, f"corotui-{release.component}", "1", key, "x.deb", sha256(data), 1, key)
         store.save(key, [(package, data)])
@@ -41,16 +41,14 @@ def sha256(data: bytes) -> str:
 
 
 @pytest.mark.parametrize("built", [("libqb", "kronosnet", "corosync"), ("libqb", "corosync"), ("corosync",)])
-def test_the_last_build_is_found_whatever_libraries_it_took_from_the_distribution(
-    tmp_path: Path, built: tuple[str, ...]
-) -> None:
+def test_find_builds_accepts_builds_that_used_distribution_libraries(tmp_path: Path, built: tuple[str, ...]) -> None:
     store = PackageStore(tmp_path)
     build(store, *built)
     assert tuple(package.component for package in find_builds(CLUSTER, FACTS, store)["a"]) == built
 
 
-def test_what_is_not_built_is_refused_with_the_command_that_builds_it(tmp_path: Path) -> None:
-    with pytest.raises(RefusedError, match=r"corosync 3\.1\.7 is not built for debian 12 x86_64 yet") as refused:
+def test_find_builds_without_build_suggests_build_command(tmp_path: Path) -> None:
+    with pytest.raises(RefusedError, match=r"corosync 3\.1\.7 .* debian 12 x86_64") as refused:
         find_builds(CLUSTER, FACTS, PackageStore(tmp_path))
     assert "`corotui build`" in refused.value.next_step
     with pytest.raises(RefusedError) as refused:
@@ -58,15 +56,15 @@ def test_what_is_not_built_is_refused_with_the_command_that_builds_it(tmp_path: 
     assert "`corotui build --corosync 3.1.9`" in refused.value.next_step
 
 
-def test_other_package_managers_are_refused_before_anything_is_stopped(tmp_path: Path) -> None:
+def test_find_builds_refuses_nodes_without_apt(tmp_path: Path) -> None:
     suse = {"a": replace(FACTS["a"], os=replace(FACTS["a"].os, id="sles", family="suse", package_tool="zypper"))}
-    with pytest.raises(RefusedError, match="with apt only, not on a"):
+    with pytest.raises(RefusedError, match=r"\bapt\b.* a\."):
         find_builds(CLUSTER, suse, PackageStore(tmp_path))
 
 
-def test_the_answer_of_a_node_is_read() -> None:
-    answer = "corosync libcfg7 3.1.7-1 \nlibqb corotui-libqb 2.0.8-0corotui1 abc\nnonsense\n"
-    installed = parse_installed(answer)
+def test_parse_installed_reads_versions_and_build_ids() -> None:
+    output = "corosync libcfg7 3.1.7-1 \nlibqb corotui-libqb 2.0.8-0corotui1 abc\nnonsense\n"
+    installed = parse_installed(output)
     assert installed == {
         "libcfg7": InstalledPackage("corosync", "3.1.7-1"),
         "corotui-libqb": InstalledPackage("libqb", "2.0.8-0corotui1", "abc"),
@@ -77,5 +75,5 @@ def test_the_answer_of_a_node_is_read() -> None:
 
 
 @given(st.text())
-def test_no_answer_breaks_the_parser(text: str) -> None:
+def test_parse_installed_accepts_any_text(text: str) -> None:
     parse_installed(text)

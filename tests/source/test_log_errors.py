@@ -1,4 +1,4 @@
-"""Which line of a build's output is quoted, and which package it is told to lack."""
+"""Tests for finding the cause of a failure and the missing package in a build log."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SUSE = Os(id="opensuse-leap", version="15.6", family="suse")
         ("no-compiler", "no acceptable C compiler", "", "", ""),
     ],
 )
-def test_what_is_missing_is_named_by_its_package(log: str, named: str, debian: str, rhel: str, suse: str) -> None:
+def test_missing_dependency_maps_to_package(log: str, named: str, debian: str, rhel: str, suse: str) -> None:
     line = first_error((LOGS / f"{log}.log").read_text().splitlines())
     assert named in line
     assert [packages_named_in(line, os) for os in (DEBIAN, RHEL, SUSE)] == [debian, rhel, suse]
@@ -45,12 +45,12 @@ def test_what_is_missing_is_named_by_its_package(log: str, named: str, debian: s
         ("xz: (stdin): Unexpected end of input", None),
     ],
 )
-def test_the_cause_is_told_and_not_what_follows_it(line: str, packages: str | None) -> None:
+def test_first_error_returns_cause_not_later_make_errors(line: str, packages: str | None) -> None:
     noise = ["gcc -c main.c", "make[2]: *** [Makefile:3: main.o] Error 1", "make: *** [Makefile:1: all] Error 2"]
     assert first_error(["checking for stdio.h... yes", line, *noise]) == line
     assert packages is None or packages_named_in(line, RHEL) == packages
 
 
-def test_the_last_line_stands_in_where_nothing_else_is_said() -> None:
+def test_first_error_falls_back_to_last_line() -> None:
     assert first_error(["all fine", "make: *** [Makefile:1: all] Error 2"]) == "make: *** [Makefile:1: all] Error 2"
     assert first_error([]) == ""

@@ -19,7 +19,7 @@ FILES = ("/var/lib/corotui/packages/a b.deb", "/x/c'd.rpm")
 
 
 @pytest.mark.parametrize("manager", ALL)
-def test_every_line_is_sh(manager: PackageManager) -> None:
+def test_commands_are_valid_shell_syntax(manager: PackageManager) -> None:
     for line in (
         manager.list_installed(),
         manager.build_ids(["corotui-libqb", "x"]),
@@ -33,7 +33,7 @@ def test_every_line_is_sh(manager: PackageManager) -> None:
         subprocess.run(["sh", "-n", "-c", package_managers.detached_command(line, "/var/lib/corotui/run")], check=True)
 
 
-def test_the_node_decides_the_manager() -> None:
+def test_package_manager_for_selects_by_os_and_format() -> None:
     rhel = Os(id="amzn", version="2", family="rhel", package_tool="yum")
     assert isinstance(package_manager_for(DEBIAN, "deb"), Apt)
     assert package_manager_for(rhel, "rpm").install(["/a.rpm"]).startswith("yum -y install /a.rpm && ")
@@ -47,51 +47,51 @@ def test_the_node_decides_the_manager() -> None:
 
 
 @pytest.mark.parametrize(
-    ("known", "there", "words"),
+    ("known", "installed", "words"),
     [(True, True, "libqb100=2.0.6-2 "), (False, True, ""), (False, False, "libqb100 ")],
-    ids=["the old version", "gone from the archive", "gone from archive and node"],
+    ids=["old version available", "not in repository", "not in repository or on node"],
 )
-def test_apt_brings_back_and_removes_in_one_transaction(tmp_path: Path, known: bool, there: bool, words: str) -> None:
+def test_apt_restore_uses_one_transaction(tmp_path: Path, known: bool, installed: bool, words: str) -> None:
     for name, body in {
-        "apt-get": f'echo "$@" > {tmp_path}/told',
+        "apt-get": f'echo "$@" > {tmp_path}/calls',
         "apt-cache": f"exit {0 if known else 100}",
-        "dpkg-query": f"printf '{'ii ' if there else 'rc '}'",
+        "dpkg-query": f"printf '{'ii ' if installed else 'rc '}'",
     }.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
     line = Apt().restore(["corotui-libqb", "libnss3"], {"libqb100": "2.0.6-2"})
     subprocess.run(["sh", "-c", line], check=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"})
-    assert (tmp_path / "told").read_text().strip().endswith(f"--purge {words}corotui-libqb- libnss3-")
+    assert (tmp_path / "calls").read_text().strip().endswith(f"--purge {words}corotui-libqb- libnss3-")
     assert Apt().restore([], {}) == ":"
 
 
 @pytest.mark.parametrize(
-    ("said", "code", "accepted"),
+    ("output", "code", "accepted"),
     [("Operation aborted.", 1, True), ("Error: nothing provides libx", 1, False), ("Nothing to do.", 0, True)],
 )
-def test_dnf_is_rehearsed_by_its_words(tmp_path: Path, said: str, code: int, accepted: bool) -> None:
+def test_dnf_dry_run_result_depends_on_output(tmp_path: Path, output: str, code: int, accepted: bool) -> None:
     tool = tmp_path / "dnf"
-    tool.write_text(f"#!/bin/sh\necho '{said}'\nexit {code}\n")
+    tool.write_text(f"#!/bin/sh\necho '{output}'\nexit {code}\n")
     tool.chmod(0o755)
     done = subprocess.run(["sh", "-c", Dnf(str(tool)).dry_run(["/a.rpm"])], check=False, capture_output=True)
     assert (done.returncode == 0) is accepted
 
 
-@pytest.mark.parametrize(("there", "told"), [("m1", ["install"]), ("m2", ["install", "reinstall"])])
-def test_dnf_brings_another_build_of_the_same_version(tmp_path: Path, there: str, told: list[str]) -> None:
+@pytest.mark.parametrize(("installed", "calls"), [("m1", ["install"]), ("m2", ["install", "reinstall"])])
+def test_dnf_reinstalls_different_build_of_same_version(tmp_path: Path, installed: str, calls: list[str]) -> None:
     for name, body in {
-        "dnf": f'echo "$2" >> {tmp_path}/told',
-        "rpm": f'case "$*" in *NAME*) printf corosync ;; -qp*) printf m1 ;; *) printf {there} ;; esac',
+        "dnf": f'echo "$2" >> {tmp_path}/calls',
+        "rpm": f'case "$*" in *NAME*) printf corosync ;; -qp*) printf m1 ;; *) printf {installed} ;; esac',
     }.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
     line = Dnf("dnf").install(["/x/corosync-3.1.7-1.x86_64.rpm"])
     subprocess.run(["sh", "-c", line], check=True, env={"PATH": f"{tmp_path}:/usr/bin:/bin"})
-    assert (tmp_path / "told").read_text().split() == told
+    assert (tmp_path / "calls").read_text().split() == calls
 
 
 def tar(files: dict[str, bytes]) -> bytes:
-    """An archive like that of a prefix."""
+    """Return a package in the prefix format."""
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w:gz") as archive:
         for name, data in files.items():
@@ -102,15 +102,15 @@ def tar(files: dict[str, bytes]) -> bytes:
 
 
 def sh(line: str, *, fake_root: Path) -> subprocess.CompletedProcess[str]:
-    """Runs a line of Prefix's with every absolute place moved below a folder."""
-    for place in ("/etc/ld.so.conf.d", package_managers.PREFIX_STATE_FOLDER):
-        line = line.replace(place, f"{fake_root}{place}")
+    """Run a Prefix command with all absolute paths redirected under `fake_root`."""
+    for path in ("/etc/ld.so.conf.d", package_managers.PREFIX_STATE_FOLDER):
+        line = line.replace(path, f"{fake_root}{path}")
     line = line.replace(" -C / ", f" -C {fake_root}/ ").replace("s#^\\./#/#", f"s#^\\./#{fake_root}/#")
     line = line.replace("ldconfig", "true")
     return subprocess.run(["sh", "-c", line], check=False, capture_output=True, text=True)
 
 
-def test_a_prefix_comes_and_goes_and_overwrites_nothing(tmp_path: Path) -> None:
+def test_prefix_installs_and_removes_without_overwriting_other_files(tmp_path: Path) -> None:
     root = tmp_path / "root"
     (root / "etc/ld.so.conf.d").mkdir(parents=True)
     (root / "usr/local/sbin").mkdir(parents=True)
@@ -125,15 +125,16 @@ def test_a_prefix_comes_and_goes_and_overwrites_nothing(tmp_path: Path) -> None:
     assert sh(prefix.dry_run([str(package)]), fake_root=root).returncode == 0
     assert sh(prefix.restore(["corotui-corosync"], {}), fake_root=root).returncode == 0
     assert sorted(p.name for p in root.rglob("*") if p.is_file()) == ["mine"]
-    (root / "usr/local/sbin/corosync").write_text("of somebody else")
+    (root / "usr/local/sbin/corosync").write_text("not installed by corotui")
     refused = sh(prefix.dry_run([str(package)]), fake_root=root)
     assert refused.returncode != 0
-    assert "corosync exists already" in refused.stdout
+    assert str(root / "usr/local/sbin/corosync") in refused.stdout
 
 
-def test_another_version_of_a_prefix_leaves_no_file_of_the_one_before(tmp_path: Path) -> None:
-    """ldconfig would link the newest library that is there, also after a step back to an older version."""
-    root, prefix = tmp_path / "root", Prefix()
+def test_prefix_install_removes_files_of_previous_version(tmp_path: Path) -> None:
+    """After a downgrade, ldconfig would otherwise still link the newer library."""
+    root = tmp_path / "root"
+    prefix = Prefix()
     (root / "etc/ld.so.conf.d").mkdir(parents=True)
     for version in ("2.0.8", "2.0.6"):
         package = tmp_path / f"libqb-{version}-abc.tar.gz"
@@ -145,19 +146,19 @@ def test_another_version_of_a_prefix_leaves_no_file_of_the_one_before(tmp_path: 
     assert not [path for path in root.rglob("*") if path.is_file()]
 
 
-def test_a_detached_command_gives_its_words_and_its_code(tmp_path: Path) -> None:
+def test_detached_command_returns_output_and_exit_code(tmp_path: Path) -> None:
     line = package_managers.detached_command("echo one; sleep 0.3; echo two >&2; exit 7", str(tmp_path / "run"))
     done = subprocess.run(["sh", "-c", line], check=False, capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (7, "one\ntwo\n")
 
 
 def wait_for_file(path: Path) -> None:
-    """Returns once a file exists; pytest's time limit is the limit."""
+    """Wait until a file exists. The pytest timeout bounds the wait."""
     while not path.exists():
         time.sleep(0.02)
 
 
-def test_a_detached_command_ends_though_nobody_listens(tmp_path: Path) -> None:
+def test_detached_command_finishes_after_its_shell_is_killed(tmp_path: Path) -> None:
     command = ": > begun; until [ -e go-on ]; do sleep 0.05; done; echo whole > end"
     line = package_managers.detached_command(command, str(tmp_path / "run"))
     with subprocess.Popen(["sh", "-c", line], stdout=subprocess.PIPE, start_new_session=True) as shell:
@@ -169,7 +170,7 @@ def test_a_detached_command_ends_though_nobody_listens(tmp_path: Path) -> None:
     assert (tmp_path / "run" / "code").read_text() == "0\n"
 
 
-def test_a_snapshot_of_debian_has_what_is_half_installed(tmp_path: Path) -> None:
+def test_apt_list_installed_includes_half_installed_packages(tmp_path: Path) -> None:
     listed = "iU  unpacked 1\nii  whole 2\nrc  conffiles 3\nun  never 4\niHR broken 5\nhi  held 6\n"
     (tmp_path / "dpkg-query").write_text(f"#!/bin/sh\nprintf '{listed}'\n")
     (tmp_path / "dpkg-query").chmod(0o755)
@@ -184,7 +185,7 @@ def test_a_snapshot_of_debian_has_what_is_half_installed(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("manager", ALL)
-def test_signatures_of_repositories_are_never_switched_off(manager: PackageManager) -> None:
+def test_commands_never_disable_repository_signature_checks(manager: PackageManager) -> None:
     lines = (
         manager.install_tools(["gcc"]),
         manager.dry_run(FILES),
@@ -195,7 +196,7 @@ def test_signatures_of_repositories_are_never_switched_off(manager: PackageManag
         assert not any(word in line.lower() for line in lines)
 
 
-def test_a_refused_signature_names_the_package() -> None:
-    """With localpkg_gpgcheck=1 dnf refuses what is not signed, and only a line without "Error" says what that is."""
+def test_error_summary_starts_with_unsigned_package() -> None:
+    """With localpkg_gpgcheck=1, dnf rejects unsigned packages and identifies them on a line without "Error"."""
     line = "Package libqb-2.0.8-1.x86_64.rpm is not signed"
     assert error_summary(f"Downloading Packages:\n{line}\nError: GPG check FAILED\n").startswith(line)

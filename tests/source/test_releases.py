@@ -1,4 +1,4 @@
-""""""
+"""Tests for the release manifest and the selection of releases."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from corotui.source.releases import (
 SUM = "ab" * 32
 
 
-def test_every_release_is_whole() -> None:
+def test_manifest_releases_are_complete_and_unique() -> None:
     names = set()
     for release in read_manifest().releases:
         assert release.sha256 == "" or re.fullmatch("[0-9a-f]{64}", release.sha256), release.label
@@ -32,7 +32,7 @@ def test_every_release_is_whole() -> None:
     assert len(names) == len(read_manifest().releases)
 
 
-def test_every_set_names_known_releases_with_a_sum() -> None:
+def test_manifest_sets_refer_to_releases_with_checksums() -> None:
     for corosync, versions in read_manifest().sets.items():
         assert read_manifest().find("corosync", corosync) is not None
         for component, version in versions.items():
@@ -41,37 +41,49 @@ def test_every_set_names_known_releases_with_a_sum() -> None:
             assert release.sha256
 
 
-def test_a_release_has_what_a_newer_one_corrects() -> None:
+def test_vulnerabilities_apply_to_affected_version_range() -> None:
     known = read_manifest()
-    has = {
-        release.label: {cve: each.fixed for each in known.vulnerabilities_of(release) for cve in each.cves}
+    fixed_in = {
+        release.label: {
+            cve: vulnerability.fixed
+            for vulnerability in known.vulnerabilities_of(release)
+            for cve in vulnerability.cves
+        }
         for release in known.releases
     }
-    assert has["kronosnet 1.31"] == dict.fromkeys(("CVE-2026-15811", "CVE-2026-15812", "CVE-2026-15813"), "1.35")
-    assert has["kronosnet 1.35"] == {}
-    assert has["corosync 3.1.10"]["CVE-2026-35091"] == "3.2.0"
-    assert "CVE-2026-81665" not in has["corosync 3.2.0"]
-    assert has["corosync 3.1.9"]["CVE-2025-30472"] == "3.1.10"
-    assert "CVE-2026-35091" not in has["corosync 1.4.10"]
-    assert has["libqb 2.0.10"] == {}
+    assert fixed_in["kronosnet 1.31"] == dict.fromkeys(("CVE-2026-15811", "CVE-2026-15812", "CVE-2026-15813"), "1.35")
+    assert fixed_in["kronosnet 1.35"] == {}
+    assert fixed_in["corosync 3.1.10"]["CVE-2026-35091"] == "3.2.0"
+    assert "CVE-2026-81665" not in fixed_in["corosync 3.2.0"]
+    assert fixed_in["corosync 3.1.9"]["CVE-2025-30472"] == "3.1.10"
+    assert "CVE-2026-35091" not in fixed_in["corosync 1.4.10"]
+    assert fixed_in["libqb 2.0.10"] == {}
 
 
 @pytest.mark.parametrize(
-    ("version", "said"),
+    ("version", "versions"),
     [
-        ("3.1.10", "Known vulnerabilities: corosync 3.1.10 (fewer in 3.2.0)"),
-        ("3.1.9", "Known vulnerabilities: kronosnet 1.31 (fixed in 1.35), corosync 3.1.9 (fewer in 3.2.0)"),
+        ("3.1.10", ["corosync 3.1.10", "3.2.0"]),
+        ("3.1.9", ["kronosnet 1.31", "1.35", "corosync 3.1.9", "3.2.0"]),
     ],
 )
-def test_what_a_build_would_bring_is_said_on_a_line(version: str, said: str) -> None:
-    assert known_vulnerabilities(select_releases(read_manifest(), version)) == said
+def test_known_vulnerabilities_lists_affected_and_fixed_versions(version: str, versions: list[str]) -> None:
+    summary = known_vulnerabilities(select_releases(read_manifest(), version))
+    assert re.findall(r"(?:(?:corosync|kronosnet|libqb) )?\d[\d.]+", summary) == versions
 
 
-def test_an_archive_of_the_operator_may_be_corrected() -> None:
+def test_known_vulnerabilities_distinguishes_partial_from_complete_fix() -> None:
+    _, kronosnet, corosync = select_releases(read_manifest(), "3.1.9")
+    complete = known_vulnerabilities([kronosnet]).replace(kronosnet.label, "").replace("1.35", "")
+    partial = known_vulnerabilities([corosync]).replace(corosync.label, "").replace("3.2.0", "")
+    assert complete != partial
+
+
+def test_user_supplied_archive_has_no_known_vulnerabilities() -> None:
     assert read_manifest().vulnerabilities_of(own_release("/srv/kronosnet-1.31.tar.xz", SUM)) == ()
 
 
-def test_series_need_what_their_configure_asks_for() -> None:
+def test_required_components_depend_on_series() -> None:
     assert required_components("3.1.7") == ("libqb", "kronosnet", "corosync")
     assert required_components("2.4.6") == ("libqb", "corosync")
     assert required_components("1.4.2") == ("corosync",)
@@ -85,27 +97,26 @@ def test_versions_sort_by_number() -> None:
     assert read_manifest().newest().version == "3.1.10"
 
 
-def test_a_corosync_brings_the_libraries_that_go_with_it() -> None:
-    assert [r.label for r in select_releases(read_manifest(), "3.1.7")] == [
+def test_select_releases_adds_matching_libraries() -> None:
+    assert [release.label for release in select_releases(read_manifest(), "3.1.7")] == [
         "libqb 2.0.6",
         "kronosnet 1.25",
         "corosync 3.1.7",
     ]
-    assert [r.label for r in select_releases(read_manifest(), "2.4.4")] == ["libqb 2.0.6", "corosync 2.4.4"]
-    assert [r.label for r in select_releases(read_manifest())][-1] == "corosync 3.1.10"
-    assert [r.component for r in select_releases(read_manifest(), "3.1.7", extra=("corosync-qdevice",))][
-        -1
-    ] == "corosync-qdevice"
+    assert [release.label for release in select_releases(read_manifest(), "2.4.4")] == ["libqb 2.0.6", "corosync 2.4.4"]
+    assert [release.label for release in select_releases(read_manifest())][-1] == "corosync 3.1.10"
+    with_qdevice = select_releases(read_manifest(), "3.1.7", extra=("corosync-qdevice",))
+    assert with_qdevice[-1].component == "corosync-qdevice"
 
 
-def test_no_sum_no_build() -> None:
+def test_select_releases_refuses_release_without_checksum() -> None:
     with pytest.raises(RefusedError) as refused:
         select_releases(read_manifest(), "2.4.6")
     assert "--sha256" in refused.value.next_step
     assert "corosync-2.4.6.tar.gz" in refused.value.next_step
 
 
-def test_the_operators_own_archive_comes_first() -> None:
+def test_user_supplied_archive_overrides_manifest() -> None:
     own = own_release("http://mirror/x/corosync-1.4.2.tar.gz", SUM.upper())
     assert select_releases(read_manifest(), "", [own]) == (own,)
     assert own.sha256 == SUM
@@ -114,17 +125,20 @@ def test_the_operators_own_archive_comes_first() -> None:
     assert select_releases(read_manifest(), "3.1.7", [own])[-1].version == "3.1.7"
 
 
-def test_of_several_own_archives_the_named_one_is_built_else_the_first() -> None:
+def test_select_releases_prefers_requested_version_then_first_archive() -> None:
     own = [
         own_release(f"/srv/{name}.tar.gz", SUM)
         for name in ("corosync-3.1.99", "libqb-2.0.99", "corosync-1.4.2", "libqb-2.0.1")
     ]
-    assert [r.label for r in select_releases(read_manifest(), "", own)][::2] == ["libqb 2.0.99", "corosync 3.1.99"]
+    assert [release.label for release in select_releases(read_manifest(), "", own)][::2] == [
+        "libqb 2.0.99",
+        "corosync 3.1.99",
+    ]
     for chosen in (own[0], own[2]):
         assert select_releases(read_manifest(), chosen.version, own)[-1] is chosen
 
 
-def test_an_unknown_release_says_what_to_do() -> None:
+def test_unknown_release_error_suggests_archive_option() -> None:
     with pytest.raises(UsageError) as error:
         select_releases(read_manifest(), "3.1.99")
     assert "--archive" in error.value.next_step
@@ -134,16 +148,16 @@ def test_an_unknown_release_says_what_to_do() -> None:
     "source",
     ["corosync.tar.gz", "http://x/evil-1.0.tar.gz", "corosync-3.1.7.zip", "corosync-3.1.7.tar.gz/..", "", "3.1.7"],
 )
-def test_names_that_are_no_release(source: str) -> None:
+def test_own_release_rejects_invalid_file_name(source: str) -> None:
     with pytest.raises(UsageError):
         own_release(source, SUM)
 
 
 @pytest.mark.parametrize("sum_", ["", "abc", "z" * 64, SUM + "00"])
-def test_sums_that_are_none(sum_: str) -> None:
+def test_own_release_rejects_invalid_checksum(sum_: str) -> None:
     with pytest.raises(UsageError):
         own_release("corosync-3.1.7.tar.gz", sum_)
 
 
-def test_known_components_only() -> None:
+def test_manifest_contains_exactly_the_known_components() -> None:
     assert {release.component for release in read_manifest().releases} == set(releases.COMPONENTS)

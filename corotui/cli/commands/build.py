@@ -1,4 +1,4 @@
-"""`corotui build`: makes packages from release archives, on the build node; --install installs them on every node."""
+"""`corotui build`: build packages from release archives and, with --install, install them on every node."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ async def build(args: argparse.Namespace, out: Output) -> int:
     if args.list:
         return _list_releases(out)
     if len(args.archive) != len(args.sha256):
-        raise UsageError("Each --archive needs its --sha256, in the same order.")
+        raise UsageError("Each --archive option needs a --sha256 option, given in the same order.")
     async with open_workflow(args, out) as workflow:
         with report_steps(workflow, args, out):
             require_nodes(workflow)
@@ -41,28 +41,29 @@ async def build(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _run_build(args: argparse.Namespace, workflow: Workflow) -> tuple[Mapping[str, object], Sequence[str]]:
-    """Plans, builds, installs or removes. Returns the result as a document and as lines; raises why it failed."""
-    builds, options = workflow.builds, build_options(args, workflow.state.cluster)
+    """Run the selected action and return its result as a JSON document and as text lines."""
+    builds = workflow.builds
+    options = build_options(args, workflow.state.cluster)
     if args.plan:
         plan = await builds.plan(options)
         return plan.to_json(), [line for platform in plan.platforms for line in platform_lines(platform.to_json())]
     if args.remove:
         names = await builds.remove()
-        said = f"Removed on {', '.join(names)}." if names else "There was nothing to remove."
-        return {"event": "done", "removed": names}, [said]
+        summary = f"Removed the build from {', '.join(names)}." if names else "There was nothing to remove."
+        return {"event": "done", "removed": names}, [summary]
     if args.install:
         await builds.install(options)
         raise_failures(workflow)
         names = workflow.state.node_names
-        return {"event": "done", "installed": names}, [f"Installed on {', '.join(names)}."]
+        return {"event": "done", "installed": names}, [f"Installed the packages on {', '.join(names)}."]
     result = await builds.build(options)
     packages = [package.file for built in result.packages.values() for package in built]
-    said = f"Built: {', '.join(packages)}. `corotui build --install` installs them."
-    return {"event": "done", "packages": packages}, [said]
+    summary = f"Built {', '.join(packages)}. Run `corotui build --install` to install the packages."
+    return {"event": "done", "packages": packages}, [summary]
 
 
 def build_options(args: argparse.Namespace, cluster: Cluster) -> BuildOptions:
-    """The options of the command line, else those of cluster.toml. A corosync given by --archive is built."""
+    """Return the options from cluster.toml, overridden by the command line. A corosync --archive sets the version."""
     own = tuple(own_release(url, sha256) for url, sha256 in zip(args.archive, args.sha256, strict=True))
     own_corosync = next((release.version for release in own if release.component == "corosync"), "")
     from_cluster = options_from_cluster(cluster)
@@ -82,37 +83,39 @@ def _list_releases(out: Output) -> int:
     manifest = read_manifest()
     releases = []
     for release in manifest.releases:
-        companions, known = dict(manifest.companions(release)), manifest.vulnerabilities_of(release)
+        companions = dict(manifest.companions(release))
+        known = manifest.vulnerabilities_of(release)
         releases.append({**asdict(release), "goes_with": companions, "vulnerabilities": list(map(asdict, known))})
-        line = f"{release.component:17} {release.version:8} {release.sha256 or 'checksum not known: needs --sha256':64}"
-        beside = ", ".join(f"{name} {version}" for name, version in companions.items())
-        out.data(f"{line}  {f'with {beside}' if beside else ''}".rstrip())
-        out.lines([f"{'':26} has {each.phrase}" for each in known])
+        line = f"{release.component:17} {release.version:8} {release.sha256 or 'checksum unknown (use --sha256)':64}"
+        if companions:
+            line += "  with " + ", ".join(f"{name} {version}" for name, version in companions.items())
+        out.data(line.rstrip())
+        out.lines([f"{'':26} affected by {vulnerability.phrase}" for vulnerability in known])
     out.document({"releases": releases})
     return 0
 
 
 _PLATFORM_LABELS = {
-    "kind": "system",
+    "kind": "platform",
     "nodes": "nodes",
-    "build_node": "built on",
-    "build_account": "built by",
+    "build_node": "build node",
+    "build_account": "build account",
     "form": "package format",
-    "build": "built",
+    "build": "components to build",
     "served": "from the distribution",
     "could_serve": "also in the distribution",
-    "packages": "needed for the build",
-    "missing": "to be installed first",
+    "packages": "build dependencies",
+    "missing": "dependencies to install",
 }
 
 
 def platform_lines(platform: Mapping[str, object]) -> list[str]:
-    """What would be built for the nodes of one platform: a label and its value a line, without empty values."""
+    """Format the plan for one platform as lines of label and value, omitting empty values."""
     texts = {label: _format_value(platform.get(key, "")) for key, label in _PLATFORM_LABELS.items()}
     return [f"{label:24} {text}" for label, text in texts.items() if text]
 
 
 def _format_value(value: object) -> str:
     if isinstance(value, Mapping):
-        return ", ".join(f"{name} by {_format_value(packages)}" for name, packages in value.items())
+        return ", ".join(f"{name} ({_format_value(packages)})" for name, packages in value.items())
     return ", ".join(map(str, value)) if isinstance(value, list) else str(value)

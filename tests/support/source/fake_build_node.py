@@ -1,4 +1,4 @@
-"""A node that answers by rules, for the engine's own decisions: failures that real nodes do not give at will."""
+"""A fake node that answers commands by rules, to simulate failures that are hard to produce on real nodes."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ def facts(name: str, os: Os = DEBIAN, *, running: int = 0) -> NodeFacts:
 
 
 class RuleShell(FakeShell):
-    """Answers a command by the first rule whose text is in it; without one it returns 0 and prints nothing.
+    """Answers a command with the first rule whose text it contains. Other commands succeed without output.
 
-    `files`: what was written, by path. `gates`: text -> event that a command with this text waits for. `reached`: text
-    -> event that is set when such a command arrives. Both are checked before the rules.
+    `files` maps paths to the data written to them. `gates` maps a text to an event that matching commands wait for.
+    `reached` maps a text to an event that a matching command sets. Both are checked before the rules.
     """
 
     def __init__(self, node: str, rules: Iterable[Rule] = ()) -> None:
@@ -41,7 +41,7 @@ class RuleShell(FakeShell):
         self.files: dict[str, bytes] = {}
 
     def commands_with(self, text: str) -> list[str]:
-        """The commands so far that contain a text."""
+        """Return the commands received so far that contain `text`."""
         return [line for line in self.commands if text in line]
 
     async def _answer(self, request: Request) -> Reply:

@@ -1,4 +1,4 @@
-"""A small HTTP server on this machine, for the archives that a build fetches."""
+"""A local HTTP server that serves release archives to builds."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from typing import Any
 
 @dataclass
 class Site:
-    """What a server holds and how it behaves."""
+    """The files and the behavior of a test server."""
 
     files: dict[str, bytes]
-    """File name -> content."""
+    """File contents by name."""
     pause: float = 0.0
-    """Seconds between the halves of a body."""
+    """Delay in seconds between the two halves of a response body."""
     seen: list[str] = field(default_factory=list)
-    """The paths that were asked for."""
+    """The requested paths, in order."""
 
 
 @contextmanager
 def http_server(site: Site, *, address: str = "127.0.0.1") -> Iterator[str]:
-    """Serves a site on an address of this machine; yields its base URL.
+    """Serve a site on a local address and yield its base URL.
 
-    Used as a proxy, it looks only at the last part of the URL.
+    Only the last component of the request path is used, so the server also works as a proxy.
     """
 
     class Handler(BaseHTTPRequestHandler):
