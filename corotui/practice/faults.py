@@ -519,7 +519,7 @@ FIREWALL_FAULTS = (
     ),
     Fault(
         "firewall-answers-only",
-        "the node's firewall allows only SSH and replies, so corosync depends on connection tracking entries",
+        "the node's firewall allows only SSH and replies, so corosync depends on connection tracking",
         inject_steps=on_node(
             add_table(
                 "answers",
@@ -860,7 +860,7 @@ MACHINE_FAULTS = (
     ),
     Fault(
         "name-wrong",
-        "corosync.conf uses host names, and the node resolves its own name to an address that it does not have",
+        "corosync.conf uses host names, and the node resolves its own name to a wrong address",
         inject_steps=(
             FaultStep(NodeScope.ALL, NAMES_AS_ADDRESSES),
             *on_node(f'sed -i "s/^$ADDRESS[[:space:]].*/$SPARE $NODE/" {HOSTS}\n{RESTART}'),

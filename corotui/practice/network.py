@@ -40,7 +40,7 @@ def allow_forwarding(bridges: str, comment: str) -> None:
 
 
 def remove_forwarding(comment: str) -> None:
-    """Removes the rules with this comment."""
+    """Remove the rules with this comment."""
     for chain in _chains():
         arguments = ["list", "chain", chain["family"], chain["table"], chain["name"]]
         # The chain may disappear if another practice cluster is being removed at the same time.
@@ -183,7 +183,7 @@ def fault_table(record: InstanceRecord, fault: str, node: str) -> str:
 
 
 def remove_table(family: str, name: str) -> None:
-    """Removes an nft table if it exists."""
+    """Remove an nft table if it exists."""
     run(["nft", "delete", "table", family, name], check=False)
 
 

@@ -49,7 +49,7 @@ def mount_roots(cluster: InstanceRecord, names: Iterable[str]) -> None:
 
 
 def unmount(cluster: InstanceRecord) -> None:
-    """Removes all mounts of the cluster."""
+    """Remove all mounts of the cluster."""
     _unmount_roots(cluster, [resources.node for resources in cluster.things])
     _unmount_below((cluster.tmpfs,))
 
@@ -73,7 +73,7 @@ def _unmount_roots(cluster: InstanceRecord, names: Iterable[str]) -> None:
 
 
 def _unmount_below(directories: Iterable[str]) -> None:
-    """Removes all mounts at and below these directories."""
+    """Remove all mounts at and below these directories."""
     for path in filter(os.path.ismount, directories):
         run(["umount", "--recursive", path])
 
@@ -169,7 +169,7 @@ def _arguments(cluster: InstanceRecord, resources: NodeResources) -> list[str]:
 
 
 def _remove_nspawn_leftovers(resources: NodeResources) -> None:
-    """Removes what systemd-nspawn leaves behind when it is killed."""
+    """Remove the files that systemd-nspawn leaves behind when it is killed."""
     with suppress(OSError):
         (_NSPAWN / "propagate" / resources.machine).rmdir()
     with suppress(OSError):

@@ -40,7 +40,7 @@ class GatedProcess:
         self.process = NodeProcess(node, process.pid, start_time(process.pid) or 0)
 
     def release(self) -> None:
-        """Lets the program run."""
+        """Let the program run."""
         self._gate.write(b"go\n")
         self._gate.close()
 

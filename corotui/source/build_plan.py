@@ -265,7 +265,7 @@ def _distribution_packages(component: str, os: Os, offers: Mapping[str, str]) ->
 
 
 def upstream_version(version: str) -> str:
-    """The upstream part of a package's version: "3.1.7" of "2:3.1.7-1+deb12u2"."""
+    """Return the upstream part of a package version: "3.1.7" for "2:3.1.7-1+deb12u2"."""
     return version.split(":", 1)[-1].split("-", 1)[0].split("+", 1)[0].split("~", 1)[0]
 
 

@@ -29,7 +29,7 @@ class Package:
     name: str
     version: str
     key: str
-    """Key of the job that built it."""
+    """The key of the job that built the package."""
     file: str
     """The file name in the store."""
     sha256: str

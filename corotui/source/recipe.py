@@ -101,12 +101,12 @@ class Job:
 
     @property
     def folder(self) -> str:
-        """The job's folder on the build node."""
+        """The job's directory on the build node."""
         return f"{self.base}/{self.release.component}-{self.release.version}-{self.key}"
 
     @property
     def source(self) -> str:
-        """The folder of the unpacked archive."""
+        """The directory of the unpacked archive."""
         return f"{self.folder}/src/{self.release.component}-{self.release.version}"
 
     @property
@@ -213,12 +213,12 @@ dpkg-deb --root-owner-group --build root out
 
 
 def package_name(component: str) -> str:
-    """Name of the package of a component, such as "corotui-libqb"."""
+    """Return the package name for a component, such as "corotui-libqb"."""
     return f"corotui-{component}"
 
 
 def package_version(upstream: str) -> str:
-    """Version of the package, such as "3.1.7-0corotui1", which satisfies ">= 3.1.7"."""
+    """Return the package version, such as "3.1.7-0corotui1", which satisfies ">= 3.1.7"."""
     return f"{upstream}-0corotui1"
 
 

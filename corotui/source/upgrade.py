@@ -49,7 +49,7 @@ class InstalledPackage:
     """A package of corosync or its libraries on a node."""
 
     component: str
-    """The component that it belongs to, such as "kronosnet"."""
+    """The component that the package belongs to, such as "kronosnet"."""
     version: str
     build: str = ""
     """The build key if corotui built the package, otherwise ""."""

@@ -204,7 +204,7 @@ def test_an_upgrade_takes_what_corotui_built_and_gives_back_what_was_there(db: P
     toml.write_text(
         f'{toml.read_text().partition("[install]")[0]}[install]\nmethod = "source"\nversion = "{CURRENT}"\n'
     )
-    assert "`corotui build` builds it" in corotui("upgrade", "-C", db, "--yes").stderr
+    assert "`corotui build`" in corotui("upgrade", "-C", db, "--yes").stderr
     keep_built_packages(practice, db, CURRENT)
     try:
         with start_fails(practice, "node1", "! dpkg -s corotui-corosync | grep -q 'ok installed'"):

@@ -112,7 +112,7 @@ def test_begin_ignores_node_missing_from_cluster_toml(running: InstanceRecord, m
     others = ("daemon-stopped", "daemon-hung", "already-running", "unit-masked", "conf-refused")
     monkeypatch.setattr(drill, "DRILL_FAULTS", ("log-directory-missing", *others))
     with pytest.raises(RefusedError, match="node3"):
-        injection.inject("log-directory-missing", "node1", name="db")  # it edits corosync.conf on all nodes
+        injection.inject("log-directory-missing", "node1", name="db")  # this fault edits corosync.conf on all nodes
     for _ in range(8):
         begun = drill.begin(name="db")
         assert begun.fault.fault in others

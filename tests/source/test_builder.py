@@ -27,7 +27,7 @@ JOBS = make_jobs(RELEASES, Platform("debian", "12", "x86_64"), "deb", ACCOUNT.bu
 
 
 async def build(node: RuleShell, tmp_path: Path, events: list[Event] | None = None) -> tuple[Package, ...]:
-    """Builds all of JOBS and returns the packages."""
+    """Build all JOBS and return the packages."""
     archive = tmp_path / "archive"
     archive.write_bytes(b"an archive")
     report = (events if events is not None else []).append
