@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import os.path
-import re
-import tomllib
-import unicodedata
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -34,10 +31,16 @@ from corotui.cluster.model import (
     version_fault,
 )
 from corotui.cluster.text import one_line
+from corotui.cluster.toml_input import parse_toml
+from corotui.conf.constants import MAX_NODES
 from corotui.errors import FileError
 
 KeyPath = tuple[str | int, ...]
 TomlTable = Mapping[str, Any]  # Any: what TOML can hold
+
+_MAX_LISTED_NODES = 2_000
+"""A file with more nodes is refused. One that exceeds corosync's own limit by less still opens, so that it can be
+corrected with corotui."""
 
 
 def _unless_empty(fault: Callable[[str], str]) -> Callable[[str], str]:
@@ -96,26 +99,16 @@ def parse_cluster(data: bytes, path: str) -> Cluster:
 
     `path` is the path of the file, for messages, and a relative `key` is resolved against its folder. Raises FileError.
     """
-    try:
-        text = data.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        what = f"is not UTF-8 (byte 0x{data[error.start]:02x}); save the file as UTF-8"
-        raise FileError(path, what, line=data.count(b"\n", 0, error.start) + 1) from None
-    try:
-        root = tomllib.loads(text)
-    except (ValueError, RecursionError) as error:
-        what, _, position = str(error).partition(" (at ")
-        match = re.match(r"line (\d+)", position)
-        line = int(match[1]) if match else text.rstrip().count("\n") + 1
-        # A character that looks harmless in an editor, such as a curly quote.
-        odd = next((each for each in text.split("\n")[line - 1].rstrip("\r") if each > "~" or each == "\r"), "")
-        named = f"; the line has a {unicodedata.name(odd, 'carriage return').lower()}" if odd else ""
-        raise FileError(path, f"is not TOML: {one_line(what, limit=160)}{named}", line=line) from None
+    root = parse_toml(data, path)
+    nodes = root.get("node")
+    if isinstance(nodes, list) and len(nodes) > _MAX_LISTED_NODES:
+        raise FileError(path, f"lists {len(nodes):,} nodes, but corosync supports at most {MAX_NODES}", key="node")
     try:
         return _cluster(root, path)
     except _Mistake as mistake:
         key = one_line(".".join(part for part in mistake.where if isinstance(part, str)), limit=80)
-        raise FileError(path, mistake.what, line=_line_of(mistake.where, text), key=key) from None
+        line = _line_of(mistake.where, data.decode("utf-8-sig"))
+        raise FileError(path, mistake.what, line=line, key=key) from None
 
 
 def _cluster(root: TomlTable, path: str) -> Cluster:
@@ -124,19 +117,28 @@ def _cluster(root: TomlTable, path: str) -> Cluster:
         _check((section,), root.get(section, {}), section)
     name = _required(("cluster",), root.get("cluster", {}), "name")
     defaults = _ssh(root.get("ssh", {}), Ssh(), path)
-    nodes: list[Node] = []
-    for number, table in enumerate(root.get("node", [])):
+    nodes = _nodes(root.get("node", []), defaults, path)
+    install = _install(root.get("install", {}), [node.name for node in nodes])
+    return Cluster(name, nodes, install, defaults)
+
+
+def _nodes(tables: list[TomlTable], defaults: Ssh, path: str) -> tuple[Node, ...]:
+    by_name: dict[str, Node] = {}
+    by_address: dict[tuple[str, int | None], Node] = {}
+    for number, table in enumerate(tables):
         where = ("node", number)
         _check(where, table, "node")
-        host = table.get("host", "localhost") if table.get("local") else _required(where, table, "host")
-        node = Node(_required(where, table, "name"), host, _ssh(table, defaults, path), table.get("local", False))
-        for other in nodes:
-            if node.name == other.name:
-                raise _Mistake((*where, "name"), f"{node.name!r} is already the name of another node")
-            if (node.host.lower(), node.ssh.port) == (other.host.lower(), other.ssh.port):
-                raise _Mistake((*where, "host"), f"{node.host!r} is already the host of node {other.name}")
-        nodes.append(node)
-    return Cluster(name, tuple(nodes), _install(root.get("install", {}), [node.name for node in nodes]), defaults)
+        local = table.get("local", False)
+        host = table.get("host", "localhost") if local else _required(where, table, "host")
+        node = Node(_required(where, table, "name"), host, _ssh(table, defaults, path), local)
+        address = (node.host.lower(), node.ssh.port)
+        if node.name in by_name:
+            raise _Mistake((*where, "name"), f"{node.name!r} is already the name of another node")
+        if other := by_address.get(address):
+            raise _Mistake((*where, "host"), f"{node.host!r} is already the host of node {other.name}")
+        by_name[node.name] = node
+        by_address[address] = node
+    return tuple(by_name.values())
 
 
 def _check(where: KeyPath, table: object, section: str) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from corotui.cluster.finding import BEYOND_LIMITS, TOOL_HUNG, Finding, Severity
+from corotui.errors import FileError
 
 MAX_LINE: Final = 1_024
 """Characters of one line of a tool. A cmap line is a key of 255, a type, and a value that fits a line of
@@ -22,6 +23,13 @@ MAX_CONF_SIZE: Final = 256 << 10
 """Bytes of a node's corosync.conf that are read: 384 nodes with 8 addresses each take 120 KiB."""
 MAX_LISTED: Final = 32
 """Names that one sentence lists, and findings of one kind, before the rest is only counted."""
+
+
+def check_size(data: bytes, limit: int, path: str) -> None:
+    """Raise FileError if `data`, the content of the file at `path`, is longer than `limit` bytes."""
+    if len(data) > limit:
+        size = f"{limit >> 20} MiB" if limit >= 1 << 20 else f"{limit >> 10} KiB"
+        raise FileError(path, f"is larger than the limit of {size}; check that this is the right file")
 
 
 def bounded_lines(text: str, most: int = MAX_LINES) -> list[str]:

@@ -13,6 +13,7 @@ from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Cluster, Node, name_fault
+from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.conf.summary import file_mode, has_inline_key
 from corotui.directory import toml_edit
 from corotui.directory.database import STATE_TABLES, StateDatabase, connect
@@ -48,7 +49,7 @@ class Directory:
         """
         directory = cls(Path(path))
         # Reading the file tells a folder without permission from a folder without the file.
-        if read_optional(directory.cluster_toml) is None:
+        if read_optional(directory.cluster_toml, limit=MAX_TOML_SIZE) is None:
             hint = describe_missing(str(path))
             raise FileError(str(directory.cluster_toml), f"there is no such file; {hint}")
         with suppress(OSError):
@@ -81,7 +82,11 @@ class Directory:
 
     def read_cluster(self) -> Cluster:
         """cluster.toml as it is now. Raises FileError with file, line and key for a mistake in it."""
-        return parse_cluster(read_file(self.cluster_toml, hint="`corotui new DIR` makes one"), str(self.cluster_toml))
+        return parse_cluster(self.read_cluster_toml(), str(self.cluster_toml))
+
+    def read_cluster_toml(self) -> bytes:
+        """Return the content of cluster.toml. Raises FileError if it is missing or too large."""
+        return read_file(self.cluster_toml, hint="create it with `corotui new DIR`", limit=MAX_TOML_SIZE)
 
     def read_conf(self) -> bytes | None:
         """corosync.conf as it is now; None if there is none yet."""
@@ -111,7 +116,7 @@ class Directory:
         Comments and layout stay. Raises UsageError for a cluster that cannot be.
         """
         path = str(self.cluster_toml)
-        data = read_file(self.cluster_toml) if data is None else data
+        data = self.read_cluster_toml() if data is None else data
         text = toml_edit.describe(data, parse_cluster(data, path), cluster)
         try:
             parse_cluster(text, path)

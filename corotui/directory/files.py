@@ -24,31 +24,64 @@ import pwd
 import stat
 from contextlib import suppress
 from pathlib import Path
+from typing import Any, BinaryIO
 
 from corotui.cluster.commands import quote
+from corotui.cluster.limits import check_size
+from corotui.cluster.toml_input import MAX_TOML_SIZE, parse_toml
 from corotui.errors import FileError, UntrustedFileError, WorkError
 
 STATE_DIR = ".corotui"
 """Name of corotui's own folder in a cluster directory."""
 
 
-def read_file(path: Path, *, hint: str = "") -> bytes:
-    """The bytes of a file. `hint` says what to do about a missing file.
+def read_file(path: Path, *, hint: str = "", limit: int | None = None) -> bytes:
+    """The bytes of a file. `hint` says what to do about a missing file. `limit` is its maximum size.
 
     Raises FileError with the reason, and UntrustedFileError.
     """
-    data = read_optional(path)
+    data = read_optional(path, limit=limit)
     if data is None:
         what = "there is no such file"
         raise FileError(str(path), f"{what}; {hint}" if hint else what)
     return data
 
 
-def read_optional(path: Path) -> bytes | None:
+def read_optional(path: Path, *, limit: int | None = None) -> bytes | None:
     """The bytes of a file, None if there is none. Raises FileError with the reason, and UntrustedFileError."""
     try:
         with os.fdopen(open_file(path, os.O_RDONLY), "rb") as file:
-            return file.read()
+            return file.read() if limit is None else read_limited(file, limit, str(path))
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise FileError(str(path), f"cannot be read: {os_error_text(error)}") from None
+
+
+def read_limited(file: BinaryIO, limit: int, name: str) -> bytes:
+    """Read a stream to its end. Raises FileError as soon as it exceeds `limit` bytes, so it may be endless."""
+    data = file.read(limit + 1)
+    check_size(data, limit, name)
+    return data
+
+
+def read_toml(path: Path, *, check_owner: bool = True) -> dict[str, Any] | None:
+    """Return the root table of an operator's TOML file, or None if the file does not exist.
+
+    `check_owner=False` skips the ownership rules and follows links. Use it only for a file that cannot make corotui run
+    a command or contact a host. Raises FileError, and UntrustedFileError.
+    """
+    data = read_optional(path, limit=MAX_TOML_SIZE) if check_owner else _read_unchecked(path, MAX_TOML_SIZE)
+    return None if data is None else parse_toml(data, str(path))
+
+
+def _read_unchecked(path: Path, limit: int) -> bytes | None:
+    try:
+        # Opening a named pipe would block until another process writes to it.
+        if path.is_fifo():
+            raise FileError(str(path), "is a named pipe, not a regular file")
+        with path.open("rb") as file:
+            return read_limited(file, limit, str(path))
     except FileNotFoundError:
         return None
     except OSError as error:

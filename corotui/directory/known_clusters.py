@@ -16,6 +16,7 @@ from pathlib import Path
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.directory.files import make_folder, read_optional, replace_file
 from corotui.errors import CorotuiError
 
@@ -64,7 +65,7 @@ def _name_of(path: Path) -> str:
     """The name in cluster.toml; "" where that cannot be read."""
     file = path / "cluster.toml"
     with suppress(CorotuiError):
-        return parse_cluster(read_optional(file) or b"", str(file)).name
+        return parse_cluster(read_optional(file, limit=MAX_TOML_SIZE) or b"", str(file)).name
     return ""
 
 
