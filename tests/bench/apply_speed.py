@@ -1,0 +1,211 @@
+"""Measures `corotui apply --yes` of a new token against a bare asyncssh copy of the same two files.
+
+    python -m tests.bench.apply_speed [--nodes 16] [--rounds 7] [--against CHECKOUT]... [--instance NAME]
+
+Needs root for the practice cluster. Each round runs every contender once, so that all of them see the same load. The
+first round fills the caches and is not counted. Prints one JSON document with medians and their ratios to the copy:
+
+    bare_copy          connect, then for corosync.conf and the key: write a temporary file, sync, rename
+    connect            from the first attempt to connect until all nodes are connected
+    plan               from there until staging begins: facts, snapshots, the plan and the locks
+    stage_to_commit    from there until the new file is committed on all nodes
+    connect_to_commit  connect + stage_to_commit: the part of `apply` that does the job of the copy
+    until_commit       connect + plan + stage_to_commit
+    whole              the whole process, with Python's start, the reloads and the verification of the cluster
+
+`cpu` (seconds of the corotui process and its children) depends less on the load of the machine than these times.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import os
+import re
+import resource
+import secrets
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+import asyncssh
+
+import corotui
+from corotui import practice as practice_clusters
+from corotui.directory import Directory
+from corotui.practice import PracticeCluster, PracticeNode, Shape
+from tests.support.nodes.cli_runner import directory
+from tests.support.nodes.ring_setup import conf_text, form_ring
+
+CHECKOUT = Path(corotui.__file__).parent.parent
+TOKENS = (3000, 3100)
+"""The two values between which the token alternates, in milliseconds."""
+PHASES = ("connect", "plan", "stage_to_commit", "connect_to_commit", "until_commit", "whole")
+# With realtime priority, 16 daemons on a few cores would starve the processes that are measured.
+NO_REALTIME = "\nsystem {\n\tsched_rr: no\n}\n"
+WRITE = """sudo sh -c 'cat >"$0.new" && sync "$0.new" && mv "$0.new" "$0"' /var/tmp/bare-{name}"""
+
+Event = Mapping[str, Any]
+Sample = dict[str, float]
+
+
+@dataclass(frozen=True)
+class Contender:
+    """A checkout of corotui with its own cluster directory, because a journal belongs to one version."""
+
+    checkout: Path
+    directory: Path
+
+    @property
+    def python(self) -> str:
+        """The interpreter of the checkout's own environment, if it has one."""
+        own = self.checkout / ".venv/bin/python"
+        return str(own) if own.exists() else sys.executable
+
+
+async def copy_to_node(practice: PracticeCluster, node: PracticeNode, files: Mapping[str, bytes]) -> None:
+    async with asyncssh.connect(
+        node.host,
+        username=node.user,
+        client_keys=[practice.key],
+        known_hosts=str(Directory.open(practice.directory).known_hosts),
+        config=None,
+        agent_path=None,
+    ) as connection:
+        for name, content in files.items():
+            await connection.run(WRITE.format(name=name), input=content, encoding=None, check=True)
+
+
+async def time_bare_copy(practice: PracticeCluster, conf: str) -> float:
+    """Returns the seconds that asyncssh alone needs to copy a corosync.conf and a key to all nodes."""
+    files = {"authkey": secrets.token_bytes(256), "corosync.conf": conf.encode()}
+    began = time.monotonic()
+    await asyncio.gather(*(copy_to_node(practice, node, files) for node in practice.nodes))
+    return time.monotonic() - began
+
+
+def with_other_token(conf: str) -> str:
+    """Returns the configuration with the other one of TOKENS and the next config_version."""
+    token = TOKENS[1] if f"token: {TOKENS[0]}" in conf else TOKENS[0]
+    conf = re.sub(r"\btoken: \d+", f"token: {token}", conf)
+    return re.sub(r"config_version: (\d+)", lambda match: f"config_version: {int(match[1]) + 1}", conf)
+
+
+def times_of(events: Sequence[Event], kind: str, **fields: str) -> list[float]:
+    """Returns the times of the events of one kind that have these fields."""
+    wanted = {"event": kind, **fields}.items()
+    return [event["at"] for event in events if wanted <= event.items()]
+
+
+def phases_of(events: Sequence[Event]) -> Sample:
+    """Returns the seconds of the phases up to the commit."""
+    connecting = min(times_of(events, "node-state", state="connecting"))
+    connected = max(times_of(events, "node-state", state="connected"))
+    staging = min(times_of(events, "step-changed", step="stage"))
+    committed = max(times_of(events, "step-changed", step="commit", state="done"))
+    return {
+        "connect": connected - connecting,
+        "plan": staging - connected,
+        "stage_to_commit": committed - staging,
+        "connect_to_commit": (connected - connecting) + (committed - staging),
+        "until_commit": committed - connecting,
+    }
+
+
+def children_cpu() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def time_apply(contender: Contender, conf: str, bytecode: Path) -> Sample:
+    """Applies `conf` with one checkout and returns the measurements. Raises SystemExit if the rollout fails."""
+    (contender.directory / "corosync.conf").write_text(conf)
+    # An installed corotui has its bytecode compiled.
+    environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": str(bytecode)}
+    line = [contender.python, "-m", "corotui", "apply", str(contender.directory), "--yes", "--json"]
+    cpu_before = children_cpu()
+    began = time.monotonic()
+    done = subprocess.run(line, cwd=contender.checkout, env=environment, capture_output=True, text=True, check=False)
+    whole = time.monotonic() - began
+    if done.returncode != 0:
+        raise SystemExit(f"apply of {contender.checkout} ended with {done.returncode}: {done.stderr}")
+    events = [json.loads(text) for text in done.stdout.splitlines()]
+    return {
+        **phases_of(events),
+        "whole": whole,
+        "cpu": children_cpu() - cpu_before,
+    }
+
+
+def summarize(samples: Sequence[Sample], bare_copy: float) -> dict[str, object]:
+    medians = {name: median(sample[name] for sample in samples) for name in samples[0]}
+    return {
+        "seconds": {name: round(medians[name], 3) for name in PHASES},
+        "times_bare_copy": {name: round(medians[name] / bare_copy, 2) for name in PHASES},
+        "cpu": round(medians["cpu"], 2),
+    }
+
+
+def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, folder: Path) -> dict[str, object]:
+    """Forms a cluster, runs the rounds and returns the document."""
+    conf = with_other_token(conf_text(practice)) + NO_REALTIME
+    form_ring(practice, conf)
+    contenders = [Contender(path, directory(practice, folder / f"db{at}")) for at, path in enumerate(checkouts)]
+    copies: list[float] = []
+    samples: dict[Contender, list[Sample]] = {contender: [] for contender in contenders}
+    for _ in range(rounds + 1):
+        copies.append(asyncio.run(time_bare_copy(practice, conf)))
+        for contender in contenders:
+            conf = with_other_token(conf)
+            samples[contender].append(time_apply(contender, conf, folder / "bytecode"))
+    bare_copy = median(copies[1:])
+    own, *others = contenders
+    return {
+        "nodes": len(practice.nodes),
+        "rounds": rounds,
+        "bare_copy": round(bare_copy, 3),
+        "apply": summarize(samples[own][1:], bare_copy),
+        "against": {str(other.checkout): summarize(samples[other][1:], bare_copy) for other in others},
+    }
+
+
+@contextmanager
+def practice_cluster(instance: str | None, nodes: int) -> Iterator[PracticeCluster]:
+    """Yields a practice cluster with Debian's own PAM and sudo settings. Only a named one stays up afterwards."""
+    name = instance or f"t{os.getpid()}-speed"
+    try:
+        yield practice_clusters.up(name, Shape(nodes=nodes, installed=True))
+    finally:
+        if instance is None:
+            practice_clusters.down(name)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--nodes", type=int, default=16)
+    parser.add_argument("--rounds", type=int, default=7)
+    parser.add_argument(
+        "--against",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="CHECKOUT",
+        help="another checkout to measure; it runs in its own .venv if it has one",
+    )
+    parser.add_argument("--instance", help="a practice cluster to use and leave up; its corosync.conf is replaced")
+    args = parser.parse_args()
+    checkouts = [CHECKOUT, *(path.resolve() for path in args.against)]
+    with practice_cluster(args.instance, args.nodes) as practice, tempfile.TemporaryDirectory() as folder:
+        print(json.dumps(measure(practice, checkouts, args.rounds, Path(folder)), indent=1))
+
+
+if __name__ == "__main__":
+    main()
