@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from corotui.cluster.commands import command, quote
+from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink, ProgressState, StepChanged, ignore_event
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Remedy, Risk, RollOut
 from corotui.cluster.phrasing import excerpt
@@ -20,14 +20,22 @@ from corotui.ring.tools import reload_error
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.lock import ClusterLock
-from corotui.ssh.remote_script import WHILE_RUNNING
+from corotui.ssh.remote_script import WHILE_RUNNING, RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
 
 LIMIT = 1800.0
 """Seconds for one command: a package manager on a slow line takes many minutes."""
 _VERIFY_LIMIT = 120.0  # seconds; a ring takes up to 40 to form, Pacemaker then 20 to elect its coordinator
 _UNSTAGE_LIMIT = 15.0  # seconds
-_TEST_LIMIT = 60.0  # seconds for `corosync -t`
+_TEST_CONF = RemoteScript(
+    """
+case $(corosync -v) in
+*"'3."*) test_config 50 "$1" option corosync ;;
+*"'2.4"*) test_config 50 "$1" variable corosync ;;
+esac
+""",
+    timeout=60.0,
+)
 _LAST_LINES = 5  # lines of a command's output that tell why it failed
 _COROSYNC_TOOL = re.compile(r"\bcorosync-\w+tool\b|\bcorosync-(?:cmapctl|objctl)\b")
 
@@ -220,13 +228,7 @@ async def _test_conf(target: Shell, path: str) -> None:
 
     A key that is missing is no fault of the file: another remedy brings it.
     """
-    file = quote(path)
-    result = await target.run(
-        f"""case $(corosync -v) in *"'3."*) corosync -t -c {file} ;; """
-        f"""*"'2.4"*) COROSYNC_MAIN_CONFIG_FILE={file} corosync -t ;; esac 2>&1""",
-        privileged=True,
-        timeout=_TEST_LIMIT,
-    )
+    result = await _TEST_CONF.run(target, path)
     said = list(lines_of(result.text))
     lacks_key = any((reason := match_reason(line)) is not None and reason.code == AUTHKEY for line in said)
     if not result.ok and not lacks_key:

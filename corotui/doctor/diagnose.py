@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from operator import attrgetter
 
 from corotui.cluster.finding import (
     ANSWER_UNUSABLE,
@@ -23,6 +22,7 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes import daemon, files, general_checks, network, packets, quorum
 from corotui.doctor.context import DiagnosisContext, addresses_of, concerned
+from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import had_trouble
 from corotui.messages import start_reasons
 from corotui.ring.links import LINK_DOWN, LINK_MISSING
@@ -39,36 +39,41 @@ _OVER = 600.0
 _EVERYTHING = "*"
 """Stands for all codes in `KnownCause.explains`."""
 
+ClusterCheck = Callable[[DiagnosisContext], Iterable[Finding]]
+NodeCheck = Callable[[DiagnosisContext, NodeEvidence], Iterable[Finding]]
+
 
 @dataclass(frozen=True, slots=True)
 class KnownCause:
     """A row of the table of causes."""
 
-    check: Callable[..., Iterable[Finding]]
-    """Yields a finding for each case that the evidence proves. It gets the context, and a node if `needs` is set."""
-    needs: str = ""
-    """The attribute of NodeEvidence that must be true for a node to be checked; "" for a check of all nodes."""
+    check: ClusterCheck
+    """Yields a finding for each occurrence of the cause."""
     explains: Collection[str] = ()
     """Codes of the effects of this cause on the same nodes. An effect is no finding of its own beside its cause."""
     explains_everywhere: Collection[str] = ()
     """Codes of the effects of this cause on any node."""
 
-    def findings(self, context: DiagnosisContext) -> Iterable[Finding]:
-        """What the check finds."""
-        if not self.needs:
-            return self.check(context)
-        asked = filter(attrgetter(self.needs), context.nodes)
-        return (replace(each, node=node.name) for node in asked for each in self.check(context, node))
+
+def _per_node(check: NodeCheck, applies_to: Callable[[NodeEvidence], bool]) -> ClusterCheck:
+    """Return a check that runs `check` on every node that `applies_to` selects, and sets the node of its findings."""
+
+    def check_nodes(context: DiagnosisContext) -> Iterator[Finding]:
+        for node in filter(applies_to, context.nodes):
+            for finding in check(context, node):
+                yield replace(finding, node=node.name)
+
+    return check_nodes
 
 
-def _refuses(*reasons: str) -> Callable[..., Iterable[Finding]]:
+def _refuses(*reasons: str) -> NodeCheck:
     return partial(daemon.refuses_to_start, reasons=reasons)
 
 
 _CAUSES: tuple[KnownCause, ...] = (
     # What keeps corosync from its start.
-    KnownCause(daemon.service_unusable, "is_down"),
-    KnownCause(_refuses(start_reasons.NAME), "reachable"),
+    KnownCause(_per_node(daemon.service_unusable, lambda node: node.is_down)),
+    KnownCause(_per_node(_refuses(start_reasons.NAME), lambda node: node.reachable)),
     # What `corotui check` knows, too.
     KnownCause(
         general_checks.on_links,
@@ -87,76 +92,86 @@ _CAUSES: tuple[KnownCause, ...] = (
         network.answered_by_another, explains=(LINK_DOWN, "silent-drop"), explains_everywhere=(SETTLING, PACKET_LOSS)
     ),
     # The daemon of a node.
-    KnownCause(daemon.unreachable, "error"),
-    KnownCause(daemon.not_installed, "is_down", explains=(_EVERYTHING,)),
+    KnownCause(_per_node(daemon.unreachable, lambda node: not node.reachable)),
+    KnownCause(_per_node(daemon.not_installed, lambda node: node.is_down), explains=(_EVERYTHING,)),
     # While a machine boots, its network and its names may not be there yet, which is no fault.
-    KnownCause(daemon.service_changes, "is_waiting", explains=(_EVERYTHING,)),
-    KnownCause(daemon.service_changes, "is_changing"),
-    KnownCause(daemon.without_descriptors, "view.hung", explains=(TOOL_HUNG, daemon.SLOW_NODE, "daemon-hung")),
-    KnownCause(daemon.too_slow, "view.hung", explains=(TOOL_HUNG,)),
-    KnownCause(daemon.hung, "view.hung", explains=(TOOL_HUNG,)),
-    KnownCause(daemon.beside_service, "reachable"),
+    KnownCause(_per_node(daemon.service_changes, lambda node: node.is_waiting), explains=(_EVERYTHING,)),
+    KnownCause(_per_node(daemon.service_changes, lambda node: node.is_changing)),
+    KnownCause(
+        _per_node(daemon.without_descriptors, lambda node: node.view.hung),
+        explains=(TOOL_HUNG, daemon.SLOW_NODE, "daemon-hung"),
+    ),
+    KnownCause(_per_node(daemon.too_slow, lambda node: node.view.hung), explains=(TOOL_HUNG,)),
+    KnownCause(_per_node(daemon.hung, lambda node: node.view.hung), explains=(TOOL_HUNG,)),
+    KnownCause(_per_node(daemon.beside_service, lambda node: node.reachable)),
     KnownCause(
         files.encryption_enforced,
         explains=(LINK_DOWN, PACKET_LOSS, "silent-drop", start_reasons.CONF, start_reasons.AUTHKEY),
         explains_everywhere=("corosync-versions-differ",),
     ),
-    KnownCause(_refuses(*daemon.CONF_REASONS), "reachable", explains=("conf-differs",)),
-    KnownCause(_refuses(start_reasons.LIBRARY), "reachable", explains=("corosync-broken",)),
-    KnownCause(_refuses(start_reasons.STATE), "reachable", explains=("disk-read-only",)),
-    KnownCause(_refuses(start_reasons.AUTHKEY), "reachable", explains=("authkey-differs",)),
-    KnownCause(_refuses(start_reasons.LOG), "reachable"),
+    KnownCause(_per_node(_refuses(*daemon.CONF_REASONS), lambda node: node.reachable), explains=("conf-differs",)),
+    KnownCause(_per_node(_refuses(start_reasons.LIBRARY), lambda node: node.reachable), explains=("corosync-broken",)),
+    KnownCause(_per_node(_refuses(start_reasons.STATE), lambda node: node.reachable), explains=("disk-read-only",)),
+    KnownCause(_per_node(_refuses(start_reasons.AUTHKEY), lambda node: node.reachable), explains=("authkey-differs",)),
+    KnownCause(_per_node(_refuses(start_reasons.LOG), lambda node: node.reachable)),
     # The network of a node.
     KnownCause(network.silent_ring, explains_everywhere=("daemon-hung",)),
-    KnownCause(network.address_gone, "facts.interfaces", explains=(LINK_DOWN,), explains_everywhere=("name-wrong",)),
-    KnownCause(network.address_misplaced, "reachable", explains=(LINK_DOWN,)),
-    KnownCause(network.route_missing, "routes", explains=(LINK_DOWN,)),
-    KnownCause(network.way_wrong, "ways", explains=(LINK_DOWN,)),
-    KnownCause(network.translated, "facts.firewalls", explains=(LINK_DOWN,)),
     KnownCause(
-        network.queue_drops,
-        "queues",
+        _per_node(network.address_gone, lambda node: bool(node.facts.interfaces)),
+        explains=(LINK_DOWN,),
+        explains_everywhere=("name-wrong",),
+    ),
+    KnownCause(_per_node(network.address_misplaced, lambda node: node.reachable), explains=(LINK_DOWN,)),
+    KnownCause(_per_node(network.route_missing, lambda node: bool(node.routes)), explains=(LINK_DOWN,)),
+    KnownCause(_per_node(network.way_wrong, lambda node: bool(node.ways)), explains=(LINK_DOWN,)),
+    KnownCause(_per_node(network.translated, lambda node: bool(node.facts.firewalls)), explains=(LINK_DOWN,)),
+    KnownCause(
+        _per_node(network.queue_drops, lambda node: bool(node.queues)),
         explains=(LINK_DOWN, PACKET_LOSS, "silent-drop", SETTLING, "link-flaps", "daemon-hung"),
     ),
     KnownCause(network.firewall_closed, explains=(LINK_DOWN,)),
     KnownCause(network.firewall_rules, explains=(LINK_DOWN,)),
     # The files of a node, and what may only follow from them.
-    KnownCause(files.not_configured, "reachable"),
+    KnownCause(_per_node(files.not_configured, lambda node: node.reachable)),
     KnownCause(files.authkey_wrong),
-    KnownCause(files.conf_missing, "has_whole_facts"),
+    KnownCause(_per_node(files.conf_missing, lambda node: node.has_whole_facts)),
     KnownCause(partial(files.conf_differs, splits_ring=True), explains=(LINK_DOWN, "qdevice-not-running")),
     KnownCause(partial(files.conf_differs, splits_ring=False)),
     KnownCause(files.conf_not_applied),
-    KnownCause(files.values_unread, "runs"),
-    KnownCause(daemon.directory_unusable, "facts.root", explains=("disk-read-only",)),
-    KnownCause(daemon.stopped, "is_down"),
+    KnownCause(_per_node(files.values_unread, lambda node: node.runs)),
+    KnownCause(_per_node(daemon.directory_unusable, lambda node: node.facts.root), explains=("disk-read-only",)),
+    KnownCause(_per_node(daemon.stopped, lambda node: node.is_down)),
     # What gets lost between the nodes, and the ring as a whole.
-    KnownCause(quorum.paused_meanwhile, "runs", explains=(PACKET_LOSS, LINK_DOWN), explains_everywhere=(SETTLING,)),
+    KnownCause(
+        _per_node(quorum.paused_meanwhile, lambda node: node.runs),
+        explains=(PACKET_LOSS, LINK_DOWN),
+        explains_everywhere=(SETTLING,),
+    ),
     KnownCause(packets.link_missing),
     KnownCause(
         packets.packets_lost, explains=(LINK_DOWN, SETTLING, "retransmits"), explains_everywhere=(ANSWER_UNUSABLE,)
     ),
     KnownCause(packets.links_lost),
-    KnownCause(quorum.unexplained, "answers"),
-    KnownCause(quorum.answer_unusable, "answers"),
+    KnownCause(_per_node(quorum.unexplained, lambda node: node.answers)),
+    KnownCause(_per_node(quorum.answer_unusable, lambda node: node.answers)),
     KnownCause(quorum.rings_apart),
     KnownCause(quorum.surplus),
     KnownCause(quorum.device_silent),
     KnownCause(quorum.ring_not_whole),
     KnownCause(quorum.forms_anew),
-    KnownCause(quorum.scheduling_pause, "reachable"),
+    KnownCause(_per_node(quorum.scheduling_pause, lambda node: node.reachable)),
     # What runs above the ring.
     KnownCause(quorum.above_ring),
     # What harms nothing yet.
-    KnownCause(general_checks.unread, "reachable"),
+    KnownCause(_per_node(general_checks.unread, lambda node: node.reachable)),
     KnownCause(partial(general_checks.beside_links, severity=Severity.WARNING)),
     KnownCause(packets.path_mtu_small, explains=("retransmits",)),
     KnownCause(packets.messages_stuck),
-    KnownCause(daemon.not_enabled, "reachable"),
-    KnownCause(files.authkey_readable, "reachable"),
-    KnownCause(daemon.no_realtime, "runs"),
+    KnownCause(_per_node(daemon.not_enabled, lambda node: node.reachable)),
+    KnownCause(_per_node(files.authkey_readable, lambda node: node.reachable)),
+    KnownCause(_per_node(daemon.no_realtime, lambda node: node.runs)),
     KnownCause(files.pings_outdated),
-    KnownCause(daemon.log_not_read, "reachable"),
+    KnownCause(_per_node(daemon.log_not_read, lambda node: node.reachable)),
     KnownCause(quorum.comes_and_goes, explains=("daemon-stopped", LINK_DOWN)),
     KnownCause(quorum.lost_lately, explains=("restarts",)),
     KnownCause(packets.links_flap, explains=(LINK_DOWN, PACKET_LOSS, "interface-down", "no-carrier")),
@@ -176,7 +191,7 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
     context = replace(context, checked=tuple(general_checks.check(context)))
     for cause in _CAUSES:
         now = replace(context, found=tuple(each for each, _ in found))
-        found += [(finding, cause) for finding in cause.findings(now) if not _is_told(finding, now.found)]
+        found += [(finding, cause) for finding in cause.check(now) if not _is_told(finding, now.found)]
     ranked = sorted(_without_effects(found), key=_rank)
     if ranked and ranked[0].code == SPLIT_BRAIN:
         ranked = [replace(finding, remedies=tuple(map(_hold_back, finding.remedies))) for finding in ranked]

@@ -36,6 +36,8 @@ class NodeEvidence:
     """Why the node could not be reached; then all other fields are empty."""
     next_step: str = ""
     """What to do about `error`, as the connection says; "" where it knows nothing."""
+    is_pending: bool = False
+    """True in an early result if the node has neither responded nor failed yet. `error` is set too."""
     facts: NodeFacts = field(default_factory=lambda: NodeFacts("", 0.0))
     """What its facts script reports; empty where that script failed."""
     report: NodeReport | None = None

@@ -15,7 +15,7 @@ from corotui.doctor.causes.quorum import is_settling
 from corotui.doctor.context import DiagnosisContext, build_context
 from corotui.doctor.diagnose import diagnose, needs_second_look
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.gather import INTERVAL, NOT_YET, Sleep, gather, look_again, try_large_packets
+from corotui.doctor.gather import INTERVAL, Sleep, gather, look_again, try_large_packets
 from corotui.doctor.traffic import may_lose
 from corotui.ring.expected import names_from_conf
 from corotui.ring.query import query_pacemaker
@@ -111,16 +111,18 @@ def _first_words(context: DiagnosisContext, findings: Sequence[Finding]) -> tupl
 
 def _without_late(findings: Sequence[Finding], nodes: Sequence[NodeEvidence]) -> tuple[Finding, ...]:
     """The findings, with one note instead of all findings that only say that a node has not answered yet."""
-    late = [node.name for node in nodes if node.error == NOT_YET]
+    late = [node.name for node in nodes if node.is_pending]
     if not late:
         return tuple(findings)
     has = "has" if len(late) == 1 else "have"
     return (
-        *(finding for finding in findings if finding.code != NODE_UNREACHABLE or not _is_only_late(finding)),
+        *(finding for finding in findings if finding.code != NODE_UNREACHABLE or not _is_only_late(finding, late)),
         Finding(Severity.INFO, NOT_ANSWERED_YET, f"{format_list(late, most=8)} {has} not answered yet."),
     )
 
 
-def _is_only_late(finding: Finding) -> bool:
+def _is_only_late(finding: Finding, late: Sequence[str]) -> bool:
     """Whether none of the nodes that a finding calls unreachable has failed."""
-    return all(item.text == NOT_YET for item in finding.evidence if item.source == "ssh")
+    if finding.node is not None:
+        return finding.node in late
+    return any(item.node in late for item in finding.evidence)  # a merged finding: its nodes have the same error

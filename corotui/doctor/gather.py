@@ -1,6 +1,6 @@
 """Collects the evidence: facts, ring view and the doctor's own questions, all nodes at once.
 
-The doctor's script only reads, except for `corosync -t`: that opens the log file, and runs only if no corosync does.
+The doctor's script only reads. It runs `corosync -t` only if corosync is stopped, and keeps it out of the node's logs.
 The parsers of its answers never raise: what is not understood is left out.
 """
 
@@ -38,8 +38,6 @@ Sleep = Callable[[float], Awaitable[object]]
 """Waits for some seconds, as asyncio.sleep does."""
 Meanwhile = Callable[[tuple[NodeEvidence, ...]], Coroutine[object, object, None]]
 """Does something with the evidence of some nodes while others have not answered."""
-NOT_YET = "It has not answered yet."
-"""The error of a node that has not answered while all others have."""
 INTERVAL = 4.0
 """Seconds between the first two looks. knet sends a ping on each link about once a second."""
 _MAX_WAYS = 64  # nodes to which the way is asked
@@ -52,7 +50,7 @@ async def gather(
 ) -> tuple[NodeEvidence, ...]:
     """Returns the evidence of all nodes of the cluster, in its order; a node that fails has its error.
 
-    If some nodes take long, `meanwhile` gets the evidence so far, with the error NOT_YET for these nodes. It is
+    If some nodes take long, `meanwhile` gets the evidence so far, with these nodes marked as pending. It is
     cancelled as soon as they have answered.
     """
     to_resolve, names = _names_to_resolve(cluster, conf), names_from_conf(conf, cluster.nodes)
@@ -66,8 +64,7 @@ async def gather(
     async with asyncio.TaskGroup() as group:
         tasks = {node.name: group.create_task(ask(node.name)) for node in cluster.nodes}
         if meanwhile is not None and await some_are_late(tasks.values()):
-            not_yet = NodeUnreachableError(NOT_YET, node="", stage="connect")
-            found = (_evidence(name, task.result() if task.done() else not_yet) for name, task in tasks.items())
+            found = (_evidence(name, task.result()) if task.done() else _pending(name) for name, task in tasks.items())
             early = group.create_task(meanwhile(_with_views(found, names)))
             await asyncio.wait(tasks.values())
             early.cancel()
@@ -78,6 +75,11 @@ def _evidence(name: str, answer: NodeEvidence | CorotuiError) -> NodeEvidence:
     if isinstance(answer, NodeEvidence):
         return answer
     return NodeEvidence(name, unreachable_view(name, answer), error=answer.what, next_step=answer.next_step)
+
+
+def _pending(name: str) -> NodeEvidence:
+    error = NodeUnreachableError("It has not answered yet.", node="", stage="connect")
+    return replace(_evidence(name, error), is_pending=True)
 
 
 def _with_views(nodes: Iterable[NodeEvidence], names: Mapping[int, str]) -> tuple[NodeEvidence, ...]:
@@ -299,9 +301,11 @@ test_conf() {
     [ "$(id -u)" = 0 ] || return 125
     [ -f /etc/corosync/corosync.conf ] || return 125
     case $(limit 5 corosync -v 2>/dev/null) in
-    *"'3."* | *"'2.4"* | *"'2.3.4'"* | *"'2.3.5'"* | *"'2.3.6'"*) limit 10 corosync -t 2>&1 ;;
+    *"'3."*) how=option ;;
+    *"'2.4"* | *"'2.3.4'"* | *"'2.3.5'"* | *"'2.3.6'"*) how=variable ;;
     *) return 125 ;;
     esac
+    test_config 10 /etc/corosync/corosync.conf "$how" corosync
 }
 # What an operator has added to the unit. Only limits and conditions keep their values: others may hold a secret.
 drop_ins() {
@@ -317,7 +321,6 @@ section directories directories
 section drop-ins drop_ins
 section queues limit 3 tc -s qdisc
 section ipsec limit 3 ip xfrm policy
-# After the test: what it finds may go to the journal only.
 section journal journal
 section log logs
 section log-refused printf %s "$refused"

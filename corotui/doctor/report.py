@@ -22,6 +22,7 @@ from corotui.doctor.context import build_context
 from corotui.doctor.diagnose import diagnose
 from corotui.doctor.evidence import NodeEvidence
 from corotui.errors import FileError
+from corotui.facts.model import PortUse
 from corotui.messages.explain import summarise_log
 from corotui.ring.node_report import parse_report
 from corotui.ssh.remote_script import OutputSection
@@ -67,6 +68,8 @@ DATA_ID = "corotui-report"
 """The id of the element of a page that holds the JSON."""
 MAX_BYTES = 256 << 20
 """The largest report that is read. One of 384 nodes has less than half of it."""
+_LEGACY_LOOKALIKE = re.compile(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
+"""How older reports store the PID in `PortUse.process`. This is a stored format: do not reword it."""
 _DATA = re.compile(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 
@@ -131,10 +134,17 @@ def _write_node(node: NodeEvidence) -> dict[str, Any]:
 def _read_node(document: Mapping[str, Any]) -> NodeEvidence:
     known = {name: value for name, value in document.items() if name != "facts" or value is not None}
     node = decode(NodeEvidence, {**known, "report": None})
+    node = replace(node, facts=replace(node.facts, ports=tuple(map(_upgrade_port_use, node.facts.ports))))
     if (answers := document["report"]) is None:
         return node
     sections = {name: decode(OutputSection, section) for name, section in answers["sections"].items()}
     return replace(node, report=parse_report(node.name, sections, float(answers["taken_at"])))
+
+
+def _upgrade_port_use(use: PortUse) -> PortUse:
+    """Fill in `lookalike_pid` for a report that was written before the field existed."""
+    match = _LEGACY_LOOKALIKE.fullmatch(use.process)
+    return replace(use, lookalike_pid=int(match[1])) if match else use
 
 
 _POLICY = "default-src 'none'; style-src 'unsafe-inline'"

@@ -147,18 +147,21 @@ def parse_ports(text: str, daemons: Collection[str]) -> tuple[PortUse, ...]:
     for address, port, rest in _SOCKET.findall(text):
         owner = _OWNER.search(rest)
         user = "" if owner is None else str(owner[1] or "root")
-        holder = _holder(rest, daemons)
-        uses[PortUse("udp", address.strip("[]") or "::", int(port), holder, users.get(user, user))] = None
+        holder, lookalike_pid = _holder(rest, daemons)
+        use = PortUse("udp", address.strip("[]") or "::", int(port), holder, users.get(user, user), lookalike_pid)
+        uses[use] = None
     return tuple(uses)
 
 
-def _holder(line: str, daemons: Collection[str]) -> str:
-    """The name of the process that holds the socket, "" if ss names none."""
+def _holder(line: str, daemons: Collection[str]) -> tuple[str, int | None]:
+    """Return `PortUse.process` and `PortUse.lookalike_pid` for a line of `ss`."""
     holders: list[tuple[str, str]] = _PROCESS.findall(line)
     if any(name == "corosync" and pid in daemons for name, pid in holders):
-        return "corosync"
+        return "corosync", None
     name, pid = holders[0] if holders else ("", "")
-    return f"process {pid} (named corosync, not its daemon)" if name == "corosync" else name
+    if name == "corosync":
+        return f"process {pid} (named corosync, not its daemon)", int(pid)
+    return name, None
 
 
 def parse_routes(text: str) -> tuple[Route, ...]:

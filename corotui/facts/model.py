@@ -281,6 +281,8 @@ class PortUse:
     """Name of the process, "" if unknown."""
     user: str = ""
     """Name of the user who opened the socket, the number where it has no name, "" if unknown."""
+    lookalike_pid: int | None = None
+    """PID of the process if it is named corosync but was not recognized as the daemon."""
 
 
 @dataclass(frozen=True, slots=True)

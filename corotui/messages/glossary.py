@@ -7,6 +7,9 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
+_ALIASES = {"bastion": "jump host", "qdevice": "quorum device", "stonith": "fencing"}
+"""Other names of glossary terms, in lower case."""
+
 
 def load_glossary() -> Mapping[str, str]:
     """Each word of Corosync's world with its meaning, in the order of the alphabet."""
@@ -25,14 +28,8 @@ def _load(name: str) -> dict[str, str]:
 
 
 def find_word(text: str) -> tuple[str, str] | None:
-    """The word or the code with its meaning, however its letters are written; None for one that is not known.
-
-    The other name that ends a meaning counts as well: "Also: STONITH."
-    """
+    """Return a glossary term or finding code with its meaning, or None. Ignores case and accepts aliases."""
     wanted = " ".join(text.split()).casefold()
+    wanted = _ALIASES.get(wanted, wanted)
     words = {**load_finding_codes(), **load_glossary()}
-    for word, means in words.items():
-        also = means.partition(" Also: ")[2].removesuffix(".")
-        if wanted and wanted in (word.casefold(), also.casefold()):
-            return word, means
-    return None
+    return next(((word, meaning) for word, meaning in words.items() if word.casefold() == wanted), None)

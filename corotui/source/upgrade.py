@@ -198,18 +198,18 @@ trap 'rm -rf "$new"' EXIT
 [ -x usr/sbin/corosync ] || exit 0
 libraries=$(find "$new" -name '*.so.*' -exec dirname {} + | sort -u | paste -s -d :)
 loader=$(find "$new" -type f -name 'ld-*.so.*')
-ask() { LD_LIBRARY_PATH=$libraries $loader usr/sbin/corosync "$@" 2>&1 </dev/null; }
-said=$(ask -v) || { printf '%s\n' "$said"; exit 9; }
+said=$(LD_LIBRARY_PATH=$libraries $loader usr/sbin/corosync -v 2>&1 </dev/null) || { printf '%s\n' "$said"; exit 9; }
 case $said in
     *enforce_encryption*) grep -Eq '^[[:space:]]*(crypto_cipher|secauth)[[:space:]]*:' "$conf" || {
         echo 'corosync is compiled to require enabled encryption'
         exit 8
     } ;;
 esac
-ask -t >/dev/null
+case $said in *"'2."*) how=variable ;; *) how=option ;; esac
+said=$(test_config 60 "$conf" "$how" env LD_LIBRARY_PATH="$libraries" $loader usr/sbin/corosync)
 [ $? -eq 8 ] || exit 0
-{ cat "$conf" && printf '\nlogging {\n    to_stderr: yes\n    to_logfile: no\n}\n'; } >corosync.conf
-ask -t -c "$new/corosync.conf"
+printf '%s\n' "$said"
+exit 8
 """,
     timeout=300.0,
 )

@@ -5,7 +5,7 @@
 # Limits and sections
 
 # limit SECONDS TOOL...: ends a tool that takes longer, and returns 124. It prints a line that names the tool: within a
-# section to the script's stdout (file descriptor 3, `frames`), else to stderr.
+# section to the script's stdout (file descriptor 3, `frames`), else to stderr. `tool_name` overrides the name.
 limit() {
     command -v "$2" >/dev/null 2>&1 || return 127
     if command -v timeout >/dev/null 2>&1; then
@@ -15,7 +15,7 @@ limit() {
     fi
     set -- "$?" "$@"
     [ "$1" = 137 ] || return "$1"
-    printf '\n%s hung %s %s\n' "$mark" "$3" "$2" >&"${frames:-2}"
+    printf '\n%s hung %s %s\n' "$mark" "${tool_name:-$3}" "$2" >&"${frames:-2}"
     return 124
 }
 
@@ -51,6 +51,43 @@ corosync_map() {
     else
         section objects ask corosync-objctl -a
     fi
+}
+
+# test_config SECONDS FILE HOW COROSYNC...: runs `corosync -t` on FILE without writing to the node's logs, prints its
+# messages on stdout and returns its exit code. HOW is "option" if corosync has `-c` (3.x), or "variable" (2.x).
+#
+# The test logs like a daemon, and ends with "exiting normally" (exec/main.c). So it reads a copy of FILE that logs to
+# stderr instead of the log file, with the same line numbers. The copy goes through a pipe, as FILE may contain the key.
+# Parser errors go to syslog regardless of the configuration, so the test runs in a mount namespace that hides the syslog
+# socket. If the node does not allow that, the copy disables syslog, and only an error in FILE can still reach the log.
+test_config() {
+    local seconds file how hide_syslog no_syslog messages code tool_name
+    seconds=$1 file=$2 how=$3 no_syslog= code=0 tool_name=corosync
+    shift 3
+    case $how in
+    option) set -- "$@" -t -c /dev/stdin ;;
+    *) set -- env COROSYNC_MAIN_CONFIG_FILE=/dev/stdin "$@" -t ;;
+    esac
+    # Before util-linux 2.27, unshare(1) leaves mounts shared with the host.
+    hide_syslog='mount -n --make-rprivate / && { [ ! -e /dev/log ] || mount -n --bind /dev/null /dev/log; } && exec "$@"'
+    if unshare -m sh -c "$hide_syslog" sh true </dev/null >/dev/null 2>&1; then
+        set -- unshare -m sh -c "$hide_syslog" sh "$@"
+    else
+        no_syslog=yes
+    fi
+    messages=$(
+        {
+            LC_ALL=C sed -E -e 's/^([[:space:]]*to_(log)?file[[:space:]]*:[[:space:]]*)(yes|on)[[:space:]]*$/\1no/' \
+                -e 's/^([[:space:]]*to_syslog[[:space:]]*:[[:space:]]*)(yes|on)[[:space:]]*$/\1no/' \
+                -e 's/^([[:space:]]*to_stderr[[:space:]]*:[[:space:]]*)(no|off)[[:space:]]*$/\1yes/' "$file"
+            [ -z "$no_syslog" ] || printf '\nlogging {\n    to_syslog: no\n}\n'
+        } | limit "$seconds" "$@" 2>&1
+    ) || code=$?
+    printf '%s\n' "$messages" | file=$file awk '{
+        at = index($0, "/dev/stdin")
+        print at ? substr($0, 1, at - 1) ENVIRON["file"] substr($0, at + length("/dev/stdin")) : $0
+    }'
+    return "$code"
 }
 
 # Daemons

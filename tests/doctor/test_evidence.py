@@ -45,6 +45,19 @@ def test_only_root_tests_the_configuration(tmp_path: Path, user: int, is_tested:
     assert found == (ConfTest(8, said) if is_tested else None)
 
 
+def test_config_test_without_mount_namespace_disables_logging_in_its_copy(tmp_path: Path) -> None:
+    corosync = """[ "$1" = -v ] && echo "version '3.1.7'" || { echo "$3:"; cat "$3"; }"""
+    for name, script in (("corosync", corosync), ("id", "echo 0"), ("unshare", "exit 1")):
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+    section = _asked(tmp_path, "logging {\nto_logfile: yes\nto_stderr: off\nto_file: maybe\n}\n")["test"]
+    assert gather.log_lines(section) == (
+        f"{tmp_path}/corosync.conf:",
+        *("logging {", "to_logfile: no", "to_stderr: yes", "to_file: maybe", "}"),
+        *("logging {", "to_syslog: no", "}"),
+    )
+
+
 @pytest.mark.parametrize("to_logfile", ["yes", "on", "no"])
 def test_the_directory_of_the_log_file_is_looked_at_whatever_to_logfile_says(tmp_path: Path, to_logfile: str) -> None:
     """corosync opens the file all the same, and does not start without its directory."""

@@ -69,6 +69,14 @@ async def test_a_report_brings_the_same_diagnosis(form: str, fault: str, nodes: 
     assert bool(findings) == (fault != "none")
 
 
+async def test_report_without_lookalike_pid_field_recovers_the_pid(nodes: Nodes) -> None:
+    document = json.loads(write_document(*await bundle_of(nodes)))
+    process = "process 99 (named corosync, not its daemon)"
+    document["nodes"][2]["facts"]["ports"] = [{"protocol": "udp", "address": "::", "port": 5405, "process": process}]
+    [use] = read_document(json.dumps(document).encode(), "x").nodes[2].facts.ports
+    assert use.lookalike_pid == 99
+
+
 def planted(name: str, length: int) -> Secret:
     """A secret of letters and digits, the same in each run."""
     return Secret(name, "".join(Random(name).choices(string.ascii_letters + string.digits, k=length)).encode())

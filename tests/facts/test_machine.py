@@ -189,7 +189,8 @@ def test_an_answer_with_holes_is_parsed(name: str, data: st.DataObject) -> None:
 )
 def test_a_port_is_of_corosync_only_if_its_daemon_holds_it(users: str, holder: str) -> None:
     line = f"UNCONN 0 0 10.77.0.1:5405 0.0.0.0:* users:{users}"
-    assert machine.parse_ports(line, {"65", "6"}) == (PortUse("udp", "10.77.0.1", 5405, holder),)
+    expected = PortUse("udp", "10.77.0.1", 5405, holder, lookalike_pid=99 if "99" in holder else None)
+    assert machine.parse_ports(line, {"65", "6"}) == (expected,)
 
 
 # Recorded from ss of iproute2 6.1 as root.

@@ -177,6 +177,42 @@ async def test_the_first_look_after_a_start_blames_nobody(ring: PracticeCluster)
         await whole(ring, shells)
 
 
+LOG_FILE = "/var/log/corosync-test.log"
+LOGS = f"journalctl --sync; journalctl -q --no-pager -t corosync; cat {LOG_FILE}"
+
+
+@pytest.mark.parametrize(
+    ("added", "exit_code", "reason"),
+    [
+        pytest.param("", 0, "", id="valid"),
+        pytest.param("nonsense\n", 8, f"{CONF}:5:", id="syntax-error"),
+        pytest.param("totem {\nkeyfile: /etc/corosync/absent\n}\n", 8, "/etc/corosync/absent", id="no-key"),
+        pytest.param("logging {\nlogfile: /absent/corosync.log\n}\n", 7, "/absent/corosync.log", id="no-log"),
+    ],
+)
+async def test_config_test_reports_its_result_without_writing_to_logs(
+    ring: PracticeCluster, added: str, exit_code: int, reason: str
+) -> None:
+    original = inside(ring, VICTIM, f"cat {CONF}") + "\n"
+    logging = f"logging {{\nto_stderr: no\nto_logfile: yes\n}}\n{added}"
+    log_file = "" if "logfile" in added else f"logging {{\nlogfile: {LOG_FILE}\n}}\n"
+    inside(ring, VICTIM, f"systemctl stop corosync; : >{LOG_FILE}; cat >{CONF}", stdin=logging + log_file + original)
+    try:
+        before = inside(ring, VICTIM, LOGS)
+        async with opened(ring) as shells:
+            result = await examine(shells, cluster=Directory.open(ring.directory).read_cluster(), conf=None)
+        test = next(node.conf_test for node in result.nodes if node.name == VICTIM)
+        assert test is not None
+        assert test.code == exit_code
+        assert reason in test.text
+        assert inside(ring, VICTIM, LOGS) == before
+        inside(ring, VICTIM, "logger -t corosync syslog-still-works")
+        assert "syslog-still-works" in inside(ring, VICTIM, LOGS).removeprefix(before)
+    finally:
+        inside(ring, VICTIM, f"rm {LOG_FILE}; cat >{CONF}; systemctl start corosync", stdin=original)
+        wait_for_members(ring, {node.name: 3 for node in ring.nodes})
+
+
 @pytest.mark.parametrize(
     ("fault", "code"),
     [

@@ -19,6 +19,7 @@ from corotui.doctor.context import DiagnosisContext, concerned, link_port
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import start
 from corotui.doctor.traffic import has_lost, other_nodes
+from corotui.facts.model import NodeFacts
 from corotui.network.findings import findings as network_findings
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.ring.membership import SPLIT_BRAIN
@@ -60,7 +61,7 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
     A finding is an error only while a node that it names is outside the ring or does not answer.
     """
     # A node without interfaces gave no full answer: its network may be fine.
-    facts = {node.name: node.facts for node in context.nodes if node.facts.interfaces}
+    facts = {node.name: _without_own_ports(context, node) for node in context.nodes if node.facts.interfaces}
     if not facts:
         return
     # The doctor also has the addresses of the file resolved; what they mean is no matter of names.
@@ -77,11 +78,7 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
         *network_findings(named, ring_addresses(conf), is_complete=is_complete, ip_version=ip_version),
     ):
         node = context.node(finding.node) if finding.node else None
-        if (
-            finding.severity.rank > Severity.WARNING.rank
-            or finding.code in _LEFT_OUT
-            or (finding.code == _PORT and node is not None and _is_own(context, finding, node))
-        ):
+        if finding.severity.rank > Severity.WARNING.rank or finding.code in _LEFT_OUT:
             continue
         if finding.code in _INTERFACES:
             # Only those of the ring matter, and these as much as an address that is gone.
@@ -152,11 +149,16 @@ def unread(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     yield from beyond_limits(node.name, dict.fromkeys((*node.view.left_out, *node.left_out)))
 
 
-def _is_own(context: DiagnosisContext, finding: Finding, node: NodeEvidence) -> bool:
-    """Whether what holds the port is the daemon, which has just started: it is its service's, or a link is up there."""
-    if node.unit.main_pid and finding.what.startswith(f"process {node.unit.main_pid} "):
-        return True
-    return any(link.connected and f" UDP {link_port(context, link.link)} " in finding.what for link in node.view.links)
+def _without_own_ports(context: DiagnosisContext, node: NodeEvidence) -> NodeFacts:
+    """Return the node's facts without the sockets of a daemon that started after the search for its process.
+
+    A socket is the daemon's if the service's main process holds it, or if a link is connected on its port.
+    """
+    connected = {link_port(context, link.link) for link in node.view.links if link.connected}
+    foreign = tuple(
+        use for use in node.facts.ports if use.lookalike_pid != node.unit.main_pid and use.port not in connected
+    )
+    return replace(node.facts, ports=foreign)
 
 
 def _weighed(finding: Finding, *, harms: bool) -> Finding:

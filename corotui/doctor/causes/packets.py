@@ -310,8 +310,8 @@ def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "link-flaps",
-            f"L{outage.name[1:]} goes down and comes up again and again: {max(told.values())[0]} times in the last "
-            "minute.",
+            f"Link {outage.link} {outage.ends} goes down and comes up again and again: {max(told.values())[0]} times "
+            "in the last minute.",
             node=outage.node,
             place=outage.name,
             why="A cable, a port of the switch or an interface fails, or what configures it.",
