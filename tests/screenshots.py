@@ -23,8 +23,9 @@ from textual.pilot import Pilot
 
 from corotui import practice
 from corotui.console.clusters import ClusterListScreen
-from corotui.console.dialogs import ConsolePrompter
+from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.editor import Editor
+from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
@@ -191,7 +192,7 @@ async def main() -> int:
         workflow = Workflow(Directory.open(cluster.directory), prompter=prompter)
         workflow.load()
         app = ConsoleApp(StyleContext())
-        session = app.session = Session(app, workflow, prompter)
+        session = app.session = Session(app, workflow, prompter, MainScreen)
         async with app.run_test(size=SIZE) as pilot:
             await pilot.pause(0.5)
             for old in folder.glob("*.svg"):

@@ -7,7 +7,7 @@ import signal
 
 from corotui.cluster.events import CommandOutput, Event, Note, ProgressState, StepChanged
 from corotui.console.background import BackgroundTasks
-from corotui.console.dialogs import ConsolePrompter
+from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
@@ -39,7 +39,7 @@ def run(
         from corotui.console.tour import TourScreen  # with all that breaks a practice cluster
 
         screen_type = TourScreen
-    app.session = Session(app, workflow, prompter, readonly=readonly, slow=slow, screen_type=screen_type)
+    app.session = Session(app, workflow, prompter, screen_type, readonly=readonly, slow=slow)
     return asyncio.run(show_to_the_end(app, mouse=mouse))
 
 

@@ -18,13 +18,18 @@ from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.app import load_workflow, show_to_the_end
 from corotui.console.background import BackgroundTasks
-from corotui.console.command_line import Entry
-from corotui.console.dialogs import ConsolePrompter, Form, HelpDialog, NodeForm, PaletteDialog, help_topic
+from corotui.console.dialogs.forms import Form, NodeForm
+from corotui.console.dialogs.help import HelpDialog, help_topic
+from corotui.console.dialogs.palette import PaletteDialog
+from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
+from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections, spread
+from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
+from corotui.console.terminal.pages import OpenCluster
 from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
@@ -243,17 +248,17 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         remember_cluster(directory)
         self.background.cancel_watch(_SURVEY)
         self._prompter.detach()  # a password could be taken for one of this cluster
-        app.session = Session(app, workflow, prompter, readonly=self._readonly, slow=self._slow)
+        app.session = Session(app, workflow, prompter, MainScreen, readonly=self._readonly, slow=self._slow)
         await app.push_screen(app.session.screen)
 
-    def take_back(self, session: Session) -> None:
+    def take_back(self, session: OpenCluster) -> None:
         """Shows the list again, in place of a cluster."""
         session.detach()
         self.console_app.session = None
         for _ in self.app.screen_stack[1:]:
             self.app.pop_screen()
         self.background.start(session.close)
-        self._select(Path(session.state.directory))
+        self._select(Path(session.workflow.state.directory))
         self._ask_nodes()
 
     def detach(self) -> None:
@@ -375,8 +380,9 @@ def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool
     selected = here
     while True:
         app = ConsoleApp(terminal_style(ascii=ascii))
-        clusters = app.home = ClusterListScreen(app, here, selected, readonly=readonly, slow=slow)
+        clusters = ClusterListScreen(app, here, selected, readonly=readonly, slow=slow)
+        app.home = clusters
         code = asyncio.run(show_to_the_end(app, mouse=mouse))
         if app.session is None or code:
             return code, clusters.practice
-        selected = Path(app.session.state.directory)
+        selected = Path(app.session.workflow.state.directory)

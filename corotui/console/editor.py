@@ -124,7 +124,8 @@ class Editor(ConsolePart, TextArea):
 
     def render_line(self, y: int) -> Strip:
         """Adds the sign of the gravest diagnostic between the line number and the text."""
-        strip, column = super().render_line(y), self.gutter_width - 2
+        strip = super().render_line(y)
+        column = self.gutter_width - 2
         found = self._diagnostics_of(y + self.scroll_offset.y)
         if not found or column < 1:
             return strip
@@ -196,7 +197,8 @@ class EditedConf:
     def load(self, data: bytes) -> None:
         """Replaces the text in the editor by a file."""
         text = to_text(data)
-        self.original, self.round_trips = data, text is not None
+        self.original = data
+        self.round_trips = text is not None
         self._editor.load_text(text if text is not None else data.decode("latin-1"))
 
     def restore_draft(self) -> bool:
@@ -221,7 +223,8 @@ class EditedConf:
         """Brings the diagnostics up to date with the text and with what is known of the nodes."""
         if self.document.data == self.data and state.nodes is self._nodes:
             return
-        self.document, self._nodes = parse(self.data), state.nodes
+        self.document = parse(self.data)
+        self._nodes = state.nodes
         self.release = self._editor.target_release = release_for(state.facts, state.cluster.install)
         environment = conf_environment(state.facts.values())
         found = check(self.document, release=self.release, environment=environment)

@@ -93,7 +93,8 @@ def choose_hints(
     def fits(hints: Sequence[tuple[str, StyledLine]]) -> bool:
         return len(hints) <= MAX_HINTS and sum(text.width + 3 for _, text in hints) <= width + 2
 
-    chosen, last = list(map(hint, keys[:1])), list(map(hint, always))
+    chosen = list(map(hint, keys[:1]))
+    last = list(map(hint, always))
     for key in keys[1:]:
         if fits([*chosen, hint(key), *last]) and key.label != keys[0].label:
             chosen.append(hint(key))

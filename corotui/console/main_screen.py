@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from textual import events
 from textual.app import ComposeResult
@@ -20,18 +20,17 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count, format_list, format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import all_entries, commands, run_command
-from corotui.console.dialogs import HelpDialog, PaletteDialog, Sheet, help_topic
+from corotui.console.dialogs.base import Sheet
+from corotui.console.dialogs.help import HelpDialog, help_topic
+from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import STALE_AFTER, RenderContext, Row, StyledLine, mark, spread
+from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.ring.model import Ring
 from corotui.workflow.state import Step, StepState, WorkflowState
-
-if TYPE_CHECKING:
-    from corotui.console.session import Session
-
 
 DOCTOR = "doctor"
 """The pane that belongs to no step."""
@@ -62,7 +61,8 @@ def _render_ring(state: WorkflowState, context: RenderContext) -> StyledLine:
     answered = max((node.taken_at for node in ring.nodes), default=0.0)
     if not answered:
         return StyledLine(mark("old"), "no node has answered yet")
-    quorum, age = _render_quorum(ring), context.now - answered
+    quorum = _render_quorum(ring)
+    age = context.now - answered
     if age < STALE_AFTER:
         return quorum
     return StyledLine(mark("old"), quorum.styled("context"), (f", {format_age(age)} ago", "needs"))
@@ -147,10 +147,10 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("u", "undo", console.undo, "undo the last change you made to the cluster directory"),
             KeyBinding("1", "step", partial(console.go_to_step, Step.NODES), f"to {len(Step)}: go to that step"),
             KeyBinding("l", "log", self.cycle_log_size, "make the log larger, or small again"),
-            KeyBinding("ctrl+l", "redraw", console.app.redraw, "repaint the screen if the terminal shows garbage"),
+            KeyBinding("ctrl+l", "redraw", self._redraw, "repaint the screen if the terminal shows garbage"),
             KeyBinding("q", "quit", console.request_quit, "quit; asks first if work is running"),
         )
-        self.global_keys = with_own_keys(built_in, console.app.style_context.keymap, EVERYWHERE)
+        self.global_keys = with_own_keys(built_in, console.style_context.keymap, EVERYWHERE)
         """The keys that work in every pane, in the order of the help."""
         self._always_shown = [key for key in self.global_keys if key.label in ("help", "commands")]
         self._log_keys = (
@@ -204,7 +204,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
     async def show_current_pane(self) -> None:
         """Shows the pane of the current step, or the doctor."""
-        pane, previous = self._find_pane(self._wanted), self.pane
+        pane = self._find_pane(self._wanted)
+        previous = self.pane
         if pane is not previous:
             self.pane = pane
             with self.app.batch_update():  # else a frame could show neither pane
@@ -222,12 +223,33 @@ class MainScreen(ConsolePart, Screen[None]):
         self._doctor_open = is_shown
         self.app.call_later(self.show_current_pane)
 
+    def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
+        """Show the pane of a step, then call `act` with that pane."""
+
+        def run() -> None:
+            if self.pane.step is step:
+                act(self.pane)
+
+        self.console.go_to_step(step)
+        self.app.call_after_refresh(run)
+
+    def show_message(self, text: str) -> None:
+        """Show a message until the next key press. An empty text clears the message."""
+        self.message_bar.message = text
+
+    def use_theme(self, name: str) -> None:
+        """Switch to another theme."""
+        self.console_app.use_theme(name)
+
+    def _redraw(self) -> None:
+        self.console_app.redraw()
+
     def show_help(self) -> None:
         """Opens the help of the current pane."""
         topic = help_topic(self.pane.heading or self.pane.step.title())
         own = self._pane_keys()
         others = [key for key in self.global_keys if all(key.key != each.key for each in own)]
-        self.console.app.open_dialog(HelpDialog(topic, own, others))
+        self.console.open_dialog(HelpDialog(topic, own, others))
 
     def on_resize(self) -> None:
         self._apply_breakpoints()
@@ -258,7 +280,9 @@ class MainScreen(ConsolePart, Screen[None]):
         """Updates everything that depends on state, log or time."""
         if not self.is_attached or self.pane is not self._panes.get(self._wanted):
             return  # another pane comes at once
-        console, state, style_context = self.console, self.console.state, self.style_context
+        console = self.console
+        state = self.console.state
+        style_context = self.style_context
         self._header.show(
             render_header(state, style_context.render_context(self.app.size.width), readonly=console.readonly)
         )
@@ -283,7 +307,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _available_keys(self) -> Sequence[KeyBinding]:
         """Returns the keys for the last line that do something now, Enter first."""
-        console, pane = self.console, self.pane
+        console = self.console
+        pane = self.pane
         if self.log_pane.has_focus:
             return self._log_keys
         keys = self._pane_keys()
@@ -309,7 +334,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _press(self, pane_key: str, global_key: str) -> bool:
         """Runs a built-in key: what the pane does with it, else what it does everywhere. Returns False for nothing."""
-        pane, in_log = self.pane, self.log_pane.has_focus
+        pane = self.pane
+        in_log = self.log_pane.has_focus
         if pane.is_typing:
             return pane.press(pane_key)
         if in_log and pane_key == "enter":
@@ -333,7 +359,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
         In a pane without its own, it stops running work, or goes to the previous step.
         """
-        console, focused = self.console, self._focused_list
+        console = self.console
+        focused = self._focused_list
         if focused.filter_text:
             focused.set_filter("")
         elif focused is self.log_pane:
@@ -355,12 +382,12 @@ class MainScreen(ConsolePart, Screen[None]):
     def _open_command_input(self, prefix: str) -> None:
         """Opens the input line for `:` or `/` instead of the line of keys."""
         self._key_hints.display = False
-        self._command_input.open(prefix, self._focused_list, commands(self.console) if prefix == ":" else ())
+        self._command_input.open(prefix, self._focused_list, commands(self) if prefix == ":" else ())
 
     def _command_closed(self, command: str) -> None:
         self._key_hints.display = True
         if command:
-            run_command(self.console, command)
+            run_command(self, command)
         self.render_all()
 
     def _next_match(self, direction: int) -> None:
@@ -371,13 +398,13 @@ class MainScreen(ConsolePart, Screen[None]):
             self.console.say("/ comes first: it shows the items with a text, and n goes from one to the next.")
 
     def _search(self) -> None:
-        self.console.app.open_dialog(PaletteDialog(all_entries(self.console)))
+        self.console.open_dialog(PaletteDialog(all_entries(self)))
 
     def _show_log_entry(self) -> None:
         """Enter in the log: opens the whole text of the selected entry."""
         if isinstance(entry := self.log_pane.selected, LogEntry):
             nodes = format_node_names(entry.nodes, len(self.console.state.cluster.nodes))
-            self.console.app.open_dialog(Sheet(f"On {nodes or 'this machine'}", partial(render_entry_text, entry)))
+            self.console.open_dialog(Sheet(f"On {nodes or 'this machine'}", partial(render_entry_text, entry)))
 
     def _copy(self) -> None:
         """`y`: copies the selected item of the pane, or the selected command of the log."""

@@ -5,16 +5,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
+
+from textual.screen import Screen
 
 from corotui.cluster.events import Event
 from corotui.console.activity_log import ActivityLog, EntryKind, LogEntry
 from corotui.console.background import BackgroundTasks
-from corotui.console.dialogs import ConsolePrompter, ask_how_to_quit, ask_to_confirm
+from corotui.console.dialogs.confirm import ask_how_to_quit, ask_to_confirm
+from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import do_nothing
-from corotui.console.main_screen import MainScreen
-from corotui.console.panes.base import StepPane
 from corotui.console.render.ring import Latencies, add_latencies
+from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.errors import CorotuiError
 from corotui.ring.model import LoggedLine
@@ -22,13 +24,33 @@ from corotui.rollout.model import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 
-if TYPE_CHECKING:
-    from corotui.console.terminal.app import ConsoleApp
-
 READONLY_REASON = "This console is read-only. :allow changes lifts that."
 _FRAME_INTERVAL = 0.08  # seconds between two frames while things change fast
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
 _LOOK_FOR_OTHERS = 1.0  # seconds between two looks whether another process works on the cluster
+
+
+class SessionView(Protocol):
+    """What a session needs from the screen that shows it."""
+
+    @property
+    def screen(self) -> Screen[Any]:  # Any: as in Textual
+        """The Textual screen to display."""
+
+    def render_all(self) -> None:
+        """Update everything that depends on the state, the log or the time."""
+
+    def update_key_hints(self) -> None:
+        """Update the line of keys."""
+
+    def show_message(self, text: str) -> None:
+        """Show a message until the next key press. An empty text clears the message."""
+
+    def show_doctor(self, is_shown: bool = True) -> None:
+        """Show the doctor instead of the current step, or the step again."""
+
+    async def show_current_pane(self) -> None:
+        """Show the pane of the current step."""
 
 
 class Session:
@@ -39,13 +61,15 @@ class Session:
         app: ConsoleApp,
         workflow: Workflow,
         prompter: ConsolePrompter,
+        make_view: Callable[[Session], SessionView],
         *,
         readonly: bool = False,
         slow: bool = False,
-        screen_type: type[MainScreen] = MainScreen,
     ) -> None:
-        """`prompter` is the workflow's, and asks on the screen."""
-        self.app = app
+        """`prompter` is the workflow's, and asks on the screen. `make_view` creates the screen of this session."""
+        self._app = app
+        self.style_context = app.style_context
+        """The colors, characters and keys of this terminal."""
         self.workflow = workflow
         """The engine that does the work."""
         self._prompter = prompter
@@ -69,8 +93,12 @@ class Session:
         self._changes: list[tuple[str, Callable[[], object]]] = []  # what `u` can undo, the newest last
         self.clipboard = Clipboard(app.write_to_terminal, state_dir)
         self._unsubscribe: Callable[[], None] | None = None
-        self.screen: MainScreen = screen_type(self)
-        """Shows the cluster."""
+        self._view = make_view(self)
+
+    @property
+    def screen(self) -> Screen[Any]:  # Any: as in Textual
+        """The screen that shows the cluster."""
+        return self._view.screen
 
     @property
     def state(self) -> WorkflowState:
@@ -93,8 +121,8 @@ class Session:
     def start(self) -> None:
         """Follows the workflow, and asks the nodes once the first frame is there."""
         self._unsubscribe = self.workflow.subscribe(self._state_changed, self._event_received)
-        self._prompter.attach(self.app.open_dialog)
-        self.app.call_after_refresh(self._go_on)
+        self._prompter.attach(self.open_dialog)
+        self._app.call_after_refresh(self._go_on)
 
     def _go_on(self) -> None:
         if self._unsubscribe is not None:
@@ -133,29 +161,30 @@ class Session:
     def request_quit(self) -> None:
         """Leaves the cluster. Asks first if work is running."""
         if self.at_work:
-            self.app.open_dialog(ask_how_to_quit(self.state.busy or "work on the nodes"), self._quit)
+            self.open_dialog(ask_how_to_quit(self.state.busy or "work on the nodes"), self._quit)
         else:
-            self.app.leave_cluster()
+            self._app.leave_cluster()
 
     def _quit(self, choice: str | None) -> None:
         if choice == "s":
             self.workflow.stop()
         if choice in ("s", "r"):
-            self.app.leave_cluster()
+            self._app.leave_cluster()
 
     # Updating the screen
 
     def _state_changed(self, state: WorkflowState) -> None:
-        last, self._last_state = self._last_state, state
+        last = self._last_state
+        self._last_state = state
         if state.ring is not None and state.ring is not last.ring:
             add_latencies(self.latencies, state.ring)
         outcome = state.outcome if state.outcome is not last.outcome else None
         if outcome is not None and outcome.status is RolloutStatus.DONE:
             self._changes.clear()  # what nodes have already, only another rollout can undo
         if last.busy and not state.busy:
-            self.screen.message_bar.message = ""  # which may say that this work is running
+            self._view.show_message("")  # which may say that this work is running
         if state.step is not last.step:
-            self.app.call_later(self.screen.show_current_pane)
+            self._app.call_later(self._view.show_current_pane)
         self.request_frame()
 
     def _event_received(self, event: Event) -> None:
@@ -168,26 +197,38 @@ class Session:
             self._frame_requested = True
             loop = asyncio.get_running_loop()
             due = max(loop.time(), self._last_frame + self._frame_interval)
-            loop.call_at(due, self.app.call_later, self._render_frame)
+            loop.call_at(due, self._app.call_later, self._render_frame)
 
     def _render_frame(self) -> None:
         self._frame_requested = False
-        self.screen.render_all()
+        self._view.render_all()
         self._last_frame = asyncio.get_running_loop().time()
 
-    # Saying and asking
+    def render_now(self) -> None:
+        """Update the screen immediately, in response to a key."""
+        self._view.render_all()
+
+    def update_key_hints(self) -> None:
+        """Update only the line of keys."""
+        self._view.update_key_hints()
+
+    # Messages and prompts
+
+    def open_dialog(self, dialog: Screen[Any], answered: Callable[[Any], object] | None = None) -> None:
+        """Open a dialog. `answered` is called with its result."""
+        self._app.open_dialog(dialog, answered)
 
     def set_readonly(self, readonly: bool) -> None:
         """Lets the console change things from now on, or nothing any more."""
         self.readonly = readonly
-        self.screen.render_all()
+        self._view.render_all()
 
     def say(self, text: str, kind: EntryKind = "note") -> None:
         """Shows a sentence until the next key, and adds it to the log."""
         if text:
             if text != self.refusal(changes=False):  # the log would say "is running" after the work has ended
-                self.activity_log.append(LogEntry(kind, self.app.style_context.now(), text))
-            self.screen.message_bar.message = text
+                self.activity_log.append(LogEntry(kind, self.style_context.now(), text))
+            self._view.show_message(text)
             self.request_frame()
 
     def confirm(
@@ -207,7 +248,7 @@ class Session:
         more = {"m": "move resources first"} if on_move else {}
         dialog = ask_to_confirm(title, text, commands, len(self.state.nodes), **more)
         dialog.is_unexpected = self.background.is_caller
-        self.app.open_dialog(dialog, lambda key: self.attempt(actions.get(key, do_nothing)))
+        self.open_dialog(dialog, lambda key: self.attempt(actions.get(key, do_nothing)))
 
     def save_log(self) -> None:
         """Writes the log to a file."""
@@ -246,7 +287,7 @@ class Session:
         if self.state.runs_corosync:
             self.watch_ring()  # whatever step is shown: the first line says how the ring is
         if self.state.step is Step.ROLLOUT:
-            self.app.call_later(self.plan_if_needed)
+            self._app.call_later(self.plan_if_needed)
 
     def plan_if_needed(self) -> None:
         """Plans the rollout if there is no plan and no other work is running."""
@@ -283,7 +324,7 @@ class Session:
     def go_to_step(self, step: Step) -> None:
         """Shows the pane of a step."""
         self.workflow.go_to(step)
-        self.screen.show_doctor(False)
+        self._view.show_doctor(False)
 
     def move_step(self, offset: int) -> None:
         """Moves to the step `offset` places later, or earlier if negative."""
@@ -294,12 +335,6 @@ class Session:
         else:
             self.say("This is the first step." if target < 0 else "This is the last step.")
 
-    def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
-        """Shows the pane of a step and does something with it."""
-
-        def run() -> None:
-            if self.screen.pane.step is step:
-                act(self.screen.pane)
-
-        self.go_to_step(step)
-        self.app.call_after_refresh(run)
+    def show_doctor(self, is_shown: bool = True) -> None:
+        """Show the doctor instead of the current step, or the step again."""
+        self._view.show_doctor(is_shown)

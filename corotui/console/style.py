@@ -46,13 +46,16 @@ _COLOURS: Mapping[StyleName, tuple[str, str]] = {
     "context": ("#949494", "#626262"),
     "rule": ("#444444", "#c7c7c7"),
 }
-_BACKGROUND, _PANEL, _CURSOR = ("#1c1c1c", "#ffffff"), ("#262626", "#f0f0f0"), ("#3a3a3a", "#d7d7ff")
+_BACKGROUND = ("#1c1c1c", "#ffffff")
+_PANEL = ("#262626", "#f0f0f0")
+_CURSOR = ("#3a3a3a", "#d7d7ff")
 
 
 def _make_palette(name: str, column: int) -> Palette:
     """Returns the theme in that column of the colours."""
     colours = {style: both[column] for style, both in _COLOURS.items()}
-    background, panel = _BACKGROUND[column], _PANEL[column]
+    background = _BACKGROUND[column]
+    panel = _PANEL[column]
     styles = {style: Style(color=colour, bgcolor=background) for style, colour in colours.items()}
     bold = Style(bold=True)
     theme = Theme(
@@ -72,7 +75,8 @@ def _make_palette(name: str, column: int) -> Palette:
     )
 
 
-DARK, LIGHT = _make_palette("dark", 0), _make_palette("light", 1)
+DARK = _make_palette("dark", 0)
+LIGHT = _make_palette("light", 1)
 
 _ANSI = BUILTIN_THEMES["ansi-dark"]
 TERMINAL = Palette(

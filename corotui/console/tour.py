@@ -9,7 +9,7 @@ from enum import Enum, auto
 from functools import partial
 
 from corotui.cluster.finding import Severity
-from corotui.console.dialogs import help_topic
+from corotui.console.dialogs.help import help_topic
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
 from corotui.console.session import READONLY_REASON, Session
@@ -82,7 +82,8 @@ def _is_healthy(state: WorkflowState) -> bool:
 
 def _texts(tour: Tour, state: WorkflowState) -> tuple[str, str, str, str]:
     """Returns what is done now, in a few words and as a sentence; why; and how a shell does it."""
-    flag, doctor = name_flag(state.cluster.name), help_topic("Doctor")
+    flag = name_flag(state.cluster.name)
+    doctor = help_topic("Doctor")
     ring, configuration, rollout = (help_topic(step.title()) for step in (Step.RING, Step.CONFIGURATION, Step.ROLLOUT))
     match tour.stage:
         case Stage.SET_UP:
@@ -132,7 +133,8 @@ def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> li
 
 def _whole_parts(label: str, text: str, context: RenderContext, *, most: int) -> list[StyledLine]:
     """Returns a text on at most `most` lines: whole sentences, or commands, at its end are left out."""
-    parts, first = re.split(r"(?<=[.;]) ", text), faint(f"{label:<{_LABEL}}")
+    parts = re.split(r"(?<=[.;]) ", text)
+    first = faint(f"{label:<{_LABEL}}")
     while True:
         lines = first.wrap(" ".join(parts).rstrip(";"), context.width)
         if len(lines) <= most or len(parts) == 1:
@@ -166,7 +168,8 @@ class TourScreen(MainScreen):
 
     def _go_on(self) -> None:
         """What Space does."""
-        tour, console = self.tour, self.console
+        tour = self.tour
+        console = self.console
         if tour is None:
             return
         if tour.stage is Stage.END:

@@ -69,7 +69,8 @@ class ClickableLine(ConsolePart, Widget):
             self.refresh()
 
     def render_line(self, y: int) -> Strip:
-        style, width = self.style_context, self.size.width
+        style = self.style_context
+        width = self.size.width
         strips = [style.to_strip(EMPTY_LINE, 1)]
         for action, text in self._parts:
             strip = style.to_strip(text, text.width)
@@ -114,7 +115,8 @@ class MessageBar(ConsolePart, Widget):
         return len(self._lines(width)) if self.text else 0
 
     def render_line(self, y: int) -> Strip:
-        lines, width = self._lines(self.size.width), self.size.width
+        lines = self._lines(self.size.width)
+        width = self.size.width
         line = lines[y] if y < len(lines) else EMPTY_LINE  # a new text may be shorter than the layout
         return self.style_context.to_strip(line, width)
 
@@ -186,9 +188,11 @@ class RowItem(NamedTuple):
 
 def group_rows(rows: Sequence[Row]) -> list[RowItem]:
     """Returns the items among rows, in order."""
-    items, end = [], 0
+    items = []
+    end = 0
     for about, group in groupby(rows, attrgetter("about")):
-        start, end = end, end + len(list(group))
+        start = end
+        end = end + len(list(group))
         if about is not None:
             items.append(RowItem(about, start, end))
     return items
@@ -263,7 +267,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 
     def set_rows(self, rows: Sequence[Row]) -> None:
         """Replaces the rows. The cursor stays on its item, or at its position if the item is gone."""
-        before, was_in_view = (self.rows, self.selected), bool(self._items) and self._cursor_in_view
+        before = (self.rows, self.selected)
+        was_in_view = bool(self._items) and self._cursor_in_view
         follows = self.follows and (self._cursor_index >= len(self._items) - 1 or not self.has_focus)
         self._all_rows = rows
         self.rows = filter_rows(rows, self.filter_text)
@@ -285,7 +290,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     @property
     def _cursor_in_view(self) -> bool:
         """Whether any row of the item under the cursor is seen, if there is one and the list has a height."""
-        top, height = self.scroll_offset.y, self.size.height
+        top = self.scroll_offset.y
+        height = self.size.height
         if not (self._items and height):
             return True
         item = self._items[self._cursor_index]
@@ -319,7 +325,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             self.show_from(self.scroll_offset.y + offset)
             return
         item = self._items[self._cursor_index]
-        top, height = self.scroll_offset.y, self.size.height
+        top = self.scroll_offset.y
+        height = self.size.height
         if offset > 0 and item.end > top + height:
             self.show_from(min(top + height - 1, item.end - height))
         elif offset < 0 and item.start < top:
@@ -336,7 +343,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 
     def action_page(self, pages: int) -> None:
         """Scrolls by a page and takes the cursor along, which stays on an item until its end is in view."""
-        height, top = max(1, self.size.height - 1), self.scroll_offset.y
+        height = max(1, self.size.height - 1)
+        top = self.scroll_offset.y
         edge = top + self.size.height if pages > 0 else top
         self.show_from(top + pages * height)
         if not self._items:
@@ -374,7 +382,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     def _show_cursor(self) -> None:
         """Scrolls until the item under the cursor is seen."""
         item = self._items[self._cursor_index]
-        top, height = self.scroll_offset.y, self.size.height
+        top = self.scroll_offset.y
+        height = self.size.height
         if item.start < top:
             # The rows above the first item are its heading: show them, too.
             self.show_from(0 if self._cursor_index == 0 else item.start)
@@ -398,9 +407,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         if row.about is None or not self.can_focus or row.about != self.selected:
             return unmarked
         bar: Piece = ("▌", "accent") if self.has_focus else BLANK
-        background = (
-            style.palette.cursor if self.has_focus else None if self.follows else style.palette.cursor_elsewhere
-        )
+        unfocused = None if self.follows else style.palette.cursor_elsewhere
+        background = style.palette.cursor if self.has_focus else unfocused
         marked = style.to_strip(row.line, width, first=bar, background=background)
         if row.item_width is None:
             return marked
@@ -448,7 +456,8 @@ class CommandInput(ConsolePart, Horizontal):
 
         `commands` are suggested while one is typed.
         """
-        self._target, self._is_filter = target, prefix == "/"
+        self._target = target
+        self._is_filter = prefix == "/"
         self.query_one(StatusLine).show(StyledLine(" ", (prefix, "key")))
         field = self.query_one(Input)
         field.suggester = SuggestFromList(commands)

@@ -21,7 +21,7 @@ from corotui.cli.parser import Parser, subcommands
 from corotui.cli.verbs import VERBS, console_parser
 from corotui.cluster.model import Node
 from corotui.conf.host import HOST_KEYS
-from corotui.console.dialogs import help_topic
+from corotui.console.dialogs.help import help_topic
 from corotui.directory import Directory
 from corotui.messages.glossary import load_glossary
 from corotui.practice.faults import FAULTS

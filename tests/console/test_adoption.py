@@ -9,7 +9,7 @@ import pytest
 
 from corotui.cluster.events import EventSink
 from corotui.cluster.model import Node
-from corotui.console.dialogs import Sheet
+from corotui.console.dialogs.base import Sheet
 from corotui.console.widgets import MessageBar
 from corotui.directory import Directory
 from corotui.errors import WorkError

@@ -14,7 +14,7 @@ from corotui.workflow.state import STEP_NAMES, Step
 from tests.support import console_states
 from tests.support.open_console import console
 
-ENTRIES = all_entries(Mock(state=console_states.lacking()))
+ENTRIES = all_entries(Mock(console=Mock(state=console_states.lacking())))
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ async def test_the_help_names_commands_that_there_are() -> None:
     async with console(console_states.fresh()) as it:
         text = next(key.help for key in it.session.screen.global_keys if key.key == "colon")
     names = text.removeprefix("type a command: a step's name, ").removesuffix(" …").split(", ")
-    assert set(names) <= set(commands(it.session))
+    assert set(names) <= set(commands(it.session.screen))
 
 
 async def test_tab_completes_a_command_and_escape_leaves_it() -> None:

@@ -9,8 +9,8 @@ from copy import copy
 import pytest
 from textual import events
 
-from corotui.console import dialogs
-from corotui.console.dialogs import ConsolePrompter
+from corotui.console.dialogs import base as dialogs
+from corotui.console.dialogs.prompter import ConsolePrompter
 from tests.support import console_states, states
 from tests.support.console_scenes import FINGERPRINT
 from tests.support.open_console import console

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from corotui.console.dialogs import ask_to_confirm
+from corotui.console.dialogs.confirm import ask_to_confirm
 from corotui.console.widgets import RowList
 from corotui.workflow.state import Step
 from tests.support import console_states

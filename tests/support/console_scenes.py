@@ -8,7 +8,7 @@ from typing import Any
 
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, Event, Note, ProgressState
 from corotui.cluster.finding import Severity
-from corotui.console.dialogs import ConsolePrompter
+from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.errors import WorkError
 from corotui.ring.model import Ring, RingEvent
 from corotui.rollout.model import Consent, Refusal

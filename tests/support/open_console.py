@@ -13,10 +13,10 @@ from typing import Any, TypeVar
 from textual import events
 from textual.pilot import Pilot
 
-from corotui.console import dialogs
 from corotui.console.background import import_the_rest
 from corotui.console.clusters import ClusterListScreen
-from corotui.console.dialogs import ConsolePrompter
+from corotui.console.dialogs import base as dialogs
+from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.main_screen import MainScreen
 from corotui.console.panes.base import StepPane
 from corotui.console.session import Session
@@ -179,7 +179,7 @@ def make_app(
     """The console on a fake workflow with this state, which asks by the prompter. Its clock stands still at NOW."""
     workflow, prompter = FakeWorkflow(state), ConsolePrompter()
     app = app_type(StyleContext(PALETTES[theme], lambda: NOW, ascii=ascii_only))
-    app.session = Session(app, workflow, prompter, readonly=readonly, screen_type=screen_type)
+    app.session = Session(app, workflow, prompter, screen_type, readonly=readonly)
     return app, workflow, prompter
 
 

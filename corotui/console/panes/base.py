@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from textual.app import ComposeResult
 from textual.containers import Horizontal, Vertical
@@ -16,15 +16,13 @@ from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.render.findings import find_selected, remedy_title
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
 from corotui.console.render.progress import format_wait
+from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.errors import UsageError
 from corotui.rollout.model import Consent, Plan
 from corotui.workflow.next_action import Action, ActionKind, main_action, needed_consents, remedy_commands, run_action
 from corotui.workflow.state import Step, WorkflowState
-
-if TYPE_CHECKING:
-    from corotui.console.session import Session
 
 _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number of the step
 
@@ -112,7 +110,8 @@ class StepPane(ConsolePart, Vertical):
     def told_at(self, judgement: object) -> float:
         """Returns when a judgement of the nodes was shown first, in Unix seconds; 0 for None."""
         if judgement is not self._judgement:
-            self._judgement, self._told_at = judgement, self.style_context.now()
+            self._judgement = judgement
+            self._told_at = self.style_context.now()
         return 0.0 if judgement is None else self._told_at
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
@@ -138,7 +137,8 @@ class StepPane(ConsolePart, Vertical):
     def update_content(self) -> None:
         """Renders title and rows for the current state and size."""
         if self.display and self.size:  # else its first layout is still to come
-            width, is_split = self.size.width, self.is_split
+            width = self.size.width
+            is_split = self.is_split
             context = self.style_context.render_context(width - 2)  # without cursor and scrollbar
             self.title_line.show(StyledLine(" ", self._render_title(self.state, context)))
             self._details.display = is_split
@@ -166,7 +166,8 @@ class StepPane(ConsolePart, Vertical):
 
     def text_to_copy(self) -> tuple[str, str]:
         """Returns the text that `y` copies, and what it is in a few words."""
-        rows, selected = self.row_list.rows, self.selected
+        rows = self.row_list.rows
+        selected = self.selected
         if selected is None:
             return plain_text(rows), "the page"
         return plain_text(row for row in rows if row.about == selected), "the item"
@@ -190,7 +191,7 @@ class StepPane(ConsolePart, Vertical):
             self.console.say(key.disabled_reason)
         else:
             self.console.attempt(key.action)
-            self.console.screen.render_all()
+            self.console.render_now()
         return True
 
     def action(self) -> Action:
@@ -211,7 +212,8 @@ class StepPane(ConsolePart, Vertical):
         if action.confirmation:
             plan = self.state.plan if action.kind is ActionKind.APPLY else None
             move = partial(self.start, self._move_resources) if plan and can_move(plan) else None
-            text, commands = action.confirmation, action.commands
+            text = action.confirmation
+            commands = action.commands
             self.console.confirm(action.label, run, text=text, commands=commands, on_move=move)
         else:
             run()
@@ -245,7 +247,9 @@ class StepPane(ConsolePart, Vertical):
 
     def fix_key(self, findings: Sequence[Finding]) -> KeyBinding:
         """Returns the binding of `f`, which fixes the finding under the cursor."""
-        finding, reason, label = find_selected(findings, self.selected), self.console.refusal(), "fix"
+        finding = find_selected(findings, self.selected)
+        reason = self.console.refusal()
+        label = "fix"
         if finding is None:
             reason = reason or "Move the cursor to a finding first."
         elif not finding.chosen_remedies:
@@ -260,7 +264,8 @@ class StepPane(ConsolePart, Vertical):
         remedies = finding.chosen_remedies
         titles = {remedy_title(remedy) for remedy in remedies}
         text = "\n".join(filter(None, (finding.what, *dict.fromkeys(remedy.consequence for remedy in remedies))))
-        run, commands = partial(self.start, self.run_fix, finding), remedy_commands([finding])
+        run = partial(self.start, self.run_fix, finding)
+        commands = remedy_commands([finding])
         self.console.confirm(titles.pop() if len(titles) == 1 else "Fix it", run, text=text, commands=commands)
 
     async def run_fix(self, finding: Finding) -> bool:

@@ -19,7 +19,7 @@ from corotui.conf.options import APPLY_METHODS, Option
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
 from corotui.console.command_line import describe_option
-from corotui.console.dialogs import Sheet
+from corotui.console.dialogs.base import Sheet
 from corotui.console.editor import EditedConf, Editor, option_at
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
@@ -87,10 +87,12 @@ def render_differences(
     nodes_by_conf: Mapping[str, Sequence[str]], data: bytes, release: Version, context: RenderContext
 ) -> list[Row]:
     """Returns what replacing each of the nodes' files by this text changes: its meaning first, then the lines."""
-    new, parts = parse(data), []
+    new = parse(data)
+    parts = []
     for text, names in nodes_by_conf.items():
         old = text.encode("latin-1")
-        rows, lines = context.text(", ".join(names), style="strong"), lines_of(diff(old, data))[2:]
+        rows = context.text(", ".join(names), style="strong")
+        lines = lines_of(diff(old, data))[2:]
         if not lines:
             parts.append(rows + context.note("has the same text.", first="  "))
             continue
@@ -160,7 +162,8 @@ class ConfigurationPane(StepPane):
         if not self.display:
             return
         self._take_file()
-        effects, (width, height) = self._effects, self.size
+        effects = self._effects
+        (width, height) = self.size
         effects.display = width >= 52
         effects.styles.width = 36 if width >= 90 else 26
         about_line = 2 if width >= WIDE else 4  # lines that explain the option under the cursor
@@ -182,7 +185,7 @@ class ConfigurationPane(StepPane):
     def on_text_area_changed(self) -> None:
         self.conf.keep_draft()
         self.update_content()
-        self.console.screen.update_key_hints()
+        self.console.update_key_hints()
 
     def on_text_area_selection_changed(self) -> None:
         self.editor.update_suggestion()
@@ -262,7 +265,7 @@ class ConfigurationPane(StepPane):
 
     def _compare_with_nodes(self) -> None:
         render = partial(render_differences, nodes_by_conf(self.state), self.conf.data, self.conf.release)
-        self.console.app.open_dialog(Sheet("Difference to the nodes", render))
+        self.console.open_dialog(Sheet("Difference to the nodes", render))
 
     def _save_and_stay(self) -> None:
         if not self.conf.modified and self.state.proposed_conf is None:
@@ -290,7 +293,8 @@ class ConfigurationPane(StepPane):
             self.console.say("There is no corosync.conf before this one.")
 
     def _confirm_propose(self) -> None:
-        state, old = self.state, self.conf.document
+        state = self.state
+        old = self.conf.document
         new = parse(conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts))
         comments = [redact(line) for each in old.lines if (line := old.line_text(each.number).strip())[:1] == "#"]
         changes = [

@@ -65,7 +65,8 @@ class DoctorPane(StepPane):
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """What is fine, what happened last, and what the node of the selected cause logs."""
-        cause, logged = find_selected(state.doctor or (), self.selected), self.console.logged
+        cause = find_selected(state.doctor or (), self.selected)
+        logged = self.console.logged
         fine = [finding for finding in state.doctor or () if finding.severity is Severity.OK]
         return sections(
             context.text(*(finding.what for finding in fine), first=mark("done")),
@@ -83,7 +84,8 @@ class DoctorPane(StepPane):
         if not await super().run_fix(finding):
             return False
         await self.workflow.doctor.verify_fix([finding])
-        left, signs = self.state.doctor, (finding.code, NODE_UNREACHABLE)  # of a lost node nothing is known
+        left = self.state.doctor
+        signs = (finding.code, NODE_UNREACHABLE)  # of a lost node nothing is known
         is_gone = left is not None and not any(each.node == finding.node and each.code in signs for each in left)
         self._gone = finding if is_gone else None
         self.update_content()
@@ -94,7 +96,7 @@ class DoctorPane(StepPane):
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
             KeyBinding("r", "examine again", self._examine, disabled_reason=reason),
-            KeyBinding("escape", "to the ring", partial(self.console.screen.show_doctor, False)),
+            KeyBinding("escape", "to the ring", partial(self.console.show_doctor, False)),
         )
 
     def _examine(self) -> None:

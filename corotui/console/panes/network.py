@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from textual.widgets import Input
 
 from corotui.cluster.finding import Finding
-from corotui.console.dialogs import Form
+from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row
@@ -25,19 +25,18 @@ class LinkForm(Form):
 
     _HINT = "It is judged while you type. Enter takes it, Esc cancels."
 
-    def __init__(self, pane: NetworkPane) -> None:
+    def __init__(self, get_state: Callable[[], WorkflowState], use: Callable[[IpNetwork], object]) -> None:
         form = FormFields({"network": "10.0.0.0/24, or an address in it"}, {})
-        super().__init__(
-            "Use another network as a link", self._HINT, "use it", form, lambda _: pane.toggle(self._judge()[0])
-        )
-        self._pane = pane
+        super().__init__("Use another network as a link", self._HINT, "use it", form, lambda _: use(self._judge()[0]))
+        self._get_state = get_state
 
     def _judge(self) -> tuple[IpNetwork, str]:
-        return judge_typed_link(self._pane.state, self.form.values["network"])
+        return judge_typed_link(self._get_state(), self.form.values["network"])
 
     def on_input_changed(self, event: Input.Changed) -> None:
         try:
-            self.problem, self.text = "", self._judge()[1] if event.value else self._HINT
+            self.text = self._judge()[1] if event.value else self._HINT
+            self.problem = ""
         except UsageError as error:
             self.problem = str(error)
         self.update_content()
@@ -55,7 +54,8 @@ class NetworkPane(StepPane):
         reason = self.console.refusal()
         link = next((link for link in state.known_links if link.network == self.selected), None)
         used = tuple(state.selected_links.values())
-        label, unusable = "use link", "Move the cursor to a subnet first."
+        label = "use link"
+        unusable = "Move the cursor to a subnet first."
         if link is not None:
             label = "leave link out" if link in used else "add link"
             unusable = "" if link.usable or link in used else f"{link.network} cannot be a link: {link.reason}."
@@ -63,7 +63,8 @@ class NetworkPane(StepPane):
             if used == (link,) and (link.recommended or state.conf is not None):
                 unusable = "This is the only link. Add another one first."
         no_links = "" if used else "There is no link to test."
-        use, probe = "use the selected subnet as a link, or not", "send UDP between all pairs, and say who stops what"
+        use = "use the selected subnet as a link, or not"
+        probe = "send UDP between all pairs, and say who stops what"
         return (
             KeyBinding(
                 "space", label, partial(self.toggle, link.network) if link else do_nothing, use, reason or unusable
@@ -76,7 +77,8 @@ class NetworkPane(StepPane):
 
     def toggle(self, network: IpNetwork) -> None:
         """Uses a network as a further link, or leaves it out if it is one."""
-        choose, before = self.workflow.edit.choose_links, self.state.chosen_links
+        choose = self.workflow.edit.choose_links
+        before = self.state.chosen_links
         used = [link.network for link in self.state.selected_links.values()]
         choose([each for each in used if each != network] if network in used else [*used, network])
         self.console.push_undo("the links were chosen differently", partial(choose, before))
@@ -90,4 +92,4 @@ class NetworkPane(StepPane):
         return done
 
     def _type_link(self) -> None:
-        self.console.app.open_dialog(LinkForm(self))
+        self.console.open_dialog(LinkForm(lambda: self.state, self.toggle))

@@ -9,7 +9,7 @@ from functools import partial
 from corotui.cluster.events import Connection
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_list
-from corotui.console.dialogs import NodeForm
+from corotui.console.dialogs.forms import NodeForm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import system_summary
@@ -94,7 +94,9 @@ class NodesPane(StepPane):
     def key_bindings(self, state: WorkflowState) -> tuple[KeyBinding, ...]:
         reason = self.console.refusal()
         node = next((node for node in state.cluster.nodes if node.name == self.selected), None)
-        no_node = "" if node else "Move the cursor to a node first." if state.nodes else "There is no node yet."
+        no_node = ""
+        if node is None:
+            no_node = "Move the cursor to a node first." if state.nodes else "There is no node yet."
         not_listed = "" if node and _is_listed(state, node) else "corosync.conf does not name this node."
 
         def key(name: str, label: str, act: Callable[[Node], object], text: str, why: str = "") -> KeyBinding:
@@ -114,7 +116,7 @@ class NodesPane(StepPane):
 
     def _add_node(self) -> None:
         nodes = self.state.cluster.nodes
-        self.console.app.open_dialog(NodeForm(self._save_new, like=nodes[-1] if nodes else None))
+        self.console.open_dialog(NodeForm(self._save_new, like=nodes[-1] if nodes else None))
 
     def _save_new(self, node: Node) -> None:
         from corotui.workflow.members import is_ring_up
@@ -133,7 +135,7 @@ class NodesPane(StepPane):
             self.console.go_to_step(Step.ROLLOUT)
 
     def _change_node(self, node: Node) -> None:
-        self.console.app.open_dialog(NodeForm(partial(self._save_changed, node), changed=node))
+        self.console.open_dialog(NodeForm(partial(self._save_changed, node), changed=node))
 
     def _save_changed(self, old: Node, new: Node) -> None:
         workflow = self.workflow

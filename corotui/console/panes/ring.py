@@ -9,14 +9,15 @@ from contextlib import aclosing
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from math import inf
+from math import ceil, inf
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_moment
 from corotui.console.activity_log import render_meaning
-from corotui.console.dialogs import NodeForm, Sheet
+from corotui.console.dialogs.base import Sheet
+from corotui.console.dialogs.forms import NodeForm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane, allowed_by_yes, can_move
 from corotui.console.render.layout import (
@@ -27,7 +28,6 @@ from corotui.console.render.layout import (
     RenderContext,
     Row,
     StyledLine,
-    Value,
     mark,
     sections,
 )
@@ -41,6 +41,7 @@ from corotui.console.render.ring import (
     render_ring,
     render_sparkline,
 )
+from corotui.console.render.table import Column, render_table
 from corotui.console.session import Session
 from corotui.directory import Directory
 from corotui.messages import explain_line
@@ -69,7 +70,8 @@ _MAX_CHANGES = 3
 """Changes at a past moment that are shown above the ring. The list below the ring has all."""
 _NEAR = 15.0
 """Seconds before and after an event in which the lines of the log may explain it."""
-_MAX_RUNS, _RUNS_SINCE = 50, 12 * 3600.0
+_MAX_RUNS = 50
+_RUNS_SINCE = 12 * 3600.0
 """The history shows so many runs of corotui, and none that is older than so many seconds."""
 _AFTERMATH = 5.0
 """Seconds after the end of a run in which its changes are still noticed."""
@@ -82,7 +84,8 @@ _GRAVITY = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
 def render_past(moment: Moment, context: RenderContext) -> list[Row]:
     """Returns the moment in words, and a day of the ring on one line with the moment marked below it."""
     past = moment.past
-    today, then = (datetime.fromtimestamp(at).astimezone().date() for at in (context.now, past.at))
+    today = datetime.fromtimestamp(context.now).astimezone().date()
+    then = datetime.fromtimestamp(past.at).astimezone().date()
     day = "" if then == today else f"{then.isoformat()} "
     text = f"THE PAST: {day}{format_clock(past.at)}, {context.ago(past.at)}. Esc: now."
     rows = [Row(StyledLine(mark("old"), (text, "strong")))]
@@ -101,8 +104,10 @@ def _render_time_line(line: TimeLine, at: float, context: RenderContext) -> list
         return []
     joined = CELLS // cells
     marks = [max(line.marks[cell : cell + joined], key=_GRAVITY.index) for cell in range(0, CELLS, joined)]
-    here, label = line.cell_of(at, cells), format_clock(at)[:5]
-    pointer = f"{' ' * here}^ {label}" if here + len(label) + 2 <= cells else f"{f'{label} ^':>{here + 1}}"
+    here = line.cell_of(at, cells)
+    label = format_clock(at)[:5]
+    fits_right = here + len(label) + 2 <= cells
+    pointer = " " * here + f"^ {label}" if fits_right else f"{label} ^".rjust(here + 1)
     ends = f"  the day until {format_clock(line.began + 24 * 3600)[:5]}, {format_age(24 * 3600 / cells)} each"
     is_wide = context.width >= cells + len(ends)
     first = StyledLine(*map(_render_moment, marks), (ends if is_wide else "", "context"))
@@ -154,37 +159,66 @@ def render_node(node: NodeView, figures: LinkFigures, span: str, context: Render
         f"{format_count(len(node.members), 'member')}, {'quorum' if node.quorate else 'no quorum'}",
         f"{node.votes} of {node.total_votes} votes" if node.votes is not None else "",
     )
-    steps = FIGURES // (1 if context.width >= _WIDE else 2 if context.width >= _MEDIUM else 4)
-    links = sorted(node.links, key=lambda link: (link.connected, link.link, link.peer))[:MAX_LISTED]
-    lines = []
-    for link in links:
-        over_time = figures.get((link.link, link.peer), ())[FIGURES // steps - 1 :: FIGURES // steps]
-        cells = _link_cells(link, over_time)
-        lines.append(cells if context.width >= _WIDE else cells[:6] + cells[7:])
-    over = f"{span:<{steps}}"
-    over_again = [over] if context.width >= _WIDE else []  # for the loss
-    heads = ["link", "to", "state", "latency", over, " loss", *over_again, "mtu", "downs"]
-    right = (3, 5, len(heads) - 2, len(heads) - 1)
-    table = context.table(heads, lines, right_aligned=right)
+    table = _render_link_table(node, figures, span, context)
     return [*context.text("   ".join(filter(None, facts))), *table, *context.note(", ".join(_counters(node)))]
 
 
-def _link_cells(link: LinkView, over_time: Sequence[LinkView | None]) -> list[Value]:
-    latencies = [each.latency if each else None for each in over_time]
-    drawn = iter(render_sparkline([value for value in latencies if value is not None], len(latencies)))
-    losses = [None if each is None else 100 if not each.connected else each.loss or 0 for each in over_time]
-    state, top = "up" if link.connected else "down", len(SPARKS) - 1
-    return [
-        link.link,
-        link.peer,
-        StyledLine(mark(state), state),
-        latency_text(link.latency),
-        StyledLine(("".join(" " if value is None else next(drawn) for value in latencies), "accent")),
-        "" if link.loss is None else f"{link.loss} %",
-        "".join(" " if value is None else SPARKS[min(top, -(-value * top // _HIGH_LOSS))] for value in losses),
-        link.mtu,
-        link.down_count,
+def _render_link_table(node: NodeView, figures: LinkFigures, span: str, context: RenderContext) -> list[Row]:
+    """Return a row for each link of a node, with links that are down first."""
+    steps = _sparkline_width(context.width)
+    stride = FIGURES // steps
+
+    def samples(link: LinkView) -> Sequence[LinkView | None]:
+        return figures.get((link.link, link.peer), ())[stride - 1 :: stride]
+
+    span_heading = span.ljust(steps)
+    columns: list[Column[LinkView]] = [
+        Column("link", lambda link: link.link),
+        Column("to", lambda link: link.peer),
+        Column("state", _render_link_state),
+        Column("latency", lambda link: latency_text(link.latency), right_aligned=True),
+        Column(span_heading, lambda link: _latency_sparkline(samples(link))),
+        Column(" loss", lambda link: "" if link.loss is None else f"{link.loss} %", right_aligned=True),
     ]
+    if context.width >= _WIDE:
+        columns.append(Column(span_heading, lambda link: "".join(map(_loss_bar, samples(link)))))
+    columns.append(Column("mtu", lambda link: link.mtu, right_aligned=True))
+    columns.append(Column("downs", lambda link: link.down_count, right_aligned=True))
+    links = sorted(node.links, key=lambda link: (link.connected, link.link, link.peer))
+    return render_table(columns, links[:MAX_LISTED], context)
+
+
+def _sparkline_width(page_width: int) -> int:
+    if page_width >= _WIDE:
+        return FIGURES
+    if page_width >= _MEDIUM:
+        return FIGURES // 2
+    return FIGURES // 4
+
+
+def _render_link_state(link: LinkView) -> StyledLine:
+    state = "up" if link.connected else "down"
+    return StyledLine(mark(state), state)
+
+
+def _latency_sparkline(samples: Sequence[LinkView | None]) -> StyledLine:
+    """Return a bar for each sample, and a gap where no latency was measured."""
+    latencies = [sample.latency if sample else None for sample in samples]
+    measured = [latency for latency in latencies if latency is not None]
+    bars = iter(render_sparkline(measured, len(latencies)))
+    text = "".join(" " if latency is None else next(bars) for latency in latencies)
+    return StyledLine((text, "accent"))
+
+
+def _loss_bar(sample: LinkView | None) -> str:
+    """Return the bar for a sample's packet loss. The height is rounded up, so that any loss is visible."""
+    if sample is None:
+        return " "
+    if not sample.connected:
+        return SPARKS[-1]
+    highest = len(SPARKS) - 1
+    height = ceil((sample.loss or 0) * highest / _HIGH_LOSS)
+    return SPARKS[min(height, highest)]
 
 
 def _counters(node: NodeView) -> list[str]:
@@ -241,7 +275,9 @@ class RingPane(StepPane):
         return super().is_split and self._log_of is None  # a log has the whole width
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        moment, node, ring = self._moment, self._log_of, state.ring
+        moment = self._moment
+        node = self._log_of
+        ring = state.ring
         if node is not None:
             return sections(self._render_node(node, context), render_logs(self.console.logged, node, context))
         if moment is not None:
@@ -261,7 +297,10 @@ class RingPane(StepPane):
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """A node with its links and log, an event with what was logged around it, a run with its changes; resources."""
-        selected, node, ring, lines = self.selected, self._selected_node(), state.ring, self.console.logged
+        selected = self.selected
+        node = self._selected_node()
+        ring = state.ring
+        lines = self.console.logged
         above = ring.pacemaker if ring else None
         pacemaker = render_pacemaker(above, context) if above and above.standing is Standing.KNOWN else []
         if isinstance(selected, Run):
@@ -290,7 +329,8 @@ class RingPane(StepPane):
             self._show_figures(node)
         known = (self.state.busy, self.state.ring_events)
         if known != self._journal_of:
-            self._journal_of, self._runs = known, _runs(self.workflow.directory, self.style_context.now())
+            self._journal_of = known
+            self._runs = _runs(self.workflow.directory, self.style_context.now())
         super().update_content()
 
     def summary(self, state: WorkflowState) -> str:
@@ -332,7 +372,7 @@ class RingPane(StepPane):
             meaning = render_meaning(line.text, context) or context.note("The dictionary does not know this line.")
             return sections(context.text(line.text), meaning)
 
-        self.console.app.open_dialog(Sheet(f"{line.node} at {format_clock(line.at)}", render))
+        self.console.open_dialog(Sheet(f"{line.node} at {format_clock(line.at)}", render))
 
     def _make_ready(self) -> None:
         """Saves the file that corosync 3.2 takes, and shows what its rollout costs."""
@@ -346,17 +386,18 @@ class RingPane(StepPane):
             ring = self.state.ring
             return render_pacemaker(ring.pacemaker, context) if ring and ring.pacemaker else []
 
-        self.console.app.open_dialog(Sheet("Pacemaker", render))
+        self.console.open_dialog(Sheet("Pacemaker", render))
 
     def show_at(self, at: float) -> None:
         """Shows the ring as it was at a time, in Unix seconds."""
         self.start(self._look, at, 0)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
-        back, on = partial(self.start, self._look, None, -1), partial(self.start, self._look, None, 1)
+        back = partial(self.start, self._look, None, -1)
+        on = partial(self.start, self._look, None, 1)
         earlier = KeyBinding("less_than_sign", "earlier", back, "the ring as it was after the change before")
         later = KeyBinding("greater_than_sign", "later", on, "the ring as it was after the next change")
-        doctor = KeyBinding("d", "doctor", self.console.screen.show_doctor, "ask the doctor what is wrong, and why")
+        doctor = KeyBinding("d", "doctor", self.console.show_doctor, "ask the doctor what is wrong, and why")
         if self._log_of is not None:
             leave = KeyBinding("escape", "the ring", self._show_log, "show the ring again")
             span = KeyBinding("c", "span", self._next_span, "latency and loss over another time")
@@ -400,14 +441,16 @@ class RingPane(StepPane):
         if moment is None:
             self.console.say("The history knows of no other change there." if changes else "Nobody had looked yet.")
         else:
-            self._moment, self._log_of = moment, None
+            self._moment = moment
+            self._log_of = None
             self.console.request_frame()
 
     # Logs
 
     def _show_log(self, node: str | None = None) -> None:
         """Shows the log of a node, "" of all nodes, None: the ring as it is now."""
-        self._moment, self._log_of = None, node
+        self._moment = None
+        self._log_of = node
 
     async def _follow_logs(self) -> None:
         log = MergedLog()
@@ -464,8 +507,9 @@ class RingPane(StepPane):
             require_outside(host, self.state.cluster)
             self.start(self._confirm_device, host)
 
-        title, like = "Add a quorum device: its qnetd host", nodes[-1] if nodes else None
-        self.console.app.open_dialog(NodeForm(accept, like=like, title=title))
+        title = "Add a quorum device: its qnetd host"
+        like = nodes[-1] if nodes else None
+        self.console.open_dialog(NodeForm(accept, like=like, title=title))
 
     async def _confirm_device(self, host: Node | None) -> None:
         """Asks whether the device of this qnetd host is to be added; for None, whether the device is to be removed."""

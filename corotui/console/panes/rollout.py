@@ -11,7 +11,7 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.text import lines_of
 from corotui.console.activity_log import LogEntry, render_log
-from corotui.console.dialogs import Sheet
+from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane, allowed_by_yes, why_not_interrupted
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
@@ -29,7 +29,8 @@ _AT_WORK = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAITING)
 def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[LogEntry] = ()) -> list[Row]:
     """Returns the whole page. On a wide one the log of the node that is waited for stands beside the progress, and the
     difference of the files beside the plan."""
-    progress, plan = state.rollout_progress, state.plan
+    progress = state.rollout_progress
+    plan = state.plan
     if progress is not None and progress.running:
         under_way = partial(_render_progress, progress)
         if context.width < WIDE:
@@ -60,7 +61,8 @@ def _render_interrupted(state: WorkflowState, context: RenderContext) -> list[Ro
 
 def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:
     """Returns a proposed change of the members, and which nodes are left out or miss a change; nothing for none."""
-    texts, edit = [], state.member_edit
+    texts = []
+    edit = state.member_edit
     if edit is not None:
         text = f"Proposed: {edit.title}. The rollout writes cluster.toml and corosync.conf; until then nothing changes."
         texts.append(" ".join((text, *edit.notes)))
@@ -75,7 +77,9 @@ def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:
 
 def render_plan(plan: Plan, context: RenderContext) -> list[Row]:
     """Sentences, refusals, warnings, a table of the nodes, and the steps."""
-    failed, needs, report = mark("failed"), mark("needs"), plan.report
+    failed = mark("failed")
+    needs = mark("needs")
+    report = plan.report
     rows = context.text(*report.found, first=needs)
     rows += context.text(*plan.summary)
     if plan.is_empty and not plan.summary:
@@ -131,7 +135,8 @@ def render_diff(lines: Sequence[str]) -> list[Row]:
 
 
 def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
-    changes, is_elsewhere = describe_changes(progress), progress.running and not progress.in_this_process
+    changes = describe_changes(progress)
+    is_elsewhere = progress.running and not progress.in_this_process
     text = "Another corotui is doing this. This one only shows it."
     return sections(
         context.text(text, style="needs") if is_elsewhere else [],
@@ -151,7 +156,8 @@ def _render_live_log(progress: Progress, log: Sequence[LogEntry], context: Rende
 
 def describe_changes(progress: Progress) -> str:
     """Returns what a rollout has changed on the nodes so far, in one sentence; "" if there is nothing to say."""
-    commits, leaving = progress.cells.get(COMMIT, {}), progress.cells.get(LEAVE, {})
+    commits = progress.cells.get(COMMIT, {})
+    leaving = progress.cells.get(LEAVE, {})
     states = [cell.state for node, cell in commits.items() if node]
     if all(state is ProgressState.TODO for state in states):
         if progress.running:
@@ -221,7 +227,8 @@ class RolloutPane(StepPane):
         no_conf = "" if state.conf is not None else "There is no corosync.conf yet."
         no_file = "" if nodes_by_conf(state) else "No node has a corosync.conf."
         same_key = "" if len(_key_holders(state.plan)) > 1 else "The nodes do not have different keys."
-        busy, not_interrupted = self.console.refusal(changes=False), reason or why_not_interrupted(state)
+        busy = self.console.refusal(changes=False)
+        not_interrupted = reason or why_not_interrupted(state)
         about_restore = "roll the previous configuration out again"
         about_undo = "undo an interrupted rollout on all nodes"
         about_forget = "close an interrupted rollout that can be neither finished nor undone"
@@ -260,7 +267,8 @@ class RolloutPane(StepPane):
         self._plan()
 
     def _choose_next_key(self) -> None:
-        plan, holders = self.state.plan, _key_holders(self.state.plan)
+        plan = self.state.plan
+        holders = _key_holders(self.state.plan)
         assert plan is not None
         following = dict(pairwise([*holders, *holders]))[plan.node(plan.key_source).key_sha256_before]
         self.workflow.edit.choose_key(replace(self.state.key_choice, source=holders[following]))
@@ -283,10 +291,11 @@ class RolloutPane(StepPane):
         lines = [f"{key}  {format_list(names)}" for key, names in groups.items()]
         buttons = {"n": "no one's"} | {key: names[0] for key, names in groups.items()}
         ask = Sheet("Whose corosync.conf?", lambda context: context.text(text) + context.note(*lines), **buttons)
-        self.console.app.open_dialog(ask, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
+        self.console.open_dialog(ask, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
 
     async def _pull_from(self, source: str) -> None:
-        console, before = self.console, self.state.conf
+        console = self.console
+        before = self.state.conf
         await self.workflow.edit.pull(source)
         if self.workflow.failures:
             return

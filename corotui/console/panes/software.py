@@ -105,7 +105,8 @@ class SoftwarePane(StepPane):
         return render_software(state, context, show_ok=self._show_ok)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
-        reason, findings = self.console.refusal(), state.findings_of(Step.SOFTWARE)
+        reason = self.console.refusal()
+        findings = state.findings_of(Step.SOFTWARE)
         any_ok = any(finding.severity is Severity.OK for finding in findings)
         no_method = "" if isinstance(self.selected, InstallMethod) else "Move the cursor to a method first."
         no_node = "" if self.selected in state.node_names else "Move the cursor to a node first."
@@ -137,6 +138,7 @@ class SoftwarePane(StepPane):
         self._set_install(version=versions[(current + 1) % len(versions)])
 
     def _set_install(self, **changes: Any) -> None:  # Any: the type of each field
-        save, before = self.workflow.edit.set_install, self.state.cluster.install
+        save = self.workflow.edit.set_install
+        before = self.state.cluster.install
         save(replace(before, **changes))
         self.console.push_undo("the way to install was changed", partial(save, before))

@@ -95,6 +95,9 @@ _DETAILS = re.compile(r"\s*\(.*\)|GNU/Linux ")  # in the name of a system: "Debi
 
 def system_summary(facts: NodeFacts) -> str:
     """Returns "Debian 12, corosync 3.1.7 runs", or "Amazon Linux 2023, no corosync"."""
-    os, corosync = facts.os, facts.corosync
-    version = f"corosync {corosync.version}{' runs' if corosync.running else ''}" if corosync.version else "no corosync"
+    os = facts.os
+    corosync = facts.corosync
+    version = "no corosync"
+    if corosync.version:
+        version = f"corosync {corosync.version} runs" if corosync.running else f"corosync {corosync.version}"
     return f"{_DETAILS.sub('', os.name or 'unknown system')}, {version}"

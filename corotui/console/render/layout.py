@@ -152,7 +152,9 @@ class LazyRow(Row):
     _render: Callable[[], StyledLine]
 
     def __init__(self, render: Callable[[], StyledLine], about: object) -> None:
-        self._render, self.about, self.item_width = render, about, None
+        self._render = render
+        self.about = about
+        self.item_width = None
 
     __eq__ = object.__eq__  # to compare what they show would render all
 
@@ -163,7 +165,8 @@ class LazyRow(Row):
 
 def spread(left: Cell, right: Cell, width: int) -> StyledLine:
     """Returns `left` and `right` at the two ends of `width` cells. If both do not fit, `left` is cut."""
-    left, right = StyledLine(left), StyledLine(right)
+    left = StyledLine(left)
+    right = StyledLine(right)
     available = width - right.width
     if available <= 1:
         return left.truncate(width) if right.width > width else right
@@ -233,7 +236,9 @@ def mark(state: str) -> StyledLine:
 
 
 def _to_line(cell: Value) -> StyledLine:
-    return cell if isinstance(cell, StyledLine) else StyledLine("" if cell is None else str(cell))
+    if isinstance(cell, StyledLine):
+        return cell
+    return StyledLine("" if cell is None else str(cell))
 
 
 @dataclass(frozen=True, slots=True)
@@ -290,7 +295,8 @@ class RenderContext:
         if self.width < WIDE:
             return sections(left(self), right(self))
         width = (self.width - 3) // 2
-        ours, theirs = left(replace(self, width=width)), right(replace(self, width=self.width - 3 - width))
+        ours = left(replace(self, width=width))
+        theirs = right(replace(self, width=self.width - 3 - width))
         if not theirs:
             return list(left(self))
         rule = StyledLine(" ", ("│", "rule"), " ")

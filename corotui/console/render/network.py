@@ -36,7 +36,8 @@ _LOSS = 0.005  # share of lost packets that is shown
 
 def render_network(state: WorkflowState, context: RenderContext) -> list[Row]:
     """Returns the links in use, what a probe found, other subnets, and the ends of each node."""
-    probe, progress = state.probe, state.progress
+    probe = state.probe
+    progress = state.progress
     if probe is not None and context.width >= WIDE and len(state.cluster.nodes) <= _FEW_NODES:
         without = replace(state, probe=None)
         return context.side_by_side(
@@ -130,7 +131,8 @@ def render_probe(observations: Observations, context: RenderContext) -> list[Row
     if not seen:
         return []
     names = dict.fromkeys(end.node for path in observations.paths for end in path.ends)
-    senders, receivers = dict.fromkeys(names, 0.0), dict.fromkeys(names, 0.0)
+    senders = dict.fromkeys(names, 0.0)
+    receivers = dict.fromkeys(names, 0.0)
     for (sender, receiver), pairs in seen.items():
         badness = max(_badness(*each) for each in pairs)
         senders[sender] += badness
@@ -166,13 +168,22 @@ def _render_pairs(pairs: Sequence[tuple[bool | None, PairObservation]], *, wide:
     if not pairs:
         return StyledLine(GLYPHS["none"])
     passed, pair = max(pairs, key=lambda each: _badness(*each))
-    open_links, loss = sum(bool(each) for each, _ in pairs), pair.loss
+    open_links = sum(bool(each) for each, _ in pairs)
+    loss = pair.loss
     if passed is None:
-        state, text = "stale", "unknown"
+        state = "stale"
+        text = "unknown"
     elif not passed:
         state, text = ("partly", f"{open_links} of {len(pairs)}") if open_links else ("down", "nothing")
     elif _badness(passed, pair) == 0:
-        state, text = "up", "" if pair.milliseconds is None else format_latency(pair.milliseconds.minimum)
+        state = "up"
+        text = "" if pair.milliseconds is None else format_latency(pair.milliseconds.minimum)
     else:
-        state, text = "partly", f"-{loss:.0%}" if loss >= _LOSS else "source" if pair.source else f"{pair.largest} B"
+        state = "partly"
+        if loss >= _LOSS:
+            text = f"-{loss:.0%}"
+        elif pair.source:
+            text = "source"
+        else:
+            text = f"{pair.largest} B"
     return StyledLine(GLYPHS[state], f" {text}" if wide else "")

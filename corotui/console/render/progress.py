@@ -34,7 +34,8 @@ def _render_table(progress: Progress, nodes: tuple[str, ...], first: int, contex
     widths = [first, *[max(_MIN_COLUMN, min(24, room // max(1, len(nodes)) - 2))] * len(nodes)]
     rows = [Row(table_row(["step", *nodes], widths).styled("context"))]
     for step in progress.steps:
-        cells, limit = progress.cells.get(step, {}), progress.limits.get(step)
+        cells = progress.cells.get(step, {})
+        limit = progress.limits.get(step)
         whole = cells.get("")
         if whole is not None and whole.state is not ProgressState.TODO and not any(node in cells for node in nodes):
             text = _render_cell(whole, progress, context, limit=limit, detail=whole.detail)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import joined
@@ -19,12 +20,14 @@ from corotui.console.render.layout import (
     Row,
     StyledLine,
     StyleName,
+    Value,
     faint,
     item,
     mark,
     sections,
     spread,
 )
+from corotui.console.render.table import Column, render_table
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
 from corotui.ring.pacemaker import Pacemaker, Resource, Standing
 from corotui.ring.ready import ring_need
@@ -35,8 +38,12 @@ _MAX_COLUMNS = 12
 """Nodes of the largest ring in which each node has a column."""
 _MAX_ROWS = 32
 """Nodes with a row of their own. Few rings have more than 32."""
-_MORE_COLUMNS = ("members", "     ring", "sent again", "lost tokens", "corosync")
-"""Further columns of a wide screen."""
+_FIXED_WIDTH = 16
+"""Cells that the age and the votes take, with the gaps between the columns."""
+_FOLDED_WIDTH = 50
+"""Cells reserved for the summary of a node's links."""
+_GAP = 2
+"""Cells between two columns."""
 _MAX_EVENTS = 100
 """Events that are shown, the newest."""
 
@@ -83,31 +90,59 @@ def as_planned(line: StyledLine) -> StyledLine:
 # Nodes
 
 
-def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
-    """Returns a row for each reporting node with a column for each other node. Narrow columns show no latencies.
+def _daemon_column(heading: str, read: Callable[[NodeView], Value]) -> Column[NodeView]:
+    """Return a column that has a value only for nodes whose corosync is running and was reached."""
+    return Column(heading, lambda node: read(node) if node.reachable and node.running else None, right_aligned=True)
 
-    Where these have no room, or are more than an eye can follow, the links of a node fold to one phrase, and the nodes
-    that lack something come first. Room that is left goes to more columns.
+
+_OPTIONAL_COLUMNS = (
+    _daemon_column("members", lambda node: len(node.members)),
+    _daemon_column("     ring", lambda node: node.ring_id),
+    _daemon_column("sent again", lambda node: node.retransmits),
+    _daemon_column("lost tokens", lambda node: node.token_losses),
+    _daemon_column("corosync", lambda node: node.corosync_version),
+)
+"""Columns that are shown if there is room for all of them."""
+
+
+def _peer_column(peer: str, width: int) -> Column[NodeView]:
+    """Return the column that shows each node's links to `peer`. Only a wide column shows latencies."""
+    is_wide = width == _WIDE_CELL
+    heading = peer[-width:].ljust(width) if is_wide else peer[-width:]
+    return Column(heading, partial(_render_peer, peer=peer, wide=is_wide))
+
+
+def _render_name(node: NodeView, ring: Ring) -> StyledLine:
+    return StyledLine((node.name, "strong" if node.name in ring.members else ""))
+
+
+def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
+    """Return a row for each reporting node, with a column for each peer.
+
+    If the peers do not fit, or are too many to read, one column summarizes the links of each node, and nodes with
+    problems come first. Remaining room goes to the optional columns.
     """
     names = [node.name for node in ring.nodes]
-    room = context.width - max([9, *map(len, names[:_MAX_ROWS])]) - 16  # without names, ages and votes
-    cell = min(_WIDE_CELL, room // max(1, len(names)) - 2)
-    is_folded, is_wide = len(names) > _MAX_COLUMNS or cell < _NARROW_CELL, cell == _WIDE_CELL
-    heads = ["its links"] if is_folded else [name[-cell:].ljust(cell * is_wide) for name in names]
-    nodes = sorted(ring.nodes, key=lambda node: _health(node, ring))[:_MAX_ROWS] if is_folded else ring.nodes
-    used = 50 if is_folded else len(names) * (cell + 2)
-    more = _MORE_COLUMNS if room >= used + sum(len(head) + 2 for head in _MORE_COLUMNS) else ()
-    lines = []
-    for node in nodes:
-        peers = (
-            [_render_folded(node, ring)] if is_folded else [_render_peer(node, peer, wide=is_wide) for peer in names]
-        )
-        counted = (len(node.members), node.ring_id, node.retransmits, node.token_losses, node.corosync_version)
-        figures = [each if node.reachable and node.running else None for each in counted[: len(more)]]
-        name = StyledLine((node.name, "strong" if node.name in ring.members else ""))
-        lines.append((name, *peers, _render_age(node, context), node.votes, *figures))
-    heads = ["to →", *heads, "   age", "votes", *more]
-    head, *rows = context.table(heads, lines, right_aligned=range(len(heads) - len(more) - 2, len(heads)))
+    name_width = max([9, *map(len, names[:_MAX_ROWS])])
+    room = context.width - name_width - _FIXED_WIDTH
+    peer_width = min(_WIDE_CELL, room // max(1, len(names)) - _GAP)
+    nodes: Sequence[NodeView] = ring.nodes
+    if len(names) > _MAX_COLUMNS or peer_width < _NARROW_CELL:
+        nodes = sorted(ring.nodes, key=lambda node: _health(node, ring))[:_MAX_ROWS]
+        link_columns = [Column("its links", partial(_render_folded, ring=ring))]
+        room -= _FOLDED_WIDTH
+    else:
+        link_columns = [_peer_column(name, peer_width) for name in names]
+        room -= len(names) * (peer_width + _GAP)
+    columns: list[Column[NodeView]] = [
+        Column("to →", partial(_render_name, ring=ring)),
+        *link_columns,
+        Column("   age", partial(_render_age, context=context), right_aligned=True),
+        Column("votes", lambda node: node.votes, right_aligned=True),
+    ]
+    if room >= sum(len(column.heading) + _GAP for column in _OPTIONAL_COLUMNS):
+        columns += _OPTIONAL_COLUMNS
+    head, *rows = render_table(columns, nodes, context)
     shown = [head]
     for row, node in zip(rows, nodes, strict=True):
         shown += item(node.name, [row], _render_problem(node, ring, context))
@@ -159,11 +194,14 @@ def _render_peer(node: NodeView, peer: str, *, wide: bool) -> StyledLine:
     elif not links:
         state = "up" if peer in node.members else "down"
     elif not up:
-        state, text = "down", " lost"
+        state = "down"
+        text = " lost"
     elif len(up) < len(links):
-        state, text = "partly", f" {len(up)} of {len(links)}"
+        state = "partly"
+        text = f" {len(up)} of {len(links)}"
     else:
-        state, text = "up", f" {latency_text(best)}"
+        state = "up"
+        text = f" {latency_text(best)}"
     return StyledLine(GLYPHS[state], text if wide else "")
 
 
@@ -181,13 +219,15 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
     elif node.hung:
         text = "corosync runs but does not answer"
     elif not node.running:
-        state, text = "down", node.error or "corosync does not run"
+        state = "down"
+        text = node.error or "corosync does not run"
     elif node.refuses:
         text = node.error
     elif not node.quorate:
         text = f"has no quorum; its members are {joined(node.members) or 'none'}"
     elif ring.members and set(node.members) != set(ring.members):
-        state, text = "needs", f"its members are {joined(node.members)}"
+        state = "needs"
+        text = f"its members are {joined(node.members)}"
     else:
         return []
     return context.text(text, first=StyledLine("  ", mark(state)))

@@ -15,7 +15,7 @@ import termios
 import traceback
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, ClassVar, cast
+from typing import Any, ClassVar, cast
 
 from rich.console import RenderableType
 from textual import events
@@ -33,10 +33,7 @@ from corotui.cluster.text import outgoing_line
 from corotui.console.style import PALETTES, StyleContext
 from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
 from corotui.console.terminal.frame_diff import FrameDiff, erases_in_colour
-
-if TYPE_CHECKING:
-    from corotui.console.clusters import ClusterListScreen
-    from corotui.console.session import Session
+from corotui.console.terminal.pages import ClusterList, OpenCluster, Page
 
 HANGUP_EXIT_CODE = 129
 """128 + SIGHUP: what a shell reports of a program whose terminal went away."""
@@ -107,9 +104,9 @@ class ConsoleApp(DefectBarrier, App[int]):
     def __init__(self, style_context: StyleContext) -> None:
         super().__init__(ansi_color=True if style_context.palette.theme.ansi else None)
         self.style_context = style_context
-        self.session: Session | None = None
+        self.session: OpenCluster | None = None
         """The cluster that is open."""
-        self.home: ClusterListScreen | None = None
+        self.home: ClusterList | None = None
         """The list of clusters, None where the console is for one."""
         self.animation_level = "none"
         for palette in PALETTES.values():
@@ -125,7 +122,7 @@ class ConsoleApp(DefectBarrier, App[int]):
         self._key_task: asyncio.Task[None] | None = None
 
     @property
-    def shown(self) -> Session | ClusterListScreen:
+    def shown(self) -> Page:
         """What messages and keys are for: the cluster that is open, else the list."""
         shown = self.home if self.session is None else self.session
         assert shown is not None

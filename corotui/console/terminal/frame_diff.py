@@ -46,7 +46,8 @@ class FrameDiff:
 
     def reset(self) -> None:
         """Forgets the last frame: the terminal may show anything, so the next frame is written as a whole."""
-        self._shown, self._look = (), ""
+        self._shown = ()
+        self._look = ""
 
     def changes(self, lines: Sequence[Strip], console: Console, cursor: Offset) -> str:
         """Returns the sequence that makes the terminal show these lines; "" if it shows them already.
@@ -75,7 +76,8 @@ class FrameDiff:
         return "".join([*parts, f"\x1b[{cursor.y + 1};{cursor.x + 1}H"]) if parts else ""
 
     def _set(self, look: str) -> str:
-        known, self._look = self._look, look
+        known = self._look
+        self._look = look
         return "" if look == known else look
 
 
@@ -108,7 +110,8 @@ def _look(style: Style | None, console: Console) -> str:
 def _text_end(cells: Sequence[Cell]) -> int:
     """The column from which on the line can be erased: there are only blanks of one look. A single one may be a cursor,
     whose look no erased cell has."""
-    end, last = len(cells), cells[-1]
+    end = len(cells)
+    last = cells[-1]
     while end and cells[end - 1] == last:
         end -= 1
     return end if last[0] == " " and len(cells) - end >= _ERASED else len(cells)
@@ -122,6 +125,7 @@ def _differing(before: Sequence[Cell], now: Sequence[Cell]) -> Iterator[tuple[in
             if end >= 0 and x > end + _GAP:
                 yield start, end
                 start = -1
-            start, end = (x if start < 0 else start), x + 1
+            start = x if start < 0 else start
+            end = x + 1
     if end >= 0:
         yield start, end

@@ -1,0 +1,1 @@
+"""Dialogs, which open at the bottom of the screen."""

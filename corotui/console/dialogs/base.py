@@ -1,0 +1,174 @@
+"""The frame and key handling that all dialogs share, and `Sheet`, a dialog of rows and buttons."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import ClassVar, TypeVar
+
+from textual import events
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Vertical
+from textual.screen import ModalScreen
+from textual.timer import Timer
+from textual.widget import Widget
+
+from corotui.console.keys import display_key
+from corotui.console.render.layout import (
+    RenderContext,
+    Row,
+    StyledLine,
+)
+from corotui.console.terminal.app import ConsolePart
+from corotui.console.widgets import ButtonRow, Buttons, RowList, StatusLine
+
+T = TypeVar("T")
+
+PAUSE = 0.5  # seconds without a key after which the next one is meant for a question that came unexpectedly
+LINE_PAUSE = 3.0  # the same pause after half a line: else the rest of a password would be sent as the whole password
+_NOT_TAKEN = "What you typed was not taken: this question had just come up."
+_FRAME_HEIGHT = 5  # lines that the body must leave for heading, gaps, buttons, and a look at the screen behind
+
+
+class Dialog(ConsolePart, ModalScreen[T]):
+    """A question with a body, fields and buttons. Subclasses define them, and turn the chosen button into a result."""
+
+    DEFAULT_CSS = """
+    Dialog { align: left bottom; background: transparent; }
+    Dialog > Vertical { height: auto; max-height: 100%; padding: 0 0 1 0; background: $background; }
+    Dialog RowList { height: auto; }
+    """
+    AUTO_FOCUS = "ButtonRow"
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("escape,ctrl+c,ctrl+q", "decline", show=False, priority=True),
+        Binding("up,k", "scroll_body(-1)", show=False),
+        Binding("down,j", "scroll_body(1)", show=False),
+        Binding("pageup", "scroll_body(-10)", show=False),
+        Binding("pagedown", "scroll_body(10)", show=False),
+    ]
+
+    def __init__(self, heading: str, buttons: Buttons) -> None:
+        """`heading`: the question, in a few words."""
+        super().__init__()
+        self.heading = heading
+        self.buttons = buttons
+        self._harmless = next(iter(buttons))
+        self.is_unexpected = False
+        """Whether work opened the dialog, not a key. Keys typed at that moment are meant for something else: the dialog
+        takes none before it is drawn and the operator has paused."""
+        self._pause: Timer | None = None
+        self._is_amid_line = False  # whether the last key that was dropped leaves a line without its Enter
+        self._sheet = Vertical()
+        self._heading_line = StatusLine()
+        self._notice = StatusLine()
+        self.rows = RowList(focusable=False)
+        """What the operator needs to know to answer."""
+
+    def answer(self, result: T) -> None:
+        """Closes the dialog with a result. A second call, from a key pressed twice, does nothing."""
+        if self.is_current:
+            self.dismiss(result)
+
+    @property
+    def takes_keys(self) -> bool:
+        """Whether keys and clicks reach the dialog. Only then a button is marked or a field has the cursor."""
+        return self._sheet.is_attached and not self._sheet.disabled
+
+    def body(self, context: RenderContext) -> Sequence[Row]:
+        """Returns what the operator needs to know to answer."""
+        return ()
+
+    def fields(self) -> Sequence[Widget]:
+        """Returns widgets between body and buttons. Each has the class "field"."""
+        return ()
+
+    def choose(self, key: str) -> None:
+        """Called with the key of the chosen button; answers, unless something is wrong."""
+        raise NotImplementedError
+
+    def action_decline(self) -> None:
+        """Esc: chooses the harmless button."""
+        if self.takes_keys:
+            self.choose(self._harmless)
+        else:
+            self._drop("escape")
+
+    def compose(self) -> ComposeResult:
+        self._sheet.disabled = self.is_unexpected
+        with self._sheet:
+            yield self._heading_line
+            yield self.rows
+            yield from self.fields()
+            yield self._notice
+            yield ButtonRow(self.buttons, self.choose)
+
+    def on_mount(self) -> None:
+        self.update_content()
+        if self.is_unexpected:
+            self.call_after_refresh(self._wait_for_pause)
+
+    def on_key(self, event: events.Key) -> None:
+        if not self.takes_keys:
+            event.stop()
+            event.prevent_default()
+            self._drop(event.key)
+        elif event.key == "question_mark":
+            left, right = (display_key(key, ascii=self.style_context.ascii) for key in ("left", "right"))
+            text = f"{left} and {right} choose, Enter takes what is marked. Esc: {self.buttons[self._harmless]}."
+            self._notice.show(StyledLine(" ", (text, "context")))
+
+    def on_paste(self, event: events.Paste) -> None:
+        if not self.takes_keys:
+            self._drop("paste")
+
+    def _drop(self, key: str) -> None:
+        """Says that a key was not taken, and waits for the end of what is being typed."""
+        self._notice.show(StyledLine(" ", (_NOT_TAKEN, "needs")))
+        self._is_amid_line = key not in ("enter", "escape") and bool(self.query(".field"))
+        self._wait_for_pause()
+
+    def _wait_for_pause(self) -> None:
+        """Takes keys after a moment without one."""
+        if self._pause is not None:
+            self._pause.stop()
+        self._pause = self.set_timer(LINE_PAUSE if self._is_amid_line else PAUSE, self._take_keys)
+
+    def _take_keys(self) -> None:
+        if self._sheet.disabled:
+            self._sheet.disabled = False
+            self.focus_next(self.AUTO_FOCUS or "*")
+
+    def on_resize(self) -> None:
+        self.update_content()
+
+    def update_content(self) -> None:
+        """Renders heading and body for the size of the screen."""
+        width, height = self.app.size
+        self._heading_line.show(self.style_context.render_context(width).rule(self.heading))
+        rows = self.body(self.style_context.render_context(max(8, width - 3)))
+        fields_height = sum(max(1, widget.size.height) for widget in self.query(".field"))
+        self.rows.styles.height = max(0, min(len(rows), height - fields_height - _FRAME_HEIGHT))
+        self.rows.set_rows(rows)
+
+    def action_scroll_body(self, lines: int) -> None:
+        """Scrolls the body. The buttons keep the focus."""
+        self.rows.scroll_relative(y=lines, animate=False)
+
+    def on_input_submitted(self) -> None:
+        """Enter in a field: chooses the button of that key."""
+        self.choose("enter")
+
+
+class Sheet(Dialog[str]):
+    """Shows rows, and returns the key of the button that is chosen. Without buttons it is only read."""
+
+    def __init__(self, heading: str, body: Callable[[RenderContext], Sequence[Row]], **buttons: str) -> None:
+        """`body` makes the rows for the width of the screen."""
+        super().__init__(heading, buttons or {"q": "back"})
+        self._body = body
+
+    def body(self, context: RenderContext) -> Sequence[Row]:
+        return self._body(context)
+
+    def choose(self, key: str) -> None:
+        self.answer(key)

@@ -1,0 +1,56 @@
+"""What the app needs from the two pages that it can show: an open cluster, and the list of clusters."""
+
+from __future__ import annotations
+
+from typing import Any, Protocol
+
+from textual.screen import Screen
+
+from corotui.console.background import BackgroundTasks
+from corotui.workflow.workflow import Workflow
+
+
+class Page(Protocol):
+    """A screen with its background work."""
+
+    @property
+    def screen(self) -> Screen[Any]:  # Any: as in Textual
+        """The Textual screen to display."""
+
+    @property
+    def background(self) -> BackgroundTasks:
+        """The work that this page has started."""
+
+    def say(self, text: str) -> None:
+        """Show a message."""
+
+    def request_frame(self) -> None:
+        """Update the screen soon."""
+
+    def request_quit(self) -> None:
+        """Leave the page, after a prompt if work is running."""
+
+    def detach(self) -> None:
+        """Stop updating the screen and prompting the operator."""
+
+
+class OpenCluster(Page, Protocol):
+    """The page of one cluster."""
+
+    @property
+    def workflow(self) -> Workflow:
+        """The engine that works on the cluster."""
+
+    @property
+    def at_work(self) -> bool:
+        """True if work is running that continues after the screen closes."""
+
+    async def close(self) -> None:
+        """End the watches and the connections."""
+
+
+class ClusterList(Page, Protocol):
+    """The page that lists all clusters."""
+
+    def take_back(self, session: OpenCluster) -> None:
+        """Close a cluster and show the list again."""
