@@ -194,6 +194,12 @@ def leaves(group: BaseExceptionGroup[E]) -> Iterator[E]:
             yield error
 
 
+def is_known_error(error: BaseException) -> bool:
+    """True for a CorotuiError, or a group of only those. Any other exception is a bug in corotui."""
+    found = leaves(error) if isinstance(error, BaseExceptionGroup) else [error]
+    return all(isinstance(leaf, CorotuiError) for leaf in found)
+
+
 def known_errors(error: BaseException) -> list[CorotuiError]:
     """Returns the errors of this tree in an error: itself, or those of a group."""
     found = leaves(error) if isinstance(error, BaseExceptionGroup) else [error]

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Coroutine, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
-from corotui.errors import WorkError, raise_all
+from corotui.directory import Directory
+from corotui.errors import WorkError
 from corotui.facts.model import NodeFacts
 from corotui.source.build_plan import BuildPlan, BuildResult
 from corotui.source.pipeline import build_all, install, make_build_plan, remove
 from corotui.source.releases import BuildOptions, read_manifest, select_releases
 from corotui.ssh.fanout import Shells, cancel_on_stop
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import ProgressKind
 
@@ -18,12 +22,17 @@ T = TypeVar("T")
 _BUILT_IS_KEPT = "What was built so far is kept for the next time."
 
 
+@dataclass
 class Builds(Operations):
     """Builds packages from release archives, and installs or removes them."""
 
+    directory: Directory
+    shells: NodeShells
+    nodes: Nodes
+
     async def plan(self, options: BuildOptions) -> BuildPlan:
         """Returns what would be built on which node. Changes nothing."""
-        async with self.workflow.busy("planning the build", raises=True):
+        async with self.store.busy("planning the build"):
             shells, facts = await self._all_nodes()
             releases = select_releases(
                 read_manifest(), options.version, options.own_releases, extra=options.extra_components
@@ -32,37 +41,37 @@ class Builds(Operations):
 
     async def build(self, options: BuildOptions) -> BuildResult:
         """Builds packages once for all nodes of a kind."""
-        async with self.workflow.busy("building corosync", raises=True):
+        async with self.store.busy("building corosync"):
             shells, facts = await self._all_nodes()
-            with self.directory.lock("build", self.workflow.report):
-                work = build_all(shells.ok, facts, self.directory, self.workflow.report, options)
+            with self.directory.lock("build", self.store.report):
+                work = build_all(shells.ok, facts, self.directory, self.store.report, options)
                 return await self._run_until_stop("Building", work)
 
     async def install(self, options: BuildOptions) -> None:
         """Builds what is not built yet and installs it on all nodes."""
-        async with self.workflow.busy("installing corosync"):
+        async with self.store.busy("installing corosync"):
             await self._all_nodes()
-            async with self.locked("install"):
+            async with self.shells.locked("install"):
                 await self.install_on(self.state.node_names, options)
 
     async def install_on(self, names: Sequence[str], options: BuildOptions | None = None) -> None:
         """Builds and installs as part of another operation with its locks; by default what cluster.toml says."""
         facts = {name: self.state.facts[name] for name in names}
         shells = await self.shells.open()
-        work = install(self.state.cluster, shells, facts, self.directory, self.workflow.report, options=options)
+        work = install(self.state.cluster, shells, facts, self.directory, self.store.report, options=options)
         await self._run_until_stop("Building and installing", work)
-        await self.workflow.nodes.refresh_facts()
+        await self.nodes.refresh_facts()
 
     async def remove(self) -> tuple[str, ...]:
         """Removes what corotui installed, on all nodes. Returns the names of the nodes that were changed."""
-        async with self.workflow.busy("removing corosync", raises=True):
+        async with self.store.busy("removing corosync"):
             shells, facts = await self._all_nodes()
-            async with self.locked("remove packages"):
-                work = remove(shells.ok, facts, self.directory, self.workflow.report)
+            async with self.shells.locked("remove packages"):
+                work = remove(shells.ok, facts, self.directory, self.store.report)
                 removed = await self._run_until_stop(
                     "Removing", work, stopped="The next `build --remove` removes the rest."
                 )
-            await self.workflow.nodes.refresh_facts()
+            await self.nodes.refresh_facts()
         return removed
 
     async def _run_until_stop(
@@ -73,8 +82,8 @@ class Builds(Operations):
         Raises WorkError if it was stopped; `stopped` is a sentence on what the stopped work leaves behind.
         """
         error = WorkError(f"{title} was stopped.", changed=stopped)
-        with self.progress(ProgressKind.INSTALL, title):
-            return await cancel_on_stop(work, self.workflow.stop_request, stopped=error)
+        with self.store.progress(ProgressKind.INSTALL, title):
+            return await cancel_on_stop(work, self.store.stop_request, stopped=error)
 
     async def _all_nodes(self) -> tuple[Shells, Mapping[str, NodeFacts]]:
         """Returns the shells and the facts of all nodes. Facts from an earlier session are gathered again first.
@@ -82,7 +91,7 @@ class Builds(Operations):
         Raises the error of a node that does not answer (several: an ExceptionGroup).
         """
         shells = await self.shells.open()
-        if not self.workflow.unreached_nodes and any(not node.live for node in self.state.nodes):
-            await self.workflow.nodes.refresh_facts()
-        raise_all(self.workflow.unreached_nodes.values())
+        if not self.store.unreached_nodes and any(not node.live for node in self.state.nodes):
+            await self.nodes.refresh_facts()
+        self.store.require_reachable()
         return shells, self.state.facts

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 from corotui import __version__
 from corotui.cluster.events import Note, ProgressState
@@ -22,6 +23,9 @@ from corotui.ring.history.store import latest_events
 from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal
 from corotui.ssh.fanout import Shells
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.missed_changes import missed_change_findings
+from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import WorkflowState
 
@@ -37,8 +41,13 @@ _SECONDS_OF_RING = 7 * 86400
 """How far back the changes of the ring in a report go."""
 
 
+@dataclass
 class Doctor(Operations):
     """Asks the doctor, and keeps the findings in `state.doctor`."""
+
+    directory: Directory
+    shells: NodeShells
+    local: LocalState
 
     async def diagnose(self, at: float | None = None) -> None:
         """Gathers evidence on all nodes, and puts the doctor's findings into `state.doctor`, likely causes first.
@@ -54,22 +63,23 @@ class Doctor(Operations):
             probe, findings = self.state.probe, found.findings
             if probe is not None:
                 findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
-            self.workflow.update(doctor=(*findings, *self.workflow.ring.debt_findings()), evidence=found.nodes)
+            missed = missed_change_findings(self.directory)
+            self.store.update(doctor=(*findings, *missed), evidence=found.nodes)
 
         def show_early(found: Examination) -> None:
             show(found)
             if found.findings:
-                self.workflow.report(Note(text=f"So far: {found.findings[0].what}"))
+                self.store.report(Note(text=f"So far: {found.findings[0].what}"))
 
-        async with self.workflow.busy("asking the doctor"):
-            self.take_over_files()
+        async with self.store.busy("asking the doctor"):
+            self.local.refresh_if_changed()
             shells = await self.shells.opening()
             state = self.state
             show(await examine(shells, cluster=state.cluster, conf=state.conf, early=show_early))
 
     async def _explain_past(self, at: float) -> None:
         """Puts into `state.doctor` what went wrong around `at`, from the ring's history and the nodes' logs."""
-        async with self.workflow.busy("asking the nodes for their logs"):
+        async with self.store.busy("asking the nodes for their logs"):
             since, until = at - BEFORE, at + AFTER
             events = await asyncio.to_thread(latest_events, self.directory, since)
             shells = await self.shells.opening()
@@ -79,11 +89,11 @@ class Doctor(Operations):
                 views = (await ring_query.query_ring(shells, self.expected_ring)).nodes
                 names = {view.node_id: view.name for view in views if view.node_id is not None}
             findings = judge_past(at, [event for event in events if event.at <= until], logs, names)
-            self.workflow.update(doctor=findings)
+            self.store.update(doctor=findings)
 
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:
         """Diagnoses again until these findings are gone, for at most 30 s: a ring needs some seconds to form."""
-        async with self.workflow.busy("waiting until the fix takes effect"):
+        async with self.store.busy("waiting until the fix takes effect"):
             fixed_nodes = {(finding.code, finding.node) for finding in fixed}
             fixed_codes = {code for code, node in fixed_nodes if node is None}
             deadline = time.monotonic() + _VERIFY_LIMIT
@@ -96,11 +106,11 @@ class Doctor(Operations):
                     or finding.code in fixed_codes
                     or finding.code in TRANSIENT_CODES
                 ]
-                if not remaining or time.monotonic() > deadline or self.workflow.stop_request.requested:
+                if not remaining or time.monotonic() > deadline or self.store.stop_request.requested:
                     return
                 await asyncio.sleep(_VERIFY_INTERVAL)
 
-    async def look_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
+    async def examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Returns what the doctor finds within _PATIENCE seconds, even if some nodes have not answered by then."""
         found: list[Examination] = []
         with suppress(TimeoutError):

@@ -3,47 +3,57 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from corotui.cluster.model import Install, Node
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import parse
+from corotui.directory import Directory
 from corotui.errors import RefusedError, UsageError, WorkError, raise_all
 from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.network.proposals import judge_network
 from corotui.ring.ready import make_ready
 from corotui.rollout.model import KeyChoice
-from corotui.workflow.link_selection import conf_from_links, conf_with_links
+from corotui.workflow.link_selection import proposed_conf
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.saved_session import SavedSession
 
 
+@dataclass
 class Edit(Operations):
     """Changes nodes and installation in cluster.toml, the choice of links and key, and corosync.conf."""
+
+    directory: Directory
+    saved: SavedSession
+    local: LocalState
+    nodes: Nodes
 
     def add_node(self, node: Node) -> None:
         """Writes a node into cluster.toml."""
         self.directory.add_node(node)
-        self.renew()
+        self.local.refresh()
 
     def remove_node(self, name: str) -> None:
         """Removes a node from cluster.toml and deletes its facts."""
         self.directory.write_cluster(self.directory.read_cluster().with_replaced(name))
         self.saved.delete_facts(name)
-        self.renew()
+        self.local.refresh()
 
     def replace_node(self, name: str, node: Node) -> None:
         """Replaces a node of cluster.toml at the same position, and deletes its facts."""
         self.directory.write_cluster(self.directory.read_cluster().with_replaced(name, node))
         # Another host may answer under this name, so its old facts do not count any more.
         self.saved.delete_facts(name)
-        self.workflow.update(nodes=tuple(status for status in self.state.nodes if status.name != name))
-        self.renew()
+        self.store.update(nodes=tuple(status for status in self.state.nodes if status.name != name))
+        self.local.refresh()
 
     def set_install(self, install: Install) -> None:
         """Writes [install] of cluster.toml."""
         self.directory.write_cluster(replace(self.directory.read_cluster(), install=install))
-        self.renew()
+        self.local.refresh()
 
     def choose_links(self, networks: Sequence[IpNetwork]) -> None:
         """Chooses links by their networks, link 0 first. Without any, corosync.conf or the recommendation counts.
@@ -64,15 +74,15 @@ class Edit(Operations):
                 raise UsageError(f"{network} is not usable: {proposal.reason}", changed="")
         chosen = tuple(dict.fromkeys(networks))
         self.saved.save_links(chosen)
-        self.workflow.update(chosen_links=chosen, probe=None)
-        self.workflow.judge()
+        self.store.update(chosen_links=chosen, probe=None)
+        self.local.evaluate()
 
     def choose_key(self, choice: KeyChoice) -> None:
         """Keeps what the operator says about the key, for the next plan. Raises UsageError for an unknown node."""
         if choice.source:
-            self.node(choice.source)
+            self.local.node(choice.source)
         if choice != self.state.key_choice:
-            self.workflow.update(key_choice=choice, plan=None)
+            self.store.update(key_choice=choice, plan=None)
 
     def propose_conf(self, *, anew: bool = False) -> bytes:
         """Makes `state.proposed_conf` and returns it: corosync.conf with the selected links, or a new one.
@@ -80,13 +90,8 @@ class Edit(Operations):
         `anew`: a new file even if there is one. Raises UsageError where no link reaches every node, RefusedError where
         the links cannot be changed in the file.
         """
-        state = self.state
-        conf = (
-            conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts)
-            if anew or state.conf is None
-            else conf_with_links(state)
-        )
-        self.workflow.update(proposed_conf=conf)
+        conf = proposed_conf(self.state, from_scratch=anew)
+        self.store.update(proposed_conf=conf)
         return conf
 
     def save_conf(self, conf: bytes, begun_with: Collection[bytes | None] = ()) -> None:
@@ -98,8 +103,8 @@ class Edit(Operations):
         """
         before = self.directory.read_conf()
         if begun_with and before not in (*begun_with, conf) and self.state.member_edit is None:
-            self.workflow.update(conf=before, plan=None)
-            self.workflow.judge()
+            self.store.update(conf=before, plan=None)
+            self.local.evaluate()
             raise RefusedError(
                 "Somebody else has changed corosync.conf since you began to edit it",
                 changed="Your text is not saved.",
@@ -127,7 +132,7 @@ class Edit(Operations):
         Returns False where there is neither.
         """
         if self.state.conf is not None and self.state.proposed_conf not in (None, self.state.conf):
-            self.workflow.update(proposed_conf=None)
+            self.store.update(proposed_conf=None)
             return True
         was_kept, conf = self.saved.pop_conf()
         if was_kept:
@@ -138,8 +143,8 @@ class Edit(Operations):
         """Writes the directory's corosync.conf, None for no such file; keeps nothing for `undo_conf`."""
         selected = self.state.selected_links.values() if conf is None else ()  # a file has its links itself
         self.directory.put_conf(conf)
-        self.workflow.update(conf=conf, plan=None, chosen_links=tuple(link.network for link in selected))
-        self.workflow.judge()
+        self.store.update(conf=conf, plan=None, chosen_links=tuple(link.network for link in selected))
+        self.local.evaluate()
 
     async def pull(self, source: str = "") -> None:
         """Writes the nodes' corosync.conf into the directory, byte for byte; `undo_conf` brings the earlier file back.
@@ -149,10 +154,10 @@ class Edit(Operations):
         """
         if self.state.member_edit is not None:
             raise RefusedError("A change of the members is proposed.", next_step="Roll it out or forget it first.")
-        names = (self.node(source).name,) if source else self.state.node_names
-        async with self.workflow.busy("reading corosync.conf on the nodes"):
-            await self.workflow.nodes.refresh_facts(names)
-            raise_all(error for name, error in self.workflow.unreached_nodes.items() if name in names)
+        names = (self.local.node(source).name,) if source else self.state.node_names
+        async with self.store.busy("reading corosync.conf on the nodes"):
+            await self.nodes.refresh_facts(names)
+            raise_all(error for name, error in self.store.unreached_nodes.items() if name in names)
             files: dict[bytes, list[str]] = {}
             for name in names:
                 facts = self.state.facts[name]

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from dataclasses import dataclass
 
 from corotui.cluster.finding import Severity
-from corotui.errors import NOTHING_CHANGED, RefusedError, UsageError, WorkError, raise_all
+from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, UsageError, WorkError, known_errors
 from corotui.rollout.model import Consent, Outcome, Plan, RolloutStatus, consented_key
 from corotui.workflow.next_action import fixable_errors, installed_besides, prerequisite_errors, remedy_commands
 from corotui.workflow.state import WorkflowState
@@ -43,10 +44,10 @@ async def preview(workflow: Workflow) -> RunPreview:
     """
     await connect(workflow)
     await workflow.nodes.discover()
-    raise_errors(workflow)
+    workflow.require_reachable()
     proposed_conf = workflow.edit.propose_conf() if workflow.state.conf is None else None
     await workflow.rollout.plan()
-    raise_errors(workflow)
+    workflow.require_reachable()
     state = workflow.state
     assert state.plan is not None
     fixable = fixable_errors(state)
@@ -71,10 +72,9 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
     raise_refusals(run_preview.plan, consents)  # first of all, so that no node is changed if the plan is refused
     workflow.edit.choose_key(consented_key(state.key_choice, consents, run_preview.plan))
     if fixable_errors(state):
-        await workflow.nodes.fix(fixable_errors(state))
+        await _run_on_all_nodes(workflow, workflow.fixes.fix(fixable_errors(state)))
         if workflow.stop_requested():
             return _STOPPED
-        raise_errors(workflow)
         _refuse_unfixable_errors(workflow.state, changed="What was fixed before stays so.")
         remaining = fixable_errors(workflow.state)
         if remaining:
@@ -85,10 +85,10 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
                 next_step="`corotui check` shows what remains.",
             )
     if workflow.state.awaited:
-        await workflow.nodes.install()
+        await _run_on_all_nodes(workflow, workflow.fixes.install())
     if workflow.stop_requested():
         return _STOPPED
-    raise_errors(workflow)
+    workflow.require_reachable()
     if workflow.state.conf is None:
         workflow.edit.save_conf(workflow.edit.propose_conf())
     now = workflow.state
@@ -99,10 +99,9 @@ async def run(workflow: Workflow, run_preview: RunPreview, consents: frozenset[C
 
 
 def outcome_of(workflow: Workflow) -> Outcome:
-    """Returns what came of the last rollout, recovery or restore; raises why it failed."""
-    raise_failures(workflow)
+    """Returns what came of the last rollout, recovery or restore."""
     if workflow.state.outcome is None:
-        raise_errors(workflow)
+        workflow.require_reachable()
         raise WorkError("The rollout ended without an outcome.", next_step="`corotui doctor` looks for the cause.")
     return workflow.state.outcome
 
@@ -111,7 +110,7 @@ async def connect(workflow: Workflow) -> None:
     """Connects to all nodes. Raises UsageError if there is none, and the errors of those that do not answer."""
     require_nodes(workflow)
     await workflow.nodes.connect()
-    raise_errors(workflow)
+    workflow.require_reachable()
 
 
 def require_nodes(workflow: Workflow) -> None:
@@ -124,16 +123,15 @@ def require_nodes(workflow: Workflow) -> None:
         )
 
 
-def raise_errors(workflow: Workflow) -> None:
-    """Raises why the last operation failed, and the errors of nodes that do not answer."""
-    named = {error.node for error in workflow.failures}
-    unreached = [error for name, error in workflow.unreached_nodes.items() if name not in named]
-    raise_all([*workflow.failures, *unreached])
-
-
-def raise_failures(workflow: Workflow) -> None:
-    """Raises why the last operation failed, if it did. A node that did not answer is no failure."""
-    raise_all(workflow.failures)
+async def _run_on_all_nodes(workflow: Workflow, work: Awaitable[None]) -> None:
+    """Await `work`, then raise its errors and those of unreachable nodes. After a stop request, raise neither."""
+    errors: list[CorotuiError] = []
+    try:
+        await work
+    except* CorotuiError as group:
+        errors = known_errors(group)
+    if not workflow.stop_requested():
+        workflow.require_reachable(errors)
 
 
 def _refuse_unfixable_errors(state: WorkflowState, *, changed: str = NOTHING_CHANGED) -> None:

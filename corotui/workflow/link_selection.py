@@ -172,3 +172,10 @@ def _unchanged(why: str) -> RefusedError:
         next_step="`corotui conf convert` makes a file for corosync 3 of it. `W` in Configuration makes a new one from "
         "the links, and shows what goes.",
     )
+
+
+def proposed_conf(state: WorkflowState, *, from_scratch: bool = False) -> bytes:
+    """Return corosync.conf with the selected links. The file is new if there is none yet, or with `from_scratch`."""
+    if from_scratch or state.conf is None:
+        return conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts)
+    return conf_with_links(state)

@@ -20,44 +20,35 @@ from corotui.conf.edit import (
     remove_listed_node,
     rename_listed_node,
 )
+from corotui.directory import Directory
 from corotui.errors import UsageError
 from corotui.facts.model import NodeFacts
 from corotui.rollout.members import Debt, MemberRecord, MemberRegistry, MemberRequest, MemberState, is_same_host
 from corotui.rollout.model import Plan
 from corotui.rollout.qdevice.plan import device_host
-from corotui.workflow.earlier_files import Files, read_files
+from corotui.workflow.earlier_files import read_files
+from corotui.workflow.edit import Edit
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.state import MemberEdit
 
 
-@dataclass(frozen=True, slots=True)
-class MemberEdit:
-    """A proposed change of the members: what cluster.toml and corosync.conf become."""
-
-    title: str
-    """What it does, for people: "Removal of node3"."""
-    cluster_toml: bytes
-    """The new cluster.toml."""
-    conf: bytes | None
-    """The new corosync.conf, None where there is none."""
-    before: Files
-    """cluster.toml and corosync.conf as they were when the change was proposed."""
-    notes: tuple[str, ...] = ()
-    """What else changes in corosync.conf, as sentences."""
-    removed: tuple[MemberRecord, ...] = ()
-    """Nodes that are taken out: members, whose corosync is stopped first, or nodes that are dead for ever."""
-    next_step: str = ""
-    """What is left to do once it is rolled out, a sentence; "" for nothing."""
-
-
+@dataclass
 class Members(Operations):
     """Proposes changes of the members, and keeps what a directory knows of present and former members."""
 
+    directory: Directory
+    local: LocalState
+    nodes: Nodes
+    edit: Edit
+
     def go_without(self, names: Sequence[str]) -> None:
         """Leaves these nodes out of later operations. Raises UsageError for an unknown name, or if none is left."""
-        left_out = {self.node(name) for name in names}
+        left_out = {self.local.node(name) for name in names}
         if left_out and left_out == set(self.directory.read_cluster().nodes):
             raise UsageError("No node is left.", changed="")
-        self.renew(without=tuple(dict.fromkeys(names)), plan=None)
+        self.local.refresh(without=tuple(dict.fromkeys(names)), plan=None)
 
     def propose_removal(self, name: str, *, dead: bool = False) -> None:
         """Proposes both files without a node, which is dead for ever if `dead`. Raises UsageError for an unknown name.
@@ -69,7 +60,7 @@ class Members(Operations):
         has_only_dead = edit is not None and all(each.state is MemberState.DEAD for each in edit.removed)
         if edit is None or not (dead and has_only_dead):
             edit = self._first_edit("Removal of")
-        node, cluster = self.node(name), parse_cluster(edit.cluster_toml, str(self.directory.cluster_toml))
+        node, cluster = self.local.node(name), parse_cluster(edit.cluster_toml, str(self.directory.cluster_toml))
         document = parse(edit.conf or b"")
         listed = listed_node(document, node)
         toml = self.directory.text_of(cluster.with_replaced(name), edit.cluster_toml)
@@ -89,7 +80,7 @@ class Members(Operations):
 
     def propose_rename(self, name: str, new_name: str) -> None:
         """Proposes both files with a new name for a node. Raises UsageError for an unknown `name`, or a taken one."""
-        node, edit = self.node(name), self._first_edit(f"Renaming of {name} to {new_name}")
+        node, edit = self.local.node(name), self._first_edit(f"Renaming of {name} to {new_name}")
         cluster = self.directory.read_cluster().with_replaced(name, replace(node, name=new_name))
         document = parse(edit.conf or b"")
         listed = listed_node(document, node)
@@ -106,8 +97,8 @@ class Members(Operations):
         `addresses`: its address on each link, link 0 first; empty: those in the networks of the links. `replaced`: the
         node that leaves for it, which is dead for ever if `dead`. Raises UsageError for a node that cannot be added.
         """
-        async with self.workflow.busy(f"asking {node.name} for its addresses"):
-            old = self.node(replaced) if replaced else None
+        async with self.store.busy(f"asking {node.name} for its addresses"):
+            old = self.local.node(replaced) if replaced else None
             edit = self._first_edit(f"Replacement of {replaced} by {node.name}" if old else f"Addition of {node.name}")
             if edit.conf is None:
                 raise UsageError(
@@ -122,7 +113,7 @@ class Members(Operations):
             edit = replace(edit, cluster_toml=self.directory.text_of(cluster), removed=removed)
             self._propose(edit)
             try:
-                await self.workflow.nodes.refresh_facts()
+                await self.nodes.refresh_facts()
                 document = parse(edit.conf)
                 nodeid = free_nodeid(document, node, MemberRegistry(self.directory).records())
                 own = addresses or self._link_addresses(node.name)
@@ -139,8 +130,8 @@ class Members(Operations):
 
         `link`: its network, or its number in corosync.conf. Raises UsageError if it cannot be added or removed.
         """
-        async with self.workflow.busy("asking the nodes for their networks"):
-            await self.workflow.nodes.refresh_facts()
+        async with self.store.busy("asking the nodes for their networks"):
+            await self.nodes.refresh_facts()
         present = {number: each.network for number, each in self.state.conf_links.items()}
         try:
             network = present[int(link)] if link.isdecimal() else ip_network(link, strict=False)
@@ -153,16 +144,16 @@ class Members(Operations):
         if not links:
             raise UsageError("A ring keeps at least one link.", changed="")
         edit = self._first_edit(f"{'Removal' if remove else 'Addition'} of link {network}")
-        self.workflow.edit.choose_links(links if remove else [*links, network])
-        conf = self.workflow.edit.propose_conf()
-        self.workflow.edit.choose_links(())  # the choice is in the proposed corosync.conf
-        self.workflow.update(proposed_conf=None)
+        self.edit.choose_links(links if remove else [*links, network])
+        conf = self.edit.propose_conf()
+        self.edit.choose_links(())  # the choice is in the proposed corosync.conf
+        self.store.update(proposed_conf=None)
         self._propose(replace(edit, conf=conf))
 
     def _link_addresses(self, name: str) -> tuple[str, ...]:
         """Returns a new node's address in the network of each link. Raises UsageError where it has none."""
         if name not in self.state.facts:
-            raise self.workflow.unreached_nodes[name]
+            raise self.store.unreached_nodes[name]
         addresses = []
         for number, link in self.state.conf_links.items():
             own = [each for _, each in self.state.facts[name].addresses() if each.network == link.network]
@@ -185,12 +176,12 @@ class Members(Operations):
         # By the file before all edits: one node after another may be taken out, which sets and removes two_node.
         adapted = adapted_to_nodes(parse(edit.before[1] or b""), after)
         edit = replace(edit, conf=edit.conf and after.data, notes=(*adapted, *edit.notes))
-        self.renew(member_edit=edit, plan=None)
+        self.local.refresh(member_edit=edit, plan=None)
 
     def drop_proposal(self) -> None:
         """Forgets the proposed change of the members, if any. No file was written for it."""
         if self.state.member_edit is not None:
-            self.renew(member_edit=None, plan=None)
+            self.local.refresh(member_edit=None, plan=None)
 
     def request(self) -> MemberRequest:
         """Returns the former, dead and absent nodes, which a plan does not configure but has to know."""
@@ -229,7 +220,7 @@ class Members(Operations):
             return registry.debts()
 
         # In a thread: state.db on a busy disk takes up to a second.
-        self.workflow.update(debts=await asyncio.to_thread(keep))
+        self.store.update(debts=await asyncio.to_thread(keep))
 
 
 def with_absolute_key(node: Node) -> Node:

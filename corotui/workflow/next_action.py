@@ -219,9 +219,9 @@ async def run_action(workflow: Workflow, action: Action) -> None:
             await workflow.nodes.discover(again=True)
             goes_on = workflow.state.step is Step.NODES and all(node.live for node in workflow.state.nodes)
         case ActionKind.FIX:
-            await workflow.nodes.fix(fixable_errors(workflow.state))
+            await workflow.fixes.fix(fixable_errors(workflow.state))
         case ActionKind.INSTALL:
-            await workflow.nodes.install()
+            await workflow.fixes.install()
             if workflow.state.step is Step.ROLLOUT and not workflow.state.awaited:
                 await workflow.rollout.plan()
         case ActionKind.USE_LINKS:
@@ -235,7 +235,7 @@ async def run_action(workflow: Workflow, action: Action) -> None:
             state = workflow.state  # the operator may have gone elsewhere meanwhile
             goes_on = state.step is Step.ROLLOUT and state.outcome is not None and state.outcome.healthy
         case ActionKind.RECOVER:
-            await workflow.rollout.recover()
+            await workflow.recovery.recover()
     if goes_on:
         workflow.go_to(_FOLLOWING.get(workflow.state.step, Step.RING))
         if workflow.state.step is Step.ROLLOUT:

@@ -16,6 +16,7 @@ from corotui.errors import CorotuiError
 from corotui.rollout.members import MemberRegistry
 from corotui.ssh.connections import Connections, OpeningShell
 from corotui.ssh.fanout import Shells, on_each
+from corotui.ssh.lock import ClusterLock, lock_nodes
 from corotui.ssh.prompts import Prompter
 from corotui.ssh.shell import Shell
 from corotui.workflow.state_store import StateStore
@@ -68,6 +69,18 @@ class NodeShells:
             names = self._store.state.node_names
         connections = await self.connections()
         return Shells((await on_each(names, lambda name: self._shell(connections, name))).by_node)
+
+    @asynccontextmanager
+    async def locked(self, step: str, names: Sequence[str] | None = None) -> AsyncIterator[ClusterLock]:
+        """Hold the locks of the directory and of the named nodes (default: all) while the block changes them.
+
+        Other operators see `step` as the reason. Unreachable nodes are not locked; any work on them fails anyway.
+        Raises LockedError if another process holds a lock.
+        """
+        with self._directory.lock(step, self._store.report) as held:
+            shells = await self.open(names)
+            async with lock_nodes(shells.for_nodes(shells.ok), held.holder, held.show_step) as lock:
+                yield lock
 
     async def opening(self) -> Shells:
         """Returns shells that connect when they are first used, so that no node waits for one that hangs."""

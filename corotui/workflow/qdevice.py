@@ -11,6 +11,7 @@ from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.model import Cluster, Node
 from corotui.conf.document import cluster_name, parse
 from corotui.conf.effects import QuorumConfig
+from corotui.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError, known_errors
 from corotui.ring.model import Ring
@@ -45,8 +46,11 @@ from corotui.rollout.qdevice.plan import (
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.lock import lock_nodes
 from corotui.ssh.shell import Shell
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.ring import votes_words
+from corotui.workflow.rollout import Rollout
 from corotui.workflow.state import ProgressKind
 
 _ADDING = "Adding the quorum device"
@@ -69,15 +73,21 @@ class _Situation:
     """What each node says of its device."""
 
 
+@dataclass
 class Qdevice(Operations):
     """Plans and makes changes of the quorum device."""
 
+    directory: Directory
+    shells: NodeShells
+    local: LocalState
+    rollout: Rollout
+
     async def query(self) -> tuple[Sequence[QdeviceReport], Ring]:
         """Returns what each node reports of its quorum device, and the ring."""
-        async with self.workflow.busy("asking for the quorum device", raises=True):
+        async with self.store.busy("asking for the quorum device"):
             shells = await self.shells.open()
             reports, ring = await asyncio.gather(execute.query_device(shells), query_ring(shells, self.expected_ring))
-            self.workflow.update(ring=ring)
+            self.store.update(ring=ring)
         return reports, ring
 
     async def plan(self, host: Node | None, algorithm: Algorithm | None = None) -> QdevicePlan:
@@ -85,7 +95,7 @@ class Qdevice(Operations):
 
         Raises RefusedError if that cannot be done.
         """
-        async with self.workflow.busy("looking at nodes and quorum device", raises=True):
+        async with self.store.busy("looking at nodes and quorum device"):
             if host is None:
                 return await self._plan_removing()
             async with self.shells.host(host) as qnetd:
@@ -93,8 +103,8 @@ class Qdevice(Operations):
 
     async def add(self, host: Node, algorithm: Algorithm | None = None) -> None:
         """Adds the quorum device; the result is in `state.outcome`. If it fails, nodes and ring get back to before."""
-        async with self.workflow.busy("adding the quorum device"), self.shells.host(host) as qnetd:
-            self.workflow.update(outcome=None)
+        async with self.store.busy("adding the quorum device"), self.shells.host(host) as qnetd:
+            self.store.update(outcome=None)
             plan, found = await self._plan_adding(host, qnetd, algorithm)
             if plan.is_done:
                 self._end_unchanged(f"The quorum device on {plan.host} is there and votes; nothing was changed.")
@@ -112,8 +122,8 @@ class Qdevice(Operations):
 
     async def remove(self) -> None:
         """Removes the quorum device; the result is in `state.outcome`."""
-        async with self.workflow.busy("removing the quorum device"):
-            self.workflow.update(outcome=None)
+        async with self.store.busy("removing the quorum device"):
+            self.store.update(outcome=None)
             plan = await self._plan_removing()
             if plan.is_done:
                 self._end_unchanged("There is no quorum device; nothing was changed.")
@@ -126,15 +136,15 @@ class Qdevice(Operations):
                 except BaseException:
                     if plan.stops_first and device_host(self.directory.read_conf() or b""):
                         try:
-                            async with self.locked("qdevice"):
+                            async with self.shells.locked("qdevice"):
                                 await execute.start_device(run)
                         except* CorotuiError as failure:
                             why = "; ".join(map(str, known_errors(failure)))
-                            self.workflow.report(Note(text=f"The quorum device does not run again: {why}"))
+                            self.store.report(Note(text=f"The quorum device does not run again: {why}"))
                     raise
                 if not plan.stops_first:
                     await self._stop(run)
-                async with self.locked("qdevice"):
+                async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "remove")
                 ring = await query_ring(run.shells, self.expected_ring)
             if not ring.healthy:
@@ -143,17 +153,17 @@ class Qdevice(Operations):
 
     def _end_unchanged(self, what: str) -> None:
         close_interrupted(self.directory)
-        self.workflow.update(outcome=Outcome(RolloutStatus.NOTHING, what, ring=self.state.ring))
+        self.store.update(outcome=Outcome(RolloutStatus.NOTHING, what, ring=self.state.ring))
 
     def _end(self, what: str, ring: Ring) -> None:
         what = " ".join([what, *(f"{votes}." for votes in votes_words(ring))])
-        self.workflow.update(outcome=Outcome(RolloutStatus.DONE, what, ring=ring), ring=ring)
+        self.store.update(outcome=Outcome(RolloutStatus.DONE, what, ring=ring), ring=ring)
 
     @asynccontextmanager
     async def _at_work(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
         """Shows the progress of the block, and holds the locks."""
-        with self.progress(ProgressKind.ROLLOUT, title, steps):
-            async with self.locked("qdevice"):
+        with self.store.progress(ProgressKind.ROLLOUT, title, steps):
+            async with self.shells.locked("qdevice"):
                 yield
 
     async def _stop(self, run: JournaledRun) -> None:
@@ -165,7 +175,7 @@ class Qdevice(Operations):
         async with self._at_work(_ADDING), lock_nodes(Shells({host.name: qnetd}), holder):
             await execute.prepare(run, qnetd, host, plan, self.state.facts)
             await execute.make_certificates(run, qnetd, plan.cluster_name)
-        if self.workflow.stop_requested():
+        if self.store.stop_requested():
             raise WorkError("Stopped before the configuration was changed.", changed="")
         await self._roll_out(plan.conf, _ADDING)
         async with self._at_work(_ADDING):
@@ -187,7 +197,7 @@ class Qdevice(Operations):
                 # The stop that ended the change must not end its undo.
                 await self._roll_out(before, "Going back to the configuration without the device", StopRequest())
             if run.journal.step_began(run.run_id, CERTIFICATES):
-                async with self.locked("qdevice"):
+                async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "put-back")
         except (CorotuiError, ExceptionGroup) as failure:
             problems += [f"{e.node}: {e.what}" if e.node else e.what for e in known_errors(failure)] or [str(failure)]
@@ -196,10 +206,10 @@ class Qdevice(Operations):
 
     async def _roll_out(self, conf: bytes, title: str, stop: StopRequest | None = None) -> None:
         """Rolls a file out to all nodes. Raises WorkError unless it runs on all of them afterwards."""
-        plan = await self.workflow.rollout.refresh_plan(conf)
+        plan = await self.rollout.refresh_plan(conf)
         # Only the device differs from what the ring runs on. So errors that `check` finds in the file were there
         # before.
-        outcome = await self.workflow.rollout.roll_out(plan, title, frozenset({Consent.FINDING}), stop=stop)
+        outcome = await self.rollout.roll_out(plan, title, frozenset({Consent.FINDING}), stop=stop)
         if outcome.status not in (RolloutStatus.DONE, RolloutStatus.NOTHING):
             problems = "; ".join(f"{node}: {text}" for node, text in outcome.problems.items())
             raise WorkError(f"{outcome.what} {problems}".rstrip(), changed="")
@@ -210,7 +220,7 @@ class Qdevice(Operations):
         shells = await self.shells.open()
         shells.raise_all()
         with Journal(self.directory, RunSubject.QUORUM_DEVICE) as journal:
-            run = JournaledRun(shells, journal, journal.begin(change.title, change.to_json()), self.workflow.report)
+            run = JournaledRun(shells, journal, journal.begin(change.title, change.to_json()), self.store.report)
             with journal.left_open_on_error(run.run_id):
                 yield run
             journal.end(run.run_id, RunState.DONE)
@@ -274,11 +284,11 @@ class Qdevice(Operations):
         Raises RefusedError unless all nodes are in the ring, and run on the directory's corosync.conf. The file of the
         nodes may differ in the device, as after an interruption.
         """
-        self.reload_files()
+        self.local.reload_files()
         conf = self.state.conf
         if conf is None:
             raise RefusedError("There is no corosync.conf yet.", next_step="Bring the ring up first: corotui apply")
-        plan = await self.workflow.rollout.refresh_plan()
+        plan = await self.rollout.refresh_plan()
         if self.state.interrupted:
             raise RefusedError("A rollout was interrupted.", next_step="Finish or undo it first: corotui recover")
         running = plan.current_conf or conf

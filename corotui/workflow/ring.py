@@ -6,11 +6,11 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager, nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from corotui.cluster.events import StepChanged
-from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
-from corotui.cluster.phrasing import format_age
+from corotui.cluster.finding import by_severity
+from corotui.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
@@ -22,7 +22,9 @@ from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.watch import watch as watch_ring
 from corotui.rollout.history.journal import STEPS, Journal, RunRecord, RunState
-from corotui.rollout.members import MemberRegistry
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.missed_changes import missed_change_findings
+from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 
@@ -32,16 +34,21 @@ _TOLD_LATE = 3.0  # seconds after a pause of the watch in which events may still
 _POLL_INTERVAL = 0.5  # seconds between two readings of the journal
 
 
+@dataclass
 class WatchedRing(Operations):
     """Asks the nodes for the ring, once or again and again."""
 
+    directory: Directory
+    shells: NodeShells
+    local: LocalState
+
     async def query(self) -> Ring:
         """Asks all nodes for the ring once. A node that does not answer is in it with its error."""
-        async with self.workflow.busy("asking the nodes for the ring", raises=True):
+        async with self.store.busy("asking the nodes for the ring"):
             ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
             connections = await self.shells.connections()
             ring = with_pacemaker(ring, await ring_query.query_pacemaker(ring, connections.shell))
-            return replace(ring, findings=by_severity([*ring.findings, *self.debt_findings()]))
+            return replace(ring, findings=by_severity([*ring.findings, *missed_change_findings(self.directory)]))
 
     async def _changes(
         self, interval: float, *, record: bool, tracker: ChangeTracker
@@ -54,7 +61,7 @@ class WatchedRing(Operations):
         expected = self.expected_ring
         changes = watch_ring(await self.shells.connections(), expected, interval=interval, changes=tracker)
         nothing = nullcontext(lambda _: None)
-        recorder = recording(self.directory, expected, interval=interval, report=self.workflow.report)
+        recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
         filling = self._filling(expected) if record else nothing
         heard_at, late_until, is_first = time.time(), 0.0, True
         async with recorder if record else nothing as keep, filling as fill_gap_since, aclosing(changes):
@@ -62,14 +69,14 @@ class WatchedRing(Operations):
                 change = unseen(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
                 keep(change)
                 if isinstance(change, Ring):
-                    self.workflow.update(ring=change)
+                    self.store.update(ring=change)
                     if change.is_heard:
                         if time.time() - heard_at > longest_pause(interval):  # this machine slept or had no network
                             fill_gap_since(heard_at)
                             late_until = 0.0 if is_first else time.time() + _TOLD_LATE
                         heard_at, is_first = time.time(), False
                 else:
-                    self.workflow.update(ring_events=(*self.state.ring_events, change)[-_MAX_RING_EVENTS:])
+                    self.store.update(ring_events=(*self.state.ring_events, change)[-_MAX_RING_EVENTS:])
                 yield change
 
     async def changes(self, interval: float = 1.0, *, record: bool = False) -> AsyncGenerator[Ring | RingEvent, None]:
@@ -87,7 +94,7 @@ class WatchedRing(Operations):
                     if not isinstance(change, Ring) or self.state.busy or self.state.member_edit is not None:
                         continue
                     if not self.directory.is_locked:
-                        self.take_over_files()
+                        self.local.refresh_if_changed()
                     if _files(self.state) != expected_by:
                         break
 
@@ -109,7 +116,7 @@ class WatchedRing(Operations):
                 # The journals also have the changes that were concluded without them (UNSEEN): these go.
                 known = (event for event in self.state.ring_events if UNSEEN not in event.detail)
                 events = sorted((*known, *found), key=lambda event: event.at)
-                self.workflow.update(ring_events=tuple(events[-_MAX_RING_EVENTS:]))
+                self.store.update(ring_events=tuple(events[-_MAX_RING_EVENTS:]))
 
         begin(time.time(), wait=0.0)
         try:
@@ -134,7 +141,7 @@ class WatchedRing(Operations):
         """
         if not self.state.ring_events:
             earlier = await asyncio.to_thread(latest_events, self.directory, time.time() - _EVENTS_BEFORE)
-            self.workflow.update(ring_events=earlier[-_MAX_RING_EVENTS:])
+            self.store.update(ring_events=earlier[-_MAX_RING_EVENTS:])
         async with aclosing(self.changes(record=True)) as changes:
             async for _ in changes:
                 pass
@@ -157,32 +164,15 @@ class WatchedRing(Operations):
                         step=entry.step, state=entry.state, node=entry.node, detail=entry.detail, at=entry.at
                     )
                     shown = shown.after(event)
-            self.workflow.update(progress=shown)
+            self.store.update(progress=shown)
             await asyncio.sleep(_POLL_INTERVAL if run else 0)
-        self.workflow.update(progress=shown.ended(), **self.workflow.read_journal())
+        self.store.update(progress=shown.ended(), **self.local.read_journal())
 
     def _external_run(self) -> RunRecord | None:
         """Returns the run that another process works on, None where there is none."""
         with Journal(self.directory) as journal:
             run = journal.last_run()
         return run if run is not None and run.state is RunState.RUNNING and self.directory.is_locked else None
-
-    def debt_findings(self) -> tuple[Finding, ...]:
-        """Returns a finding for each node that misses a change."""
-        now = time.time()
-        names = [node.name for node in self.directory.read_cluster().nodes]
-        return tuple(
-            Finding(
-                Severity.WARNING,
-                "not-up-to-date",
-                f"{debt.node} misses generation {debt.generation} of corosync.conf, which went on without it.",
-                node=debt.node,
-                why="Its old file does not fit into the ring; `corotui apply` brings it up to date once it answers.",
-                evidence=(Evidence(f"without it since {format_age(now - debt.since)} ago", None, "state.db"),),
-            )
-            for debt in MemberRegistry(self.directory).debts()
-            if debt.node in names
-        )
 
 
 def voting_view(ring: Ring) -> NodeView | None:

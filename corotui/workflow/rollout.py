@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
-from dataclasses import replace
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.events import Note
+from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_count
+from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.rollout.execute import transaction
 from corotui.rollout.execute.run import rollout_nodes, steps_of
@@ -28,35 +30,50 @@ from corotui.rollout.model import (
     consented_key,
 )
 from corotui.rollout.plan.planner import plan_key_rotation, plan_rollout, plan_service_change, plan_upgrade
-from corotui.rollout.qdevice.execute import interrupted_change
-from corotui.rollout.qdevice.plan import Algorithm
 from corotui.source.pipeline import baselines_recorded
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.workflow import earlier_files
+from corotui.workflow.edit import Edit
 from corotui.workflow.findings import with_refusals
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.members import Members
+from corotui.workflow.node_shells import NodeShells
+from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import Progress, ProgressKind
 
 LifecycleRequest = ServiceRequest | UpgradeRequest | KeyRotationRequest
 """The changes of a ring that need no new corosync.conf."""
 
 
+@dataclass
 class Rollout(Operations):
     """Plans changes and carries them out on all nodes or none; finishes, undoes or closes what was interrupted."""
 
+    directory: Directory
+    saved: SavedSession
+    shells: NodeShells
+    local: LocalState
+    nodes: Nodes
+    edit: Edit
+    members: Members
+    diagnose: Callable[[bytes, Shells], Awaitable[tuple[Finding, ...]]]
+    """Returns the likely causes of a failed rollout, given its corosync.conf."""
+
     async def plan(self) -> None:
         """Makes the plan: what a rollout of the directory's corosync.conf, else of the proposed one, would change."""
-        async with self.workflow.busy("comparing the nodes with the configuration"):
+        async with self.store.busy("comparing the nodes with the configuration"):
             new_plan = await self.refresh_plan()
             before = self.state.rollout_progress
             # The Rollout step shows what comes next, not a rollout that is done. A failed rollout still says why.
             is_done = before is not None and not before.running and not before.error
             if is_done and not new_plan.is_empty:
-                self.workflow.update(progress=None)
+                self.store.update(progress=None)
 
     async def plan_conf(self, conf: bytes) -> Plan:
         """Returns what `replace_conf` would change. The directory and its plan stay."""
-        async with self.workflow.busy("comparing the nodes with another configuration", raises=True):
+        async with self.store.busy("comparing the nodes with another configuration"):
             return await self.make_plan(conf)
 
     def generation(self, number: int | None) -> tuple[int, bytes]:
@@ -73,22 +90,22 @@ class Rollout(Operations):
     async def refresh_plan(self, conf: bytes | None = None) -> Plan:
         """Makes the plan as part of another operation, and keeps it. `conf` as for `make_plan`."""
         new_plan = await self.make_plan(conf)
-        await self.workflow.members.record(new_plan)
-        self.workflow.update(plan=new_plan, **self.workflow.read_journal())
+        await self.members.record(new_plan)
+        self.store.update(plan=new_plan, **self.local.read_journal())
         return new_plan
 
     async def make_plan(self, conf: bytes | None = None) -> Plan:
         """Returns the plan for `conf`, else for the directory's corosync.conf, else for the proposed one."""
-        self.reload_files()
+        self.local.reload_files()
         if any(not node.live for node in self.state.nodes):
-            await self.workflow.nodes.refresh_facts()
+            await self.nodes.refresh_facts()
         if conf is None:
             conf = self.state.conf
         if conf is None:
-            conf = self.state.proposed_conf or self.workflow.edit.propose_conf()
+            conf = self.state.proposed_conf or self.edit.propose_conf()
         with Journal(self.directory) as journal:
             known_digests = GenerationStore(self.directory, journal).digests()
-        others = self.workflow.members.request()
+        others = self.members.request()
         names = [*self.state.node_names, *(record.node.name for record in others.former)]
         made = await plan_rollout(
             await self.shells.open(names),
@@ -116,10 +133,10 @@ class Rollout(Operations):
 
         Raises RefusedError if there is no corosync.conf, or if `consents` does not cover a refusal of the plan.
         """
-        async with self.workflow.busy("rolling out"):
+        async with self.store.busy("rolling out"):
             if self.state.conf is None:
                 raise RefusedError("There is no corosync.conf yet.", next_step="Save the proposed one first.")
-            self.workflow.update(key_choice=consented_key(self.state.key_choice, consents, self.state.plan))
+            self.store.update(key_choice=consented_key(self.state.key_choice, consents, self.state.plan))
             change = self.state.member_edit
             if change is not None and earlier_files.read_files(self.directory) != change.before:
                 raise RefusedError(
@@ -129,7 +146,7 @@ class Rollout(Operations):
             title = f"Rollout to {format_count(len(new_plan.nodes), 'node')}" if change is None else change.title
             outcome = await self.roll_out(new_plan, title, consents, is_last=is_last)
             if change is not None and change.next_step and outcome.status is RolloutStatus.DONE:
-                self.workflow.update(outcome=replace(outcome, next_step=change.next_step))
+                self.store.update(outcome=replace(outcome, next_step=change.next_step))
 
     async def restore(self, generation: int | None, consents: frozenset[Consent] = frozenset()) -> None:
         """Rolls an earlier corosync.conf out again, with a new config_version."""
@@ -141,7 +158,7 @@ class Rollout(Operations):
 
         Where the rollout leaves the nodes unchanged, the directory gets its file back as well.
         """
-        async with self.workflow.busy("rolling out"):
+        async with self.store.busy("rolling out"):
             await self.roll_out(await self.make_plan(conf), title, consents)
 
     async def roll_out(
@@ -162,7 +179,7 @@ class Rollout(Operations):
         shells = await self.shells.open([*self.state.node_names, *new_plan.members.leaving_names])
         outcome = await self._carry_out(title, self._rolled_out(new_plan, shells, consents, stop), new_plan)
         if outcome.status is RolloutStatus.DONE:
-            await self.workflow.members.record(new_plan, is_done=True)
+            await self.members.record(new_plan, is_done=True)
         if not is_last:
             await self._look_again(outcome)
         return outcome
@@ -176,28 +193,29 @@ class Rollout(Operations):
             MemberRegistry(self.directory).put(edit.removed)
         if files != before:
             earlier_files.replace_files(self.directory, files)
-            self.renew(member_edit=None)
-            self.workflow.update(plan=new_plan)
+            self.local.refresh(member_edit=None)
+            self.store.update(plan=new_plan)
         try:
             return await transaction.apply(
                 new_plan,
                 shells,
                 self.directory,
-                self.workflow.report,
+                self.store.report,
                 title="" if edit is None else edit.title,
                 consents=consents,
-                stop=stop or self.workflow.stop_request,
-                diagnose=partial(self.workflow.doctor.look_briefly, new_plan.conf),
+                stop=stop or self.store.stop_request,
+                diagnose=partial(self.diagnose, new_plan.conf),
             )
         finally:
             earlier_files.settle(self.directory)
             if edit is None and self.directory.read_conf() != before[1]:
                 self.saved.push_conf(before[1])
-            self.take_over_files()
+            self.local.refresh_if_changed()
 
     async def _carry_out(self, title: str, work: Awaitable[Outcome], plan: Plan | None = None) -> Outcome:
         """Does work on the nodes; shows its progress and its outcome. `plan`: None where only the journal has it."""
-        store, error = self.workflow, ""
+        store = self.store
+        error = ""
         leaving = () if plan is None else plan.members.leaving_names
         nodes = (*self.state.node_names, *leaving)
         store.update(
@@ -220,27 +238,27 @@ class Rollout(Operations):
             raise
         finally:
             progress = self.state.progress
-            store.update(progress=progress and progress.ended(error), error=error, **store.read_journal())
+            store.update(progress=progress and progress.ended(error), error=error, **self.local.read_journal())
 
     async def _look_again(self, outcome: Outcome) -> None:
         """Gathers the facts and makes the plan anew, unless nothing was done."""
         if outcome.status is RolloutStatus.NOTHING:
             return
         try:
-            await self.workflow.nodes.refresh_facts()
+            await self.nodes.refresh_facts()
             await self.refresh_plan()
         except (CorotuiError, ExceptionGroup) as failure:
             # The outcome stays true even if a node has been lost since.
-            self.workflow.report(Note(text=f"The nodes could not be asked again: {failure}"))
+            self.store.report(Note(text=f"The nodes could not be asked again: {failure}"))
 
     async def plan_service_change(self, request: LifecycleRequest) -> Plan:
         """Returns what the request would do. Changes nothing but the nodes' package lists."""
-        async with self.workflow.busy("asking the nodes what it would do", raises=True):
-            self.reload_files()
+        async with self.store.busy("asking the nodes what it would do"):
+            self.local.reload_files()
             shells = await self.shells.open()
             unknown = [node.name for node in self.state.nodes if node.name in shells.ok and not node.live]
             if unknown:
-                await self.workflow.nodes.refresh_facts(unknown)
+                await self.nodes.refresh_facts(unknown)
             cluster, conf, facts = self.state.cluster, self.state.conf, self.state.facts
             moves = self.state.moves_resources
             match request:
@@ -257,40 +275,21 @@ class Rollout(Operations):
 
     async def change_services(self, plan: Plan, consents: frozenset[Consent] = frozenset()) -> None:
         """Carries out a plan of `plan_service_change`. Raises RefusedError without a consent that the plan needs."""
-        async with self.workflow.busy(f"carrying out: {plan.title}"):
+        async with self.store.busy(f"carrying out: {plan.title}"):
             shells = await self.shells.open()
             built = {node.name: node.packages.built for node in plan.nodes if node.packages and node.packages.built}
             async with baselines_recorded(shells, self.state.facts, self.directory, built):
-                stop = self.workflow.stop_request
-                work = transaction.apply(
-                    plan, shells, self.directory, self.workflow.report, consents=consents, stop=stop
-                )
+                stop = self.store.stop_request
+                work = transaction.apply(plan, shells, self.directory, self.store.report, consents=consents, stop=stop)
                 await self._carry_out(plan.title, work, plan)
 
-    async def recover(self, *, undo: bool = False) -> None:
-        """Finishes or undoes an interrupted change; with `undo` it is undone in any case.
-
-        If a quorum device was being added, corotui goes on adding it. With `undo`, or if the addition had failed and
-        was being undone, the device is removed instead. An interrupted removal can only be finished.
-        """
-        change = interrupted_change(self.directory)
-        if change is not None and change.action == "remove" and undo:
-            raise RefusedError(
-                "Removing the quorum device was interrupted, which can only be finished.",
-                next_step=f"`corotui recover` finishes it; `corotui qdevice add {change.host}` adds the device again.",
-            )
-        async with self.workflow.busy("finishing or undoing the interrupted rollout"):
+    async def recover_transaction(self, *, undo: bool = False) -> None:
+        """Finish or roll back an interrupted rollout; `undo` forces the rollback. Callers use `Recovery.recover`."""
+        async with self.store.busy("finishing or undoing the interrupted rollout"):
             with Journal(self.directory) as journal:
                 others = rollout_nodes(journal)
             shells = await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
             await self._look_again(await self._carry_out("Recovery", self._recovered(shells, undo=undo)))
-        if change is None or self.state.error:
-            return
-        if change.action == "add" and not undo and not change.undo_began:
-            algorithm = Algorithm(change.algorithm) if change.algorithm else None
-            await self.workflow.qdevice.add(change.node(self.directory.read_cluster().ssh), algorithm)
-        else:
-            await self.workflow.qdevice.remove()
 
     async def _recovered(self, shells: Shells, *, undo: bool) -> Outcome:
         """Recovers the rollout, then gives the directory its earlier files back unless the nodes have the new ones.
@@ -299,21 +298,21 @@ class Rollout(Operations):
         """
         try:
             outcome = await transaction.recover(
-                shells, self.directory, self.workflow.report, undo=undo, stop=self.workflow.stop_request
+                shells, self.directory, self.store.report, undo=undo, stop=self.store.stop_request
             )
         finally:
             said = earlier_files.settle(self.directory)
-            self.reload_files()
+            self.local.reload_files()
         return replace(outcome, what=f"{outcome.what} {said}".rstrip())
 
     async def preview_forget(self) -> transaction.ForgetPreview | None:
         """Returns what `forget` would leave on which node; None if no rollout was interrupted. Changes nothing."""
-        async with self.workflow.busy("asking the nodes what the interrupted rollout left", raises=True):
+        async with self.store.busy("asking the nodes what the interrupted rollout left"):
             return await transaction.preview_forget(await self.shells.open(), self.directory)
 
     async def forget(self, why: str = "") -> None:
         """Closes an interrupted rollout that can be neither finished nor undone; silent nodes are left out."""
-        async with self.workflow.busy("closing the interrupted rollout"):
+        async with self.store.busy("closing the interrupted rollout"):
             shells = await self.shells.open()
-            await self._carry_out("Closing", transaction.forget(shells, self.directory, self.workflow.report, why=why))
+            await self._carry_out("Closing", transaction.forget(shells, self.directory, self.store.report, why=why))
             earlier_files.settle(self.directory)

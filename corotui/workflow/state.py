@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, TypedDict
 
 from corotui.cluster.events import Connection, ProgressState, StepChanged
 from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
@@ -21,13 +21,9 @@ if TYPE_CHECKING:  # the console opens sooner without all that works on these
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
     from corotui.ring.model import Ring, RingEvent
-    from corotui.rollout.members import Debt
+    from corotui.rollout.members import Debt, MemberRecord
     from corotui.rollout.model import Outcome, Plan
-    from corotui.workflow.members import MemberEdit
-
-
-StateChanges = dict[str, Any]  # Any: the type of each field
-"""Fields of a WorkflowState that an update replaces: all but the derived `steps`, and `directory`."""
+    from corotui.workflow.earlier_files import Files
 
 
 class Step(StrEnum):
@@ -159,6 +155,26 @@ class Progress:
     def ended(self, error: str = "") -> Progress:
         """The progress once the work has ended. Steps that were under way keep their state."""
         return replace(self, running=False, error=error)
+
+
+@dataclass(frozen=True, slots=True)
+class MemberEdit:
+    """A proposed change of the members: what cluster.toml and corosync.conf become."""
+
+    title: str
+    """What it does, for people: "Removal of node3"."""
+    cluster_toml: bytes
+    """The new cluster.toml."""
+    conf: bytes | None
+    """The new corosync.conf, None where there is none."""
+    before: Files
+    """cluster.toml and corosync.conf as they were when the change was proposed."""
+    notes: tuple[str, ...] = ()
+    """What else changes in corosync.conf, as sentences."""
+    removed: tuple[MemberRecord, ...] = ()
+    """Nodes that are taken out: members, whose corosync is stopped first, or nodes that are dead for ever."""
+    next_step: str = ""
+    """What is left to do once it is rolled out, a sentence; "" for nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -317,3 +333,54 @@ class WorkflowState:
     def rollout_progress(self) -> Progress | None:
         """`progress` if it is that of a rollout, else None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
+
+
+class JournalStatus(TypedDict):
+    """The fields of WorkflowState that are read from the journal."""
+
+    interrupted: str
+    lost_journal: str
+    no_earlier_conf: str
+
+
+class StateChanges(TypedDict, total=False):
+    """The fields of WorkflowState that an update can replace: all except `directory` and the derived `steps`."""
+
+    cluster: Cluster
+    step: Step
+    nodes: tuple[NodeStatus, ...]
+    links: tuple[LinkProposal, ...]
+    chosen_links: tuple[IpNetwork, ...]
+    conf_links: Mapping[int, LinkProposal]
+    conf: bytes | None
+    proposed_conf: bytes | None
+    plan: Plan | None
+    progress: Progress | None
+    ring: Ring | None
+    doctor: tuple[Finding, ...] | None
+    evidence: tuple[NodeEvidence, ...]
+    busy: str
+    busy_since: float | None
+    error: str
+    findings_by_step: Mapping[Step, tuple[Finding, ...]]
+    probe: ProbeReport | None
+    outcome: Outcome | None
+    key_choice: KeyChoice
+    moves_resources: bool
+    ring_events: tuple[RingEvent, ...]
+    interrupted: str
+    lost_journal: str
+    no_earlier_conf: str
+    member_edit: MemberEdit | None
+    without: tuple[str, ...]
+    debts: tuple[Debt, ...]
+
+
+class NodeChanges(TypedDict, total=False):
+    """The fields of NodeStatus that an update can replace: all except `name`."""
+
+    connection: Connection
+    error: str
+    facts: NodeFacts | None
+    live: bool
+    failure: CorotuiError | None

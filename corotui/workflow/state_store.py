@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Unpack
 
 from corotui.cluster.events import (
     CommandEnded,
@@ -21,9 +21,9 @@ from corotui.cluster.events import (
     StepChanged,
     ignore_event,
 )
-from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, UsageError, known_errors
+from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, is_known_error, known_errors, raise_all
 from corotui.ssh.fanout import StopRequest
-from corotui.workflow.state import WorkflowState
+from corotui.workflow.state import NodeChanges, Progress, ProgressKind, StateChanges, WorkflowState
 from corotui.workflow.step_status import step_statuses
 
 StateListener = Callable[[WorkflowState], None]
@@ -35,8 +35,6 @@ class StateStore:
     """Holds the current WorkflowState, which only `update` changes. Only one operation runs at a time, in `busy`."""
 
     def __init__(self) -> None:
-        self.failures: tuple[CorotuiError, ...] = ()
-        """Why the last operation failed; empty where it did not."""
         self.stop_request = StopRequest()
         """Asks the operation under way (or the last one) to stop."""
         self._state: WorkflowState | None = None
@@ -54,14 +52,14 @@ class StateStore:
             raise RuntimeError("Workflow.load() comes first")
         return self._state
 
-    def update(self, **changes: Any) -> None:  # Any: the type of each field
+    def update(self, **changes: Unpack[StateChanges]) -> None:
         """Replaces fields of the state, derives the status of the steps anew, and tells all listeners."""
         changed = replace(self.state, **changes)
         self._state = replace(changed, steps=step_statuses(changed))
         for subscriber in tuple(self._subscribers):
             self._notify(subscriber, partial(subscriber[0], self._state))
 
-    def update_node(self, name: str, **changes: Any) -> None:
+    def update_node(self, name: str, **changes: Unpack[NodeChanges]) -> None:
         """Replaces fields of a node's status; an unknown name changes nothing."""
         nodes = tuple(replace(node, **changes) if node.name == name else node for node in self.state.nodes)
         if nodes != self.state.nodes:
@@ -128,42 +126,65 @@ class StateStore:
             if node.connection.is_down
         }
 
-    @asynccontextmanager
-    async def busy(self, text: str, *, raises: bool = False) -> AsyncIterator[None]:
-        """Marks the workflow as busy with `text` until the block ends.
+    def require_reachable(self, errors: Sequence[CorotuiError] = ()) -> None:
+        """Raise the error of every unreachable node, together with `errors`. Several form an ExceptionGroup."""
+        reported = {error.node for error in errors}
+        unreachable = [error for name, error in self.unreached_nodes.items() if name not in reported]
+        raise_all([*errors, *unreachable])
 
-        A failure is kept in `state.error`. RefusedError, LockedError and UsageError are raised as well, and with
-        `raises` all others: an operation that has a result cannot return without it. An operation inside another one
-        is part of it, and its failure ends both. A second operation beside the first raises RefusedError.
+    @asynccontextmanager
+    async def busy(self, text: str) -> AsyncIterator[None]:
+        """Run the block as one operation, shown as `text`. Raises RefusedError if another operation is running.
+
+        An operation that is started inside the block is part of this one. Errors always propagate to the caller;
+        `state.error` only keeps their text for display.
         """
-        outer, outer_since = self.state.busy, self.state.busy_since
+        outer = self.state.busy
+        outer_since = self.state.busy_since
         nested = _current.get() is self
         if not nested:
             if outer:
                 raise RefusedError(f"Corotui is busy here: {outer}.", next_step="Wait until it ends, or stop it.")
             self.stop_request = StopRequest()
             self._idle.clear()
-            self.failures = ()
         self.update(busy=text, busy_since=time.time(), error=self.state.error if nested else "")
         token = _current.set(self)
         try:
             await self.judged()
             yield
         except (CorotuiError, ExceptionGroup) as error:
-            if isinstance(error, ExceptionGroup) and error.split(CorotuiError)[1] is not None:
-                raise  # the group has an error that is no CorotuiError: a defect of corotui
-            self.failures = tuple(known_errors(error))
-            self.update(error=" ".join(map(str, self.failures)))
-            if raises or nested or all(isinstance(each, RefusedError | UsageError) for each in self.failures):
-                raise
+            if is_known_error(error):
+                self.update(error=" ".join(map(str, known_errors(error))))
+                if not nested:
+                    self._raise_listener_error()
+            raise
         finally:
             _current.reset(token)
             if not nested:
                 self._idle.set()
             self.update(busy=outer, busy_since=outer_since)
-        if not nested and self._listener_error is not None:
-            listener_error, self._listener_error = self._listener_error, None
-            raise listener_error
+        if not nested:
+            self._raise_listener_error()
+
+    def _raise_listener_error(self) -> None:
+        error = self._listener_error
+        self._listener_error = None
+        if error is not None:
+            raise error
+
+    @contextmanager
+    def progress(self, kind: ProgressKind, title: str, steps: Sequence[str] = ()) -> Iterator[None]:
+        """Show the progress of the work in the block, and its error if it fails."""
+        self.update(progress=Progress(kind, title, tuple(steps), self.state.node_names, running=True))
+        error = ""
+        try:
+            yield
+        except Exception as failure:
+            error = str(failure)
+            raise
+        finally:
+            if self.state.progress is not None:
+                self.update(progress=self.state.progress.ended(error))
 
     def stop_requested(self) -> bool:
         """Whether the operation under way (or the last one) was asked to stop."""
@@ -172,6 +193,11 @@ class StateStore:
     def stop(self) -> None:
         """Asks the operation under way to stop at its next safe point."""
         self.stop_request.request()
+
+    def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
+        """Run `prepare` in the background, unless a preparation is running. The next operation waits for it."""
+        if self._preparation is None or self._preparation.done():
+            self._preparation = asyncio.create_task(prepare())
 
     async def judged(self) -> None:
         """Waits until links and findings are derived from the operator's last choice."""

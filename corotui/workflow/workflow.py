@@ -1,31 +1,36 @@
-"""The way of a cluster from bare machines to a ring, without a terminal. Console and command line drive it.
+"""Wires the parts of the workflow together. The console and the command line both drive it.
 
-The operations are in groups, one attribute each: `workflow.members.propose_removal(...)`. The module of a group is
-imported when the group is first used, so that the first screen of the console needs none of them.
+Each group of operations is one attribute, as in `workflow.members.propose_removal(...)`. A group receives the parts
+that it uses, and only uses groups that are defined above it here. Its module is imported on first use, so that the
+console's first screen and simple commands start quickly.
 """
 
 from __future__ import annotations
 
-import asyncio
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Note
 from corotui.errors import CorotuiError
+from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.saved_session import SavedSession
-from corotui.workflow.state import NodeStatus, StateChanges, Step, WorkflowState
+from corotui.workflow.state import NodeStatus, Step, WorkflowState
 from corotui.workflow.state_store import StateStore
 
 if TYPE_CHECKING:
+    from corotui.cluster.finding import Finding
     from corotui.directory import Directory
+    from corotui.ssh.fanout import Shells
     from corotui.ssh.prompts import Prompter
     from corotui.workflow.builds import Builds
     from corotui.workflow.doctor import Doctor
     from corotui.workflow.edit import Edit
+    from corotui.workflow.fixes import Fixes
     from corotui.workflow.members import Members
     from corotui.workflow.nodes import Nodes
     from corotui.workflow.qdevice import Qdevice
+    from corotui.workflow.recovery import Recovery
     from corotui.workflow.ring import WatchedRing
     from corotui.workflow.rollout import Rollout
 
@@ -33,9 +38,9 @@ if TYPE_CHECKING:
 class Workflow(StateStore):
     """The state of one cluster, its connections, and the one operation under way.
 
-    Operations that are not async save at once, without a network. They return before links and findings are derived
-    anew; `judged` waits for that. Async operations set `state.busy` and keep a failure in the state; those without a
-    result raise only RefusedError, LockedError and UsageError.
+    Synchronous operations save immediately and need no network. They return before links and findings are derived
+    again; `judged` waits for that. Async operations set `state.busy`. Every operation raises its failures. An
+    unreachable node is recorded in the state; `require_reachable` turns it into an error.
     """
 
     def __init__(self, directory: Directory, *, prompter: Prompter) -> None:
@@ -43,63 +48,92 @@ class Workflow(StateStore):
         super().__init__()
         self.directory = directory
         self.saved = SavedSession(directory, self.report)
+        self.local = LocalState(self, directory)
         self.shells = NodeShells(self, directory, prompter)
 
     @cached_property
-    def edit(self) -> Edit:
-        """Choices of the operator, and the files of the directory."""
-        from corotui.workflow.edit import Edit
-
-        return Edit(self)
-
-    @cached_property
-    def nodes(self) -> Nodes:
-        """Connections and facts, fixes, corosync's package, the probe."""
-        from corotui.workflow.nodes import Nodes
-
-        return Nodes(self)
-
-    @cached_property
-    def builds(self) -> Builds:
-        """Corosync from release archives."""
-        from corotui.workflow.builds import Builds
-
-        return Builds(self)
-
-    @cached_property
-    def members(self) -> Members:
-        """Nodes that join, leave or miss a change."""
-        from corotui.workflow.members import Members
-
-        return Members(self)
-
-    @cached_property
-    def rollout(self) -> Rollout:
-        """Plan, rollout, restore, recovery; restarts and upgrades."""
-        from corotui.workflow.rollout import Rollout
-
-        return Rollout(self)
-
-    @cached_property
-    def qdevice(self) -> Qdevice:
-        """The quorum device."""
-        from corotui.workflow.qdevice import Qdevice
-
-        return Qdevice(self)
-
-    @cached_property
     def ring(self) -> WatchedRing:
-        """The ring as the nodes see it."""
+        """Queries and monitors the cluster."""
         from corotui.workflow.ring import WatchedRing
 
-        return WatchedRing(self)
+        return WatchedRing(self, self.directory, self.shells, self.local)
 
     @cached_property
     def doctor(self) -> Doctor:
-        """What is wrong with the ring, and why."""
+        """Diagnoses faults."""
         from corotui.workflow.doctor import Doctor
 
-        return Doctor(self)
+        return Doctor(self, self.directory, self.shells, self.local)
+
+    @cached_property
+    def nodes(self) -> Nodes:
+        """Connects, gathers facts and probes links."""
+        from corotui.workflow.nodes import Nodes
+
+        return Nodes(self, self.saved, self.shells, self.local)
+
+    @cached_property
+    def edit(self) -> Edit:
+        """Changes the directory's files and the operator's choices."""
+        from corotui.workflow.edit import Edit
+
+        return Edit(self, self.directory, self.saved, self.local, self.nodes)
+
+    @cached_property
+    def builds(self) -> Builds:
+        """Builds corosync from release archives."""
+        from corotui.workflow.builds import Builds
+
+        return Builds(self, self.directory, self.shells, self.nodes)
+
+    @cached_property
+    def members(self) -> Members:
+        """Proposes membership changes."""
+        from corotui.workflow.members import Members
+
+        return Members(self, self.directory, self.local, self.nodes, self.edit)
+
+    @cached_property
+    def rollout(self) -> Rollout:
+        """Plans and runs rollouts, restores, restarts and upgrades."""
+        from corotui.workflow.rollout import Rollout
+
+        return Rollout(
+            self,
+            self.directory,
+            self.saved,
+            self.shells,
+            self.local,
+            self.nodes,
+            self.edit,
+            self.members,
+            self._examine_briefly,
+        )
+
+    @cached_property
+    def fixes(self) -> Fixes:
+        """Fixes findings and installs missing software."""
+        from corotui.workflow.fixes import Fixes
+
+        return Fixes(self, self.directory, self.shells, self.nodes, self.builds, self.rollout)
+
+    @cached_property
+    def qdevice(self) -> Qdevice:
+        """Adds and removes the quorum device."""
+        from corotui.workflow.qdevice import Qdevice
+
+        return Qdevice(self, self.directory, self.shells, self.local, self.rollout)
+
+    @cached_property
+    def recovery(self) -> Recovery:
+        """Recovers an interrupted change."""
+        from corotui.workflow.recovery import Recovery
+
+        return Recovery(self, self.directory, self.rollout, self.qdevice)
+
+    async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
+        """Call the doctor. This indirection delays the doctor's import until a rollout fails."""
+        return await self.doctor.examine_briefly(conf, shells)
 
     def load(self, *, judge: bool = True) -> None:
         """Reads the directory and the saved state, without a network. `judge`: whether to derive links and findings."""
@@ -127,44 +161,8 @@ class Workflow(StateStore):
             self.report(Note(text=f"The step is not kept for the next session. {error}"))
 
     def judge(self) -> None:
-        """Derives links and findings anew, as after a choice of the operator.
-
-        Where an event loop runs, a thread does that. Until it ends, the state has the earlier links and findings, and
-        the next operation waits.
-        """
-        self.update(proposed_conf=None)
-        try:
-            asyncio.get_running_loop()
-        except RuntimeError:
-            self.update(**self._judgement(self.state))
-        else:
-            if self._preparation is None or self._preparation.done():
-                self._preparation = asyncio.create_task(self.judge_aside())
-
-    async def judge_aside(self) -> None:
-        """Derives links and findings in a thread: the firewall of one node may have 1,600 rules."""
-        before, judgement = None, StateChanges()
-        # The operator goes on choosing meanwhile. A judgement of earlier choices is made again.
-        while before is None or _choices(before) != _choices(self.state):
-            before = self.state
-            judgement = await asyncio.to_thread(self._judgement, before)
-        self.update(**judgement)
-
-    def _judgement(self, state: WorkflowState) -> StateChanges:
-        from corotui.workflow.findings import judge
-
-        return {**judge(state), **self.read_journal()}
-
-    def read_journal(self) -> StateChanges:
-        """Returns what the journal says: whether a rollout was interrupted, and what can be rolled out again."""
-        from corotui.rollout.history.generations import describe_no_earlier_conf
-        from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
-
-        return {
-            "interrupted": interrupted_rollout(self.directory),
-            "lost_journal": describe_lost_journal(self.directory),
-            "no_earlier_conf": describe_no_earlier_conf(self.directory),
-        }
+        """Derive links and findings again; see `LocalState.evaluate`."""
+        self.local.evaluate()
 
     async def close(self) -> None:
         """Waits until the operation under way is at a safe point, then closes the connections."""
@@ -173,8 +171,3 @@ class Workflow(StateStore):
         await self.judged()
         await self.shells.close()
         self.saved.close()
-
-
-def _choices(state: WorkflowState) -> object:
-    """The fields of the state from which links and findings are derived."""
-    return state.facts, state.cluster, state.conf, state.chosen_links, state.probe

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from corotui.errors import RefusedError
-from corotui.workflow.members import MemberEdit
-from corotui.workflow.state import Step
+from corotui.workflow.state import MemberEdit, Step
 from tests.support import console_states
 from tests.support.open_console import console
 

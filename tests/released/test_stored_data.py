@@ -169,7 +169,7 @@ async def test_an_interrupted_rollout_is_finished_or_undone(
     assert changed(directory.read_conf()) == after
     earlier = generations(directory)[:-1]
     workflow = opened(directory, machines)
-    await workflow.rollout.recover(undo=undo)
+    await workflow.recovery.recover(undo=undo)
     assert workflow.state.outcome is not None, workflow.state.error
     assert workflow.state.outcome.status is (RolloutStatus.UNDONE if undo else RolloutStatus.DONE), (
         workflow.state.outcome.problems
@@ -202,7 +202,7 @@ async def test_who_only_looks_changes_nothing(
     await workflow.close()
     assert {name: data for name, data in kept(directory).items() if "history.db" not in name} == before
 
-    await opened(directory, machines).rollout.recover()
+    await opened(directory, machines).recovery.recover()
     (copy,) = directory.state_dir.glob("state.db.earlier-*")
     with closing(sqlite3.connect(copy)) as old, closing(sqlite3.connect(directory.state_dir / "state.db")) as new:
         assert [each.execute("SELECT state FROM run ORDER BY id DESC").fetchone() for each in (old, new)] == [
@@ -222,7 +222,7 @@ async def test_a_plan_of_another_format_can_be_forgotten_only(
     workflow = opened(directory, machines)
     assert describe_interrupted(directory).startswith("Rollout to 3 nodes is open since")
     with pytest.raises(RefusedError, match="cannot read its plan") as refused:
-        await workflow.rollout.recover()
+        await workflow.recovery.recover()
     assert "`corotui recover --forget`, which closes the rollout" in refused.value.next_step
     preview = await workflow.rollout.preview_forget()
     assert preview is not None

@@ -42,13 +42,18 @@ def repeated_classes(source: Source) -> dict[str, list[str]]:
 
 
 def imports(source: Source) -> dict[str, set[str]]:
-    """Module -> modules of the package that it needs to be imported: not those for types or within functions."""
+    """Return the package's modules that each module imports, including under TYPE_CHECKING and inside functions."""
     graph: dict[str, set[str]] = {module: set() for module in source.trees}
-    for module, tree in source.trees.items():
-        for node in tree.body:
-            if isinstance(node, ast.ImportFrom) and node.module is not None:
-                for name in (f"{node.module}.{alias.name}" for alias in node.names):
-                    graph[module].update({name if name in graph else node.module} & graph.keys())
+    for module, node in source.nodes():
+        if isinstance(node, ast.Import):
+            graph[module].update(alias.name for alias in node.names if alias.name in graph)
+        elif isinstance(node, ast.ImportFrom):
+            for alias in node.names:
+                submodule = f"{node.module}.{alias.name}"
+                if submodule in graph:
+                    graph[module].add(submodule)
+                elif node.module in graph:
+                    graph[module].add(node.module)
     return graph
 
 

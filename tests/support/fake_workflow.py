@@ -20,9 +20,8 @@ from corotui.rollout.model import Consent, KeyChoice, Plan
 from corotui.rollout.qdevice.plan import Algorithm, QdevicePlan, QdeviceStep
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.edit import Edit
-from corotui.workflow.members import MemberEdit
 from corotui.workflow.rollout import LifecycleRequest
-from corotui.workflow.state import NodeStatus, Step, WorkflowState
+from corotui.workflow.state import MemberEdit, NodeStatus, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.console_states import CONF
 
@@ -36,7 +35,7 @@ class FakeWorkflow(Workflow):
         self.calls: list[tuple[object, ...]] = []
         self.refuse: CorotuiError | None = None
         self.fix_error: CorotuiError | None = None
-        """Why `fix` fails. It is kept in the state, as that of any work on nodes."""
+        """Why `fix` fails. It is shown in the state and raised, like any failure of work on nodes."""
         self.begun_with: Collection[bytes | None] = ()
         """What the file held when the text was begun that was saved last."""
         self.gate: asyncio.Event | None = None
@@ -44,7 +43,7 @@ class FakeWorkflow(Workflow):
         self.service_plan = Plan("db", CONF, "", ())
 
     # It is each of its groups of operations.
-    edit = nodes = members = rollout = qdevice = ring = doctor = property(lambda self: self)
+    edit = nodes = members = rollout = qdevice = ring = doctor = fixes = recovery = property(lambda self: self)
 
     def show(self, state: WorkflowState) -> None:
         """Takes a new state and tells the listeners, as an operation would."""
@@ -178,8 +177,8 @@ class FakeWorkflow(Workflow):
     async def fix(self, findings: Sequence[Finding]) -> None:
         await self._work("fix", tuple(finding.code for finding in findings))
         if self.fix_error is not None:
-            self.failures = (self.fix_error,)
             self.update(error=str(self.fix_error))
+            raise self.fix_error
 
     async def install(self) -> None:
         await self._work("install")

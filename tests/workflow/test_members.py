@@ -108,7 +108,7 @@ async def test_a_removal_that_was_killed_and_undone_gives_the_directory_its_file
     killed(directory, at, "remove", "node3")
     assert read_files(directory) != before
     later = opened(directory, machines)
-    await later.rollout.recover(undo=True)
+    await later.recovery.recover(undo=True)
     outcome = later.state.outcome
     assert outcome.status is RolloutStatus.UNDONE
     assert outcome.what.endswith("cluster.toml and corosync.conf are what they were when the change began.")
@@ -126,7 +126,7 @@ async def test_files_that_changed_since_an_interrupted_removal_are_kept(
     directory.write_conf(directory.read_conf() + b"# mine\n")
     mine = read_files(directory)
     later = opened(directory, machines)
-    await later.rollout.recover(undo=True)
+    await later.recovery.recover(undo=True)
     assert "cluster.toml or corosync.conf was changed since" in later.state.outcome.what
     assert read_files(directory) == mine
 
@@ -141,7 +141,7 @@ async def test_a_removal_that_was_killed_before_its_rollout_is_taken_back_as_wel
     earlier_files.replace_files(directory, (edit.cluster_toml, edit.conf))
     (directory.cluster_toml).write_bytes(before[0])
     later = opened(directory, machines)
-    await later.rollout.recover()
+    await later.recovery.recover()
     assert later.state.outcome.what == (
         "No rollout was interrupted. The directory's cluster.toml and corosync.conf are what they were when the change "
         "began."
@@ -155,7 +155,7 @@ async def test_a_removal_that_was_killed_and_finished_stays(
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "remove", "node3")
     written = read_files(directory)
-    await opened(directory, machines).rollout.recover()
+    await opened(directory, machines).recovery.recover()
     assert read_files(directory) == written
     assert not machines["node3"].running
     assert not list(directory.state_dir.rglob("before.json"))

@@ -9,7 +9,7 @@ import pytest
 from corotui.cluster.events import Event, Note, ProgressState
 from corotui.cluster.model import Node
 from corotui.directory import Directory
-from corotui.errors import CorotuiError, RefusedError, WorkError
+from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.facts.model import NodeFacts
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.qdevice import execute
@@ -62,7 +62,8 @@ async def test_a_stop_does_not_stop_the_way_back(
     workflow: Workflow, machines: dict[str, Machine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(execute, "wait_for_vote", failing(WorkError("no vote", changed=""), workflow.stop))
-    await workflow.qdevice.add(ARBITER)
+    with pytest.raises(WorkError):
+        await workflow.qdevice.add(ARBITER)
     assert "It was undone" in workflow.state.error
     (conf,) = {(machine.etc / "corosync.conf").read_bytes() for machine in machines.values()}
     assert b"config_version: 3" in conf
@@ -78,11 +79,12 @@ async def test_each_error_says_what_came_of_the_undo(
     if not undone:
         monkeypatch.setattr(execute, "end_certificates", failing(WorkError("no space", node="node3", changed="")))
         monkeypatch.setattr(execute, "make_certificates", began_certificates)
-    await workflow.qdevice.add(ARBITER)
+    with pytest.raises(ExceptionGroup) as raised:
+        await workflow.qdevice.add(ARBITER)
     said = "It was undone: " if undone else "It could not be undone: node3: no space."
-    assert [error.changed.startswith(said) for error in workflow.failures] == [True, True]
+    assert [error.changed.startswith(said) for error in known_errors(raised.value)] == [True, True]
     advice = "" if undone else "`corotui qdevice remove` takes out what is left."
-    assert [error.next_step for error in workflow.failures] == ["Look there.", advice]
+    assert [error.next_step for error in known_errors(raised.value)] == ["Look there.", advice]
 
 
 async def began_certificates(run: JournaledRun, *_: object) -> None:
@@ -115,7 +117,8 @@ async def test_a_removal_that_fails_starts_the_device_again_under_the_locks(
     notes: list[Event] = []
     workflow.subscribe(lambda _: None, notes.append)
     machines["node3"].fail_put = "corosync.conf"
-    await workflow.qdevice.remove()
+    with pytest.raises(WorkError):
+        await workflow.qdevice.remove()
     assert locked == [True]
     assert "No space left" in workflow.state.error
     assert any(isinstance(event, Note) and "it does not start" in event.text for event in notes)

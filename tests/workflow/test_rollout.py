@@ -21,7 +21,7 @@ from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.directory import Directory
 from corotui.doctor import Examination
-from corotui.errors import LockedError, RefusedError, UsageError
+from corotui.errors import LockedError, NodeUnreachableError, RefusedError, UsageError, WorkError
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.history.journal import Journal, RunState, RunSubject
 from corotui.rollout.model import Consent, KeyChoice, RolloutStatus, ServiceRequest
@@ -129,7 +129,7 @@ async def test_adding_a_device_that_failed_and_was_being_undone_is_not_tried_aga
 
     monkeypatch.setattr(qdevice.Qdevice, "add", add)
     monkeypatch.setattr(qdevice.Qdevice, "remove", remove)
-    await workflow.rollout.recover()
+    await workflow.recovery.recover()
     assert called == [done]
 
 
@@ -154,11 +154,12 @@ async def configured(workflow: Workflow) -> None:
 
 
 @pytest.mark.usefixtures("configured")
-async def test_a_failure_is_no_exception_of_the_workflow(workflow: Workflow, machines: dict[str, Machine]) -> None:
+async def test_failed_rollout_raises_and_shows_its_error(workflow: Workflow, machines: dict[str, Machine]) -> None:
     machines["node3"].fail_put = "corosync.conf"
-    await workflow.rollout.apply()
+    with pytest.raises(WorkError) as raised:
+        await workflow.rollout.apply()
     assert "No space left" in workflow.state.error
-    assert [error.node for error in workflow.failures] == ["node3"]
+    assert raised.value.node == "node3"
     assert workflow.state.outcome is None
 
 
@@ -166,7 +167,8 @@ async def test_a_failure_is_no_exception_of_the_workflow(workflow: Workflow, mac
 async def test_what_was_cut_off_is_offered_first(workflow: Workflow, machines: dict[str, Machine]) -> None:
     machines["node3"].lost_at = "sh -s commit"
     workflow.go_to(Step.ROLLOUT)
-    await workflow.rollout.apply()
+    with pytest.raises(NodeUnreachableError):
+        await workflow.rollout.apply()
     assert workflow.state.interrupted
     machines["node3"].lost, machines["node3"].lost_at = False, ""
     action = main_action(workflow.state)
@@ -232,7 +234,8 @@ async def test_a_raised_number_is_taken_back_with_the_rollout(
     second = changed(first, 1)
     workflow.edit.save_conf(second)
     machines["node3"].fail_put = "corosync.conf"
-    await workflow.rollout.apply()
+    with pytest.raises(WorkError):
+        await workflow.rollout.apply()
     assert "No space left" in workflow.state.error
     assert workflow.directory.read_conf() == second
 
@@ -295,7 +298,7 @@ async def test_a_restore_that_was_killed_and_undone_gives_the_directory_its_file
     killed(directory, ("commit", "done", "node2"), "restore", "1")
     assert directory.read_conf() != second
     later = opened(directory, machines)
-    await later.rollout.recover(undo=True)
+    await later.recovery.recover(undo=True)
     assert later.state.outcome.what.endswith(
         "The directory's cluster.toml and corosync.conf are what they were when the change began."
     )
@@ -337,7 +340,7 @@ async def test_a_build_locks_each_node_that_it_changes_and_is_checked(
     workflow = opened(directory, machines, gather_facts=gather, install_from_source=build)
     workflow.edit.set_install(Install(InstallMethod.SOURCE))
     await workflow.nodes.discover()
-    await workflow.nodes.install()
+    await workflow.fixes.install()
     assert locked == list(NAMES)
     assert step_states(workflow.state)[Step.SOFTWARE] is StepState.DONE
 
@@ -365,7 +368,8 @@ async def test_a_build_that_is_stopped_ends_at_once(directory: Directory, machin
     )
     stopped.edit.set_install(Install(InstallMethod.SOURCE))
     await stopped.nodes.discover()
-    await stopped.nodes.install()
+    with pytest.raises(WorkError):
+        await stopped.fixes.install()
     assert cleaned == [True]
     assert "stopped" in stopped.state.error
     assert stopped.state.busy == ""
@@ -403,7 +407,7 @@ async def test_a_locked_directory_is_said(workflow: Workflow, directory: Directo
 async def test_a_remedy_that_is_a_rollout(workflow: Workflow, machines: dict[str, Machine]) -> None:
     by_command = finding("host-firewall", "node2", commands=("echo fixed >> $ROOT/fixed",))
     by_rollout = replace(finding("conf-differs"), remedies=(Remedy("roll out", action=RollOut()),))
-    await workflow.nodes.fix([by_rollout, by_command, by_rollout])
+    await workflow.fixes.fix([by_rollout, by_command, by_rollout])
     assert (machines["node2"].root / "fixed").read_text() == "fixed\n"
     assert workflow.state.outcome.healthy
 
@@ -422,7 +426,7 @@ async def test_the_doctor_and_its_remedies_take_the_file_that_the_directory_has_
     workflow.edit.save_conf(b"totem {\n}\n")
     directory.write_conf(newer := b"totem {\n    token: 5000\n}\n")
     copy = Remedy("copy the cluster directory's corosync.conf to node2", "node2", action=CopyConf(None))
-    await workflow.nodes.fix([replace(finding("conf-differs", "node2"), remedies=(copy,))])
+    await workflow.fixes.fix([replace(finding("conf-differs", "node2"), remedies=(copy,))])
     assert (machines["node2"].etc / "corosync.conf").read_bytes() == newer
     use(examine=examine)
     await workflow.doctor.diagnose()
@@ -431,7 +435,8 @@ async def test_the_doctor_and_its_remedies_take_the_file_that_the_directory_has_
 
 async def test_members_that_are_left_alone_after_a_failure_are_named(workflow: Workflow) -> None:
     restarts = [Remedy(f"restart {name}", name, ("false",), risk=Risk.NODE) for name in NAMES]
-    await workflow.nodes.fix([replace(finding("already-running"), node=None, remedies=tuple(restarts))])
+    with pytest.raises(WorkError):
+        await workflow.fixes.fix([replace(finding("already-running"), node=None, remedies=tuple(restarts))])
     assert workflow.state.error.startswith("node1: ")
     assert "Nothing was done on node2 and node3." in workflow.state.error
 
@@ -440,7 +445,7 @@ async def test_the_nodes_stay_locked_from_the_first_remedy_to_the_last(
     workflow: Workflow, machines: dict[str, Machine]
 ) -> None:
     look = "flock -n /run/corotui/lock true || echo held >> $ROOT/held"
-    await workflow.nodes.fix(
+    await workflow.fixes.fix(
         [finding(f"fault-{number}", "node2", commands=(f"{look}; : {number}",)) for number in range(3)]
     )
     assert (machines["node2"].root / "held").read_text() == "held\n" * 3

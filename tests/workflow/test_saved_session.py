@@ -119,9 +119,9 @@ async def test_recover_leaves_the_files_while_another_process_works(ring: Workfl
     old, new = directory.read_conf(), with_token(directory, 5000)
     earlier_files.replace_files(directory, (directory.cluster_toml.read_bytes(), new))
     with directory.lock("rollout"), pytest.raises(LockedError):
-        await ring.rollout.recover()
+        await ring.recovery.recover()
     assert directory.read_conf() == new
-    await ring.rollout.recover()
+    await ring.recovery.recover()
     assert directory.read_conf() == old
 
 
@@ -135,7 +135,7 @@ async def test_a_rollout_that_the_console_left_open_is_undone_elsewhere(
         await rolled_out(ring)
     machines["node1"].lost, machines["node1"].lost_at = False, ""
     assert read_files(directory) != before
-    await opened(directory, machines).rollout.recover(undo=True)
+    await opened(directory, machines).recovery.recover(undo=True)
     assert read_files(directory) == before
 
 
@@ -148,7 +148,7 @@ async def test_an_undo_knows_nothing_of_a_change_that_recover_took_back(
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "restore", "1")
     later = opened(directory, machines)
-    await later.rollout.recover(undo=True)
+    await later.recovery.recover(undo=True)
     assert b"token: 5000" in directory.read_conf()
     assert later.edit.undo_conf()
     assert directory.read_conf() == first

@@ -165,7 +165,8 @@ async def test_nodes_and_install_are_written_at_once(directory: Directory) -> No
 async def test_an_installation_is_shown_as_one(directory: Directory) -> None:
     workflow = opened(directory, gather_facts=gatherer(lambda name: facts(name, corosync="")))
     await workflow.nodes.discover()
-    await workflow.nodes.install()
+    with pytest.raises(WorkError):  # the fake facts still show no corosync afterwards
+        await workflow.fixes.install()
     shown = workflow.state.progress
     assert shown.steps == ("install",)
     assert set(shown.cells["install"]) == set(NAMES)

@@ -12,7 +12,7 @@ from corotui.cli.session import open_workflow, report_steps, stop_on_signals
 from corotui.cluster.model import Cluster
 from corotui.errors import CorotuiError, UsageError
 from corotui.source.releases import BuildOptions, options_from_cluster, own_release, read_manifest
-from corotui.workflow.headless import raise_errors, raise_failures, require_nodes
+from corotui.workflow.headless import require_nodes
 from corotui.workflow.workflow import Workflow
 
 
@@ -26,7 +26,7 @@ async def build(args: argparse.Namespace, out: Output) -> int:
         with report_steps(workflow, args, out):
             require_nodes(workflow)
             await workflow.nodes.discover()
-            raise_errors(workflow)
+            workflow.require_reachable()
             with stop_on_signals(workflow.stop, out) as interrupted:
                 try:
                     document, lines = await _run_build(args, workflow)
@@ -52,7 +52,6 @@ async def _run_build(args: argparse.Namespace, workflow: Workflow) -> tuple[Mapp
         return {"event": "done", "removed": names}, [said]
     if args.install:
         await builds.install(options)
-        raise_failures(workflow)
         names = workflow.state.node_names
         return {"event": "done", "installed": names}, [f"Installed on {', '.join(names)}."]
     result = await builds.build(options)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from io import BufferedReader
@@ -22,10 +22,9 @@ from corotui.doctor import CAUSE_COUNT
 from corotui.doctor.afterwards import is_archive, judge_archive, read_archive
 from corotui.doctor.remedies import with_needed
 from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
-from corotui.errors import FileError, RefusedError, UsageError
+from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
 from corotui.workflow.doctor import make_bundle
-from corotui.workflow.headless import raise_failures
-from corotui.workflow.nodes import runnable_remedies
+from corotui.workflow.fixes import runnable_remedies
 from corotui.workflow.workflow import Workflow
 
 
@@ -44,17 +43,15 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out, show_waiting=True, judge=bool(args.prove or args.fix)) as workflow:
         began = time.monotonic()
         if args.prove:
-            await workflow.nodes.discover()
-            await workflow.nodes.probe()
+            await _attempt(workflow.nodes.discover(), out)
+            await _attempt(workflow.nodes.probe(), out)
         await workflow.doctor.diagnose(at)
-        raise_failures(workflow)
         if args.fix is not None:
             found = workflow.state.doctor or ()
             chosen = with_needed(_select_findings(found, args.fix, args.node), found)
             failed, interrupted = await _fix(workflow, chosen, args, out)
             began = time.monotonic()
             await (workflow.doctor.diagnose() if failed or interrupted else workflow.doctor.verify_fix(chosen))
-            raise_failures(workflow)
         findings = workflow.state.doctor or ()
     if at is not None:
         out.document({"at": at, "findings": findings})
@@ -154,10 +151,25 @@ async def _fix(
     nodes = ", ".join(dict.fromkeys(remedy.node for remedy in remedies if remedy.node))
     await confirm(out, f"Run this on {nodes}?" if nodes else "Run this?", yes=args.yes, refusal="Not run.")
     with stop_on_signals(workflow.stop, out) as interrupted:
-        await workflow.nodes.fix(chosen)
-    for error in workflow.failures:
-        out.tell(str(error))
-    return bool(workflow.failures), interrupted()
+        succeeded = await _attempt(workflow.fixes.fix(chosen), out)
+    return not succeeded, interrupted()
+
+
+async def _attempt(work: Awaitable[None], out: Output) -> bool:
+    """Await `work` and return True if it succeeded. A failure is printed, not raised, because a diagnosis follows.
+
+    Refusals and usage errors are raised.
+    """
+    try:
+        await work
+    except (CorotuiError, ExceptionGroup) as failure:
+        errors = known_errors(failure)
+        if not is_known_error(failure) or all(isinstance(error, RefusedError | UsageError) for error in errors):
+            raise
+        for error in errors:
+            out.tell(str(error))
+        return False
+    return True
 
 
 def _exit_code(findings: Sequence[Finding]) -> int:
@@ -173,7 +185,6 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.connect()
         await workflow.doctor.diagnose()
-        raise_failures(workflow)
         state = workflow.state
         findings = state.doctor or ()
 

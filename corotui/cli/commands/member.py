@@ -52,7 +52,7 @@ async def _change(
 ) -> int:
     async def prepare(workflow: Workflow) -> Work:
         await propose(workflow)
-        headless.raise_errors(workflow)
+        workflow.require_reachable()
         edit = workflow.state.member_edit
         if edit is not None and not args.yes:
             out.lines(edit.notes)

@@ -20,7 +20,6 @@ from corotui.console.render.network import render_network
 from corotui.errors import CorotuiError, UsageError
 from corotui.facts.interface_stack import InterfaceStack, format_speed, stack_of
 from corotui.facts.model import Interface, IpNetwork, NodeFacts, describe_state, to_json
-from corotui.workflow.headless import raise_failures
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 
@@ -28,9 +27,8 @@ from corotui.workflow.workflow import Workflow
 async def facts(args: argparse.Namespace, out: Output) -> int:
     """Asks the nodes and prints their facts. Returns the exit code."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
-        names = [workflow.nodes.node(name).name for name in dict.fromkeys(args.node or workflow.state.node_names)]
+        names = [workflow.local.node(name).name for name in dict.fromkeys(args.node or workflow.state.node_names)]
         await workflow.nodes.discover(names)
-        raise_failures(workflow)
         errors = {name: error for name, error in workflow.unreached_nodes.items() if name in names}
         nodes = {name: workflow.state.facts[name] for name in names if name not in errors}
     out.document({"nodes": {name: to_json(facts) for name, facts in nodes.items()} | errors})
@@ -104,12 +102,10 @@ async def _examine(
     """Asks the nodes, uses `networks` as links, and probes with --prove. Returns the state, and nodes that failed."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.discover()
-        raise_failures(workflow)
         if networks is not None:
             await _use(workflow, networks, out)
         if args.prove:
             await workflow.nodes.probe()
-            raise_failures(workflow)
         return workflow.state, workflow.unreached_nodes
 
 

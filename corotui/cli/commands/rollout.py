@@ -35,7 +35,7 @@ from corotui.rollout.model import (
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.rollout.qdevice.plan import QdeviceStep
 from corotui.workflow import headless
-from corotui.workflow.headless import RunPreview, raise_failures
+from corotui.workflow.headless import RunPreview
 from corotui.workflow.next_action import needed_consents
 from corotui.workflow.rollout import LifecycleRequest
 from corotui.workflow.workflow import Workflow
@@ -104,7 +104,7 @@ async def approve_conf(
     """Shows what another corosync.conf would change, and asks; without `question` only if it changes anything."""
     choose_key(args, workflow)
     plan = await workflow.rollout.plan_conf(conf)
-    headless.raise_errors(workflow)
+    workflow.require_reachable()
     return await _approve_preview(
         args, out, RunPreview(() if plan.is_empty else plan.summary, (), None, plan), question
     )
@@ -149,7 +149,6 @@ async def pull(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out, show_waiting=True) as workflow:
         before = workflow.state.conf
         await workflow.edit.pull(args.source)
-        raise_failures(workflow)
         conf = workflow.state.conf
     diff = diff_documents(parse(before or b""), parse(conf or b""))
     out.document({"directory": args.directory, "changed": conf != before, **diff.to_json()})
@@ -206,8 +205,8 @@ async def recover(args: argparse.Namespace, out: Output) -> int:
     async def prepare(workflow: Workflow) -> Work:
         await workflow.nodes.connect()
         if not args.forget:
-            headless.raise_errors(workflow)
-            return partial(workflow.rollout.recover, undo=args.undo)
+            workflow.require_reachable()
+            return partial(workflow.recovery.recover, undo=args.undo)
         preview = await workflow.rollout.preview_forget()
         if preview is not None:
             say = out.say if args.yes else out.tell  # --quiet must not hide what the question is about

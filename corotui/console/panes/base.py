@@ -271,5 +271,5 @@ class StepPane(ConsolePart, Vertical):
     async def run_fix(self, finding: Finding) -> bool:
         """Runs the remedy of a finding. Returns whether all of it was done. Only then subclasses begin more work, which
         would remove the reason of a failure from the screen."""
-        await self.workflow.nodes.fix([finding])
-        return not (self.workflow.failures or self.workflow.stop_requested())
+        await self.workflow.fixes.fix([finding])
+        return not self.workflow.stop_requested()

@@ -297,8 +297,6 @@ class RolloutPane(StepPane):
         console = self.console
         before = self.state.conf
         await self.workflow.edit.pull(source)
-        if self.workflow.failures:
-            return
         if self.state.conf == before:
             console.say("The cluster directory has this corosync.conf already.")
         else:
@@ -310,7 +308,7 @@ class RolloutPane(StepPane):
 
     def _ask_to_undo(self) -> None:
         text = f"{self.state.interrupted} was interrupted. All nodes get back what they had before it."
-        recover = partial(self.workflow.rollout.recover, undo=True)
+        recover = partial(self.workflow.recovery.recover, undo=True)
         self.console.confirm("Undo the interrupted rollout", partial(self.start, recover), text=text)
 
     async def _confirm_forget(self) -> None:

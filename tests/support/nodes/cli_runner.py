@@ -118,7 +118,7 @@ def import_verbs() -> None:
     """Imports what the verbs do, once for all that this process runs."""
     for verb in VERBS.values():
         verb.load()
-    for group in ("edit", "nodes", "builds", "members", "rollout", "qdevice", "ring", "doctor"):
+    for group in ("edit", "nodes", "builds", "members", "rollout", "qdevice", "ring", "doctor", "fixes", "recovery"):
         import_module(f"corotui.workflow.{group}")
     import_module("corotui.ssh.connect")  # asyncssh: a third of the CPU of a verb
     load_messages()

@@ -130,7 +130,7 @@ async def _run(path: Path, facts: Facts, work: Work, aim: Aim | None) -> dict[st
         await work(workflow)
         outcome = workflow.state.outcome
         if outcome is None:
-            return {"result": "error", "what": "; ".join(map(str, workflow.failures)) or "no outcome"}
+            return {"result": "error", "what": "no outcome"}
         return _said(outcome)
     finally:
         await workflow.close()
@@ -148,4 +148,4 @@ async def apply(workflow: Workflow) -> None:
 
 async def recover(workflow: Workflow) -> None:
     """Finishes or undoes what was interrupted."""
-    await workflow.rollout.recover()
+    await workflow.recovery.recover()

@@ -1,0 +1,110 @@
+"""Keeps the workflow state in step with the cluster directory: its files, its journal and derived findings."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from dataclasses import replace
+from typing import Unpack
+
+from corotui.cluster.cluster_toml import parse_cluster
+from corotui.cluster.model import Node
+from corotui.directory import Directory
+from corotui.errors import CorotuiError, UsageError
+from corotui.workflow.state import JournalStatus, NodeStatus, StateChanges, WorkflowState
+from corotui.workflow.state_store import StateStore
+
+
+class LocalState:
+    """Updates the parts of the state that need no connection to a node."""
+
+    def __init__(self, store: StateStore, directory: Directory) -> None:
+        self._store = store
+        self._directory = directory
+
+    def node(self, name: str) -> Node:
+        """Return a node from cluster.toml as it is on disk. Raises UsageError for an unknown name."""
+        try:
+            return self._directory.read_cluster().node(name)
+        except KeyError:
+            raise UsageError(f"There is no node {name} in cluster.toml.", changed="") from None
+
+    def reload_files(self) -> None:
+        """Read cluster.toml and corosync.conf again, and drop a plan that was made from other contents.
+
+        The files of a proposed membership change take precedence. Nodes in `state.without` are left out.
+        """
+        state = self._store.state
+        if state.member_edit is None:
+            cluster = self._directory.read_cluster()
+            conf = self._directory.read_conf()
+        else:
+            cluster = parse_cluster(state.member_edit.cluster_toml, str(self._directory.cluster_toml))
+            conf = state.member_edit.conf
+        remaining = tuple(node for node in cluster.nodes if node.name not in state.without)
+        cluster = replace(cluster, nodes=remaining)
+        plan = state.plan if (cluster, conf) == (state.cluster, state.conf) else None
+        known = {node.name: node for node in state.nodes}
+        nodes = tuple(known.get(node.name, NodeStatus(node.name)) for node in cluster.nodes)
+        self._store.update(cluster=cluster, conf=conf, nodes=nodes, plan=plan)
+
+    def refresh(self, **changes: Unpack[StateChanges]) -> None:
+        """Apply `changes`, read the files again, and evaluate the result."""
+        self._store.update(**changes)
+        self.reload_files()
+        self.evaluate()
+
+    def refresh_if_changed(self) -> None:
+        """Pick up changes that other programs made to the files. Unreadable files leave the state as it is."""
+        before = self._store.state
+        with suppress(CorotuiError):
+            self.reload_files()
+        after = self._store.state
+        if (after.cluster, after.conf) != (before.cluster, before.conf):
+            self.evaluate()
+
+    def read_journal(self) -> JournalStatus:
+        """Return from the journal whether a rollout was interrupted, and whether a generation can be restored."""
+        # Imported here because the console's first screen does not need the journal.
+        from corotui.rollout.history.generations import describe_no_earlier_conf
+        from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
+
+        return {
+            "interrupted": interrupted_rollout(self._directory),
+            "lost_journal": describe_lost_journal(self._directory),
+            "no_earlier_conf": describe_no_earlier_conf(self._directory),
+        }
+
+    def evaluate(self) -> None:
+        """Derive links and findings again.
+
+        Under an event loop this happens in the background. Until it ends, the state keeps the earlier links and
+        findings, and the next operation waits.
+        """
+        self._store.update(proposed_conf=None)
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:
+            self._store.update(**self._derive(self._store.state))
+        else:
+            self._store.start_preparation(self.evaluate_in_thread)
+
+    async def evaluate_in_thread(self) -> None:
+        """Derive links and findings without blocking the event loop: one node's firewall can have 1,600 rules."""
+        while True:
+            before = self._store.state
+            changes = await asyncio.to_thread(self._derive, before)
+            if _inputs(before) == _inputs(self._store.state):  # the operator can change them meanwhile
+                self._store.update(**changes)
+                return
+
+    def _derive(self, state: WorkflowState) -> StateChanges:
+        # Imported here because the console's first screen does not need the checks.
+        from corotui.workflow.findings import judge
+
+        return {**judge(state), **self.read_journal()}
+
+
+def _inputs(state: WorkflowState) -> object:
+    """Return the fields from which links and findings are derived."""
+    return state.facts, state.cluster, state.conf, state.chosen_links, state.probe

@@ -1,0 +1,28 @@
+"""Findings about nodes that were left out of a rollout."""
+
+from __future__ import annotations
+
+import time
+
+from corotui.cluster.finding import Evidence, Finding, Severity
+from corotui.cluster.phrasing import format_age
+from corotui.directory import Directory
+from corotui.rollout.members import MemberRegistry
+
+
+def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
+    """Return a finding for each node that was left out of a rollout."""
+    now = time.time()
+    names = [node.name for node in directory.read_cluster().nodes]
+    return tuple(
+        Finding(
+            Severity.WARNING,
+            "not-up-to-date",
+            f"{missed.node} misses generation {missed.generation} of corosync.conf, which went on without it.",
+            node=missed.node,
+            why="Its old file does not fit into the ring; `corotui apply` brings it up to date once it answers.",
+            evidence=(Evidence(f"without it since {format_age(now - missed.since)} ago", None, "state.db"),),
+        )
+        for missed in MemberRegistry(directory).debts()
+        if missed.node in names
+    )
