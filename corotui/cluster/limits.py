@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from corotui.cluster.finding import BEYOND_LIMITS, TOOL_HUNG, Finding, Severity
+from corotui.conf.size import find_excess
 from corotui.errors import FileError
 
 MAX_LINE: Final = 1_024
@@ -19,8 +20,6 @@ MAX_LINES: Final = 20_000
 """Lines of one answer: six statistics for each of 8 links to each of 384 nodes are 18,432."""
 MAX_NAME: Final = 255
 """Characters of a node's name: a host name has at most 255 bytes (RFC 1035)."""
-MAX_CONF_SIZE: Final = 256 << 10
-"""Bytes of a node's corosync.conf that are read: 384 nodes with 8 addresses each take 120 KiB."""
 MAX_LISTED: Final = 32
 """Names that one sentence lists, and findings of one kind, before the rest is only counted."""
 
@@ -45,9 +44,10 @@ def bounded_lines(text: str, most: int = MAX_LINES) -> list[str]:
 
 def bounded_conf(conf: bytes) -> tuple[bytes, tuple[str, ...]]:
     """Returns the beginning of a node's corosync.conf that no real one exceeds, and a sentence if that is not all."""
-    if len(conf) <= MAX_CONF_SIZE:
+    excess = find_excess(conf)
+    if excess is None:
         return conf, ()
-    return conf[:MAX_CONF_SIZE], (f"corosync.conf is larger than {MAX_CONF_SIZE >> 10} KiB; the rest was left out",)
+    return conf[: excess.offset], (f"corosync.conf is larger than {excess.limit}; the rest was left out",)
 
 
 def joined(names: Sequence[str], separator: str = ", ", most: int = MAX_LISTED) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import difflib
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -17,8 +17,9 @@ from corotui.conf.damage import find_damage, foreign_lines
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Severity, Stage, add_below, take_out, write_value
 from corotui.conf.document import RING_ADDRESS, Document, conf_nodes, member_addresses, option_value, parse
 from corotui.conf.host import Host, meant_address, parse_address
-from corotui.conf.lint import quorum, ring, writing
+from corotui.conf.lint import logging, quorum, ring, structure, writing
 from corotui.conf.lint.context import Environment, build_context
+from corotui.conf.size import find_excess
 from corotui.conf.syntax import (
     ConfLine,
     TextEdit,
@@ -38,16 +39,26 @@ _STAGES = {"parser": 0, "start": 1, "wrong": 2}  # the order of diagnostics abou
 NO_ENVIRONMENT = Environment()
 _MANY = 200  # findings or fixes, of which nobody reads the last
 _MAX_TRIED = 15  # findings that are fixed on trial, to see which others are their consequences
+_BAD_VALUE = ("number", "choice", "logging")
+_RESTATES = {
+    "empty-value": _BAD_VALUE,
+    "out-of-range": _BAD_VALUE,
+    "value-ignored": _BAD_VALUE,
+    "address-is-name": ("node-address",),
+    "bindnet-address": ("node-address",),
+}
+"""Code -> the refusals of the same line that already say the same."""
 _LINTS = (
     writing.lint_names,
     writing.lint_values,
+    structure.lint_structure,
     ring.lint_nodes,
     ring.lint_links,
     quorum.lint_quorum,
     quorum.lint_device,
     ring.lint_timers,
     ring.lint_security,
-    ring.lint_logging,
+    logging.lint_logging,
 )
 
 
@@ -58,6 +69,9 @@ def check(
 
     `environment` is what is known beside the file; without it nothing that depends on a host is checked.
     """
+    if excess := find_excess(document.data):
+        message = f"The file has more than {excess.limit}, and was not checked."
+        return (Place(document, excess.line).error("file-too-large", message, REASONS["file-too-large"]),)
     refused = refusals(document, release, environment.host)
     cause = find_whole_cause(document, release, refused[0].stage if refused else "wrong")
     if cause is not None and cause.stage != "wrong":  # corosync refuses the file because of this damage
@@ -73,6 +87,30 @@ def check(
         )
     found = _sorted([*([cause] if cause else []), *_find(document, release, environment, refused)])
     return found if not refused or len(found) > _MANY else _without_consequences(document, found, release, environment)
+
+
+def secondary_diagnostics(
+    document: Document,
+    primary: Sequence[Diagnostic],
+    *,
+    release: Version = DEFAULT_RELEASE,
+    environment: Environment = NO_ENVIRONMENT,
+) -> tuple[Diagnostic, ...]:
+    """Return the first diagnostic of each code that applies to the file but is not in `primary`, the result of `check`.
+
+    `check` reports a cause without its consequences. A script that looks for a specific code needs those too.
+    """
+    reported = {item.code for item in primary}
+    if reported & {"utf-16", "file-too-large"}:
+        return ()
+    refused = refusals(document, release, environment.host)
+    refusals_at = {(item.line, item.code) for item in refused}
+    first: dict[str, Diagnostic] = {}
+    for item in (*refused, *_lint(document, release, environment)):
+        is_restated = any((item.line, code) in refusals_at for code in _RESTATES.get(item.code, ()))
+        if item.code not in reported and not is_restated:
+            first.setdefault(item.code, replace(item, secondary=True))
+    return tuple(sorted(first.values(), key=lambda item: item.line))
 
 
 def apply_fixes(
@@ -91,12 +129,16 @@ def apply_fixes(
     return document, fixed
 
 
+def _lint(document: Document, release: Version, environment: Environment) -> list[Diagnostic]:
+    context = build_context(document, release, environment)
+    return [diagnostic for find in _LINTS for diagnostic in find(context)]
+
+
 def _find(
     document: Document, release: Version, environment: Environment, refused: list[Diagnostic]
 ) -> list[Diagnostic]:
     """What is refused and what is wrong, without what changed the file as a whole."""
-    context = build_context(document, release, environment)
-    linted = [diagnostic for find in _LINTS for diagnostic in find(context)]
+    linted = _lint(document, release, environment)
     if any(item.code == "link-count" and item.stage == "start" for item in linted):
         # The lint reports it for each node. The daemon's own messages are about one node and mislead.
         refused = [item for item in refused if item.code not in ("link-count", "port-missing")]

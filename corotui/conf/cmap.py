@@ -13,13 +13,21 @@ from typing import Final, NamedTuple
 
 from corotui.conf import options
 from corotui.conf.constants import MAX_CMAP_KEY
-from corotui.conf.options import NUMBER_RANGES, NumberType
+from corotui.conf.options import NUMBER_RANGES, NumberType, Option
 from corotui.conf.syntax import PROBLEM_CODES, ConfLine, child_path, to_display
 from corotui.conf.version import Version
 
 _KEY = re.compile(r"[A-Za-z0-9._/:-]{3,255}").fullmatch
 _NUMBER = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,400})").fullmatch
 _LEADING = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,18})").match
+
+# Exit codes that a shell reports for a process that a signal ended: 128 plus the signal's number.
+SIGABRT_EXIT: Final = 134
+SIGFPE_EXIT: Final = 136
+SIGSEGV_EXIT: Final = 139
+
+_INVALID_ID: Final = 0xFFFFFFFF
+"""A uid or gid of -1, which the parser takes for a failed lookup."""
 
 
 class CmapEntry(NamedTuple):
@@ -42,6 +50,11 @@ class DaemonError(NamedTuple):
     """Line of the file that causes it, 0 for none."""
     exit_code: int = 8
     """What the daemon ends with."""
+
+    @property
+    def is_crash(self) -> bool:
+        """Whether a signal ends the daemon."""
+        return self.exit_code > 128
 
 
 class Cmap:
@@ -102,6 +115,8 @@ _DAEMON: Final = "logging.logging_daemon"
 _UIDGID: Final = "uidgid"
 _KEPT_TO_THE_END = (_INTERFACE, _SUBSYS, _DAEMON)
 """Their options are stored at the closing brace, under the number or name that stands among them."""
+_SINGLE_POINTERS = frozenset({"knet_transport", "subsys", "name"})
+"""Kept options that the parser holds in a variable of their own. It holds members and logging options in a list."""
 REPEATABLE_SECTIONS_V1: Final = ("service", "uidgid")
 """Sections that 1.x reads each time they occur; of any other it reads only the first."""
 
@@ -119,7 +134,7 @@ _CHOICES = {
     "system.move_to_root_cgroup": "system.move_to_root_cgroup",
     "system.allow_knet_handle_fallback": "system.allow_knet_handle_fallback",
 }
-_FULL_PATH_SINCE = Version(3, 1, 10)
+FULL_PATH_SINCE = Version(3, 1, 10)
 """Earlier releases apply the rules of a section also to an unknown section inside it, even at its closing brace."""
 
 
@@ -148,16 +163,26 @@ class _Loader:
     def __init__(self, release: Version) -> None:
         self.release = release
         self.cmap = Cmap()
-        self.path = self.rules = ""
+        self.path = ""
+        self.rules = ""
         self.stack: list[tuple[str, str]] = []
         self.kept: list[tuple[str, str | int, int]] = []  # name, value and line of options in _KEPT_TO_THE_END
         self.node_has_address = False
         self.members = 0
         self.opened: set[str] = set()
+        self.has_interface = False
+        self.freed: set[str] = set()  # names in `kept` whose memory the daemon has freed and will free again
 
     def refuse(self, code: str, text: str, line: int) -> None:
         """Notes why the daemon stops."""
         self.cmap.errors.append(DaemonError(code, text, line))
+
+    def crash(self, line: int, *, is_double_free: bool = False) -> None:
+        """Record that the parser crashes."""
+        if is_double_free:
+            self.cmap.errors.append(DaemonError("crash", "free(): double free detected", line, SIGABRT_EXIT))
+        else:
+            self.cmap.errors.append(DaemonError("crash", "Segmentation fault", line, SIGSEGV_EXIT))
 
     def open_section(self, line: ConfLine) -> None:
         """An opening brace."""
@@ -175,9 +200,12 @@ class _Loader:
             self.cmap.node_count = 0
         if self.path in (_MEMBER, *_KEPT_TO_THE_END, *((_NODE, _UIDGID) if self.release.grammar > 1 else ())):
             self.rules = self.path
-            self.kept = self.kept if self.path == _MEMBER else []
+            if self.path != _MEMBER:
+                self.kept = []
+                self.freed = set()
+            self.has_interface |= self.path == _INTERFACE
             self.node_has_address = False
-        elif self.release >= _FULL_PATH_SINCE:
+        elif self.release >= FULL_PATH_SINCE:
             if self.rules in (_UIDGID, _MEMBER):
                 message = f"Subsections are not allowed within {self.rules} section"
                 self.refuse("nested-refused", message, line.number)
@@ -192,11 +220,25 @@ class _Loader:
             if self.release.grammar < 3 and not self.node_has_address:
                 self.refuse("node-address-missing", "No ring0_addr specified for node", line.number)
             self.cmap.node_count += 1
-        elif self.rules == _INTERFACE:
-            self._store_interface()
-        elif self.rules in (_SUBSYS, _DAEMON):
-            self._store_logger(line.number)
+        elif self.rules in _KEPT_TO_THE_END:
+            self._store_kept(line.number)
         self.path, self.rules = self.stack.pop()
+
+    def _store_kept(self, number: int) -> None:
+        """Before 3.1.10 the brace of a nested section also frees the kept values, and the next brace reuses them."""
+        if self.freed:
+            self.crash(number, is_double_free=self.freed <= _SINGLE_POINTERS)
+            return
+        if self.path != self.rules and self.release.grammar > 1:
+            self.freed = {name for name, _, _ in self.kept if self._stays_referenced(name)}
+        if self.rules == _INTERFACE:
+            self._store_interface()
+        else:
+            self._store_logger(number)
+
+    def _stays_referenced(self, name: str) -> bool:
+        """Whether the parser keeps its pointer to a value after freeing the value."""
+        return self.rules != _INTERFACE or name == "knet_transport" or name.startswith("member.")
 
     def add_option(self, line: ConfLine) -> None:
         """An option: it is stored at once, or kept until its section closes."""
@@ -204,7 +246,7 @@ class _Loader:
         if len(self.path) + len(name) + 1 >= MAX_CMAP_KEY and self.release.grammar > 1:
             self.refuse("path-too-long", "New key makes total cmap path too long", number)
             return
-        if not name and self.release >= _FULL_PATH_SINCE:
+        if not name and self.release >= FULL_PATH_SINCE:
             self.refuse("name-refused", "Key name can't be empty", number)
             return
         section = self.rules or self.path
@@ -215,13 +257,16 @@ class _Loader:
         if self.rules == _UIDGID:
             self._add_identity(name, line)
         elif self.rules == _MEMBER:
-            if name == "memberaddr":
+            if name == "memberaddr" and not self.has_interface and Version(2) <= self.release < FULL_PATH_SINCE:
+                self.crash(number)  # only an interface section initializes the list of members
+            elif name == "memberaddr":
                 self.kept.append((f"member.{self.members}", value, number))
                 self.members += 1
             elif self.release.grammar > 1:
                 self.refuse("member-option", "Only memberaddr is allowed in member section", number)
         elif self.rules in (_SUBSYS, _DAEMON) or (self.rules == _INTERFACE and self._is_known(key)):
             self.kept.append((name, value, number))
+            self.freed -= {name} & _SINGLE_POINTERS
         elif self.rules == _NODE:
             self.node_has_address |= name == "ring0_addr"
             self._put(f"{_NODE}.{self.cmap.node_count}.{name}", value, number)
@@ -232,12 +277,22 @@ class _Loader:
         option = options.find(key)
         return option is not None and option.is_known(self.release)
 
+    def _is_parsed(self, option: Option) -> bool:
+        """Whether the parser validates the option. corosync 3 still validates some numbers that it does not use."""
+        if option.is_known(self.release):
+            return True
+        if self.release.grammar < 3 or option.kind != "number":
+            return False
+        if option.key.startswith("totem.rrp_"):
+            return self.release < FULL_PATH_SINCE
+        return option.key in ("totem.nodeid", "totem.threads")
+
     def _typed(self, key: str, line: ConfLine) -> str | int | None:
         """The value as corosync keeps it; None, with an error noted, for one that the parser refuses."""
         text, option = line.value, options.find(key)
         if option is None or not option.strict or (option.kind != "number" and key not in _CHOICES):
             return text
-        if "." in line.key or not option.is_known(self.release):
+        if "." in line.key or not self._is_parsed(option):
             return text  # a name with dots reaches into other sections, without their checks
         if key in _CHOICES and text not in (values := option.values_in(self.release)):
             message = f"Invalid {_CHOICES[key]}"
@@ -261,6 +316,8 @@ class _Loader:
         number = parse_integer(line.value)
         if kind not in ("uid", "gid"):
             self.refuse("uidgid-option", "uidgid: Only uid and gid are allowed items", line.number)
+        elif number == _INVALID_ID and self.release.grammar > 1:
+            self.refuse("identity", f"{number} is not a valid {kind}", line.number)
         elif number is not None:
             self._put(f"uidgid.config.{kind}.{number}", 1, line.number)
 
@@ -270,7 +327,8 @@ class _Loader:
         for name, value, line in self.kept:
             if name != key:
                 self._put(f"{_INTERFACE}.{link}.{name}", value, line)
-        self.kept, self.members = [], 0
+        self.kept = []
+        self.members = 0
 
     def _store_logger(self, number: int) -> None:
         """If an option stands twice, its first line holds; of `subsys` and `name` the last one does."""

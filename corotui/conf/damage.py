@@ -88,6 +88,7 @@ def _without_line_marks(text: str) -> str:
 
 _NUMBER = re.compile(r"(?m)^(?:[ \t]*\d+[:.)|]?(?:[ \t]|$))+")
 _FOLDED_SECTION = re.compile(r"(?m)^[ \t]*[\w.]+[ \t]*\{[^\n{}#]+\}[ \t]*$")
+_MAX_INDENT = 8  # levels; indenting every level of a deeply nested file would take quadratic memory
 _FOLDED_WORD = re.compile(r"[{}]|[^\s{}]+")
 
 
@@ -112,7 +113,7 @@ def _statements(text: str) -> tuple[list[str], int]:
         option_count += is_option
         depth -= word == "}"
         if is_option or after == "{" or word == "}" or not lines:
-            lines.append("    " * max(depth, 0) + word)
+            lines.append("    " * min(depth, _MAX_INDENT) + word)
         else:
             lines[-1] += f" {word}"
         depth += word == "{"
@@ -176,7 +177,7 @@ order."""
 _FOREIGN = {
     "merge-conflict": re.compile(r"(?m)^(?:<{7}|={7}|>{7})(?= |$)"),
     "template-variable": re.compile(
-        r"(?mi)\{\{.+?\}\}|\{%.+?%\}|<%.+?%>"  # Jinja, ERB
+        r"(?mi)\{\{.{1,500}?\}\}|\{%.{1,500}?%\}|<%.{1,500}?%>"  # Jinja, ERB
         r"|(?<![^\s:])(?:\$[({]?[a-z_]|<[a-z][\w -]*>|@[a-z_]{2,}@|%\w+%)"  # shell, howtos, autoconf, Windows
         # Words and an x that stand for an address.
         r"|addr:[ \t]*(?:\S*(?:_ip\b|ip_?addr|your)|[\d.]*x+\.[\dx.]+[ \t\r]*$|[\d.]+\.x+[ \t\r]*$)"

@@ -99,6 +99,8 @@ class Diagnostic:
     """Who objects: the parser, a start, or nobody although it is wrong."""
     fix: Fix | None = None
     """The fix, None where none is certain."""
+    secondary: bool = False
+    """True if it follows from another diagnostic, or is unreliable until that one is fixed."""
 
     def to_json(self) -> dict[str, object]:
         """All fields; `fix` as an object or null."""

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections.abc import Container
 from dataclasses import asdict, dataclass, field
 from posixpath import dirname
 from typing import Final, Literal
 
 from corotui.conf import options
-from corotui.conf.cmap import DaemonError, leading_integer, parse_integer
+from corotui.conf.cmap import SIGABRT_EXIT, DaemonError, leading_integer, parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, CONF_DIR, DEFAULT_RELEASE, MAX_LINKS, MIN_KEY_SIZE
+from corotui.conf.crashes import DEFAULT_MAX_MESSAGES, flow_control_crashes, nodelist_crashes
 from corotui.conf.document import ConfNode, Document, nodes_in_map
 from corotui.conf.effects import (
     default_port,
@@ -25,7 +27,7 @@ from corotui.conf.effects import (
     is_valid_tie_breaker,
 )
 from corotui.conf.host import Address, Host, Resolver, UnresolvedError, parse_address
-from corotui.conf.syntax import to_display
+from corotui.conf.syntax import ConfLine, to_display, to_latin1
 from corotui.conf.version import Version
 
 ERROR_PREFIX: Final = "parse error in config: "
@@ -34,6 +36,9 @@ NORMAL_EXIT_MESSAGE: Final = "Corosync Cluster Engine exiting normally"
 _MAX_INLINE_KEY_SIZE = 4096  # bytes of totem.key in 3.x
 _MAX_RINGS = 2  # of 1.x and 2.x
 _MAX_SUBSYSTEMS = {1: 20, 2: 20, 3: 17}  # that a file may add, by grammar
+_MAX_FRAME_V1 = 10_000  # bytes: FRAME_SIZE_MAX of 1.x
+_SEND_QUEUE_V1 = 1 << 20  # bytes: MESSAGE_SIZE_MAX of 1.x
+_MESSAGE_BUFFER = 512  # bytes for an error message of the parser
 _SHORTER_HOLD_SINCE = Version(3, 0, 2)
 _EVERY_NODEID_CHECKED_SINCE = Version(3, 1, 5)
 _ZERO_PORT_IS_DEFAULT_SINCE = Version(3, 1)
@@ -94,7 +99,7 @@ def predict_verdict(
     refused = next(iter((*predicted.parse_errors, *predicted.test_errors)), None)
     test: int | None = 0 if refused is None else refused.exit_code
     message = NORMAL_EXIT_MESSAGE if refused is None else refused.text
-    if predicted.parse_errors and refused is not None:
+    if predicted.parse_errors and refused is not None and not refused.is_crash:
         message = f"parser error: {f'{path}:{refused.line}: ' if release.grammar >= 3 else ''}{message}"
     first = refused or next(iter(predicted.startup_errors), None)
     why = "" if first is None else first.text if refused is None else message
@@ -184,19 +189,42 @@ class _Judge:
             self.refuse("version", message, "totem.version")
         self._timers()
         self._links_together()
+        if self.release.grammar == 1:
+            self._frame_size_v1()
 
     def start(self) -> None:
         """What only a real start refuses."""
-        priority = self.cmap.text("system.priority")
+        self._priority()
+        self.errors += flow_control_crashes(self.cmap, self.release)
         if self.release.grammar == 1:
-            for section in self.document.sections("service"):
-                if section.option("name") is None:
-                    message = "Service section defined in config file without name key"
-                    self.refuse("service-name", message, line=section.head.number, exit_code=13)
-            return
-        is_word = priority in (None, "", "max", "min") or self.release.grammar < 3
-        if not is_word and parse_integer(str(priority), "i32") is None:
-            self.refuse("priority", f"Priority value {to_display(str(priority))} is invalid", "system.priority")
+            self._services_v1()
+        else:
+            self._quorum_provider()
+        self.errors += nodelist_crashes(self.cmap, self.release)
+
+    def _priority(self) -> None:
+        priority = self.cmap.text("system.priority") or "max"
+        if self.release.grammar >= 3 and priority not in ("max", "min") and parse_integer(priority, "i32") is None:
+            self.refuse("priority", f"Priority value {to_display(priority)} is invalid", "system.priority")
+
+    def _services_v1(self) -> None:
+        for section in self.document.sections("service"):
+            if section.option("name") is None:
+                message = "Service section defined in config file without name key"
+                self.refuse("service-name", message, line=section.head.number, exit_code=13)
+
+    def _frame_size_v1(self) -> None:
+        mtu = self.cmap.number("totem.netmtu") or 1500
+        limit = _SEND_QUEUE_V1 // mtu
+        wanted = self.cmap.number("totem.max_messages") or DEFAULT_MAX_MESSAGES
+        if wanted > limit:
+            message = f"The max_messages parameter ({wanted} messages) may not be greater than ({limit} messages)."
+            self.refuse("max-messages", ERROR_PREFIX + message, "totem.max_messages", "totem.netmtu")
+        if mtu > _MAX_FRAME_V1:
+            message = "This net_mtu parameter is greater than the maximum frame size"
+            self.refuse("netmtu", ERROR_PREFIX + message, "totem.netmtu")
+
+    def _quorum_provider(self) -> None:
         provider = self.cmap.text("quorum.provider")
         if provider == "corosync_votequorum":
             self._votequorum()
@@ -206,17 +234,29 @@ class _Judge:
     def _identities(self) -> None:
         if any(path.startswith(f"{CONF_DIR}/uidgid.d/") for path in self.host.files or ()):
             self.resolver.assume(f"the files in {CONF_DIR}/uidgid.d are valid")
-        for line in (line for section in self.document.sections("uidgid") for line in section.options):
-            name, is_user = to_display(line.value), line.key == "uid"
-            if line.key not in ("uid", "gid") or parse_integer(name) not in (None, 0xFFFFFFFF):
-                continue
-            who, known = ("user", self.host.users) if is_user else ("group", self.host.groups)
-            if known is None:
-                self.resolver.assume(f"there is a {who} {name}")
-            elif name not in known:
-                message = f"The '{name}' {who} is not found in /etc/{'passwd' if is_user else 'group'}"
-                exit_code = 8 if self.release.grammar > 1 else 1 if is_user else 2
-                self.refuse("identity", message, line=line.number, exit_code=exit_code)
+        for section in self.document.sections("uidgid"):
+            for line in section.options:
+                if line.key == "uid":
+                    self._identity(line, "user", self.host.users, "/etc/passwd")
+                elif line.key == "gid":
+                    self._identity(line, "group", self.host.groups, "/etc/group")
+
+    def _identity(self, line: ConfLine, kind: str, known: Container[str] | None, file: str) -> None:
+        name = to_display(line.value)
+        if parse_integer(name) is not None:
+            return
+        if known is None:
+            self.resolver.assume(f"there is a {kind} {name}")
+            return
+        if name in known:
+            return
+        message = f"The '{name}' {kind} is not found in {file}"
+        if self.release.grammar == 1:
+            self.refuse("identity", message, line=line.number, exit_code=1 if kind == "user" else 2)
+        elif len(to_latin1(f"{message}, please read the documentation.")) >= _MESSAGE_BUFFER:
+            self.refuse("crash", "*** buffer overflow detected ***", line=line.number, exit_code=SIGABRT_EXIT)
+        else:
+            self.refuse("identity", message, line=line.number)
 
     def _logging(self) -> None:
         """exec/logconfig.c"""
@@ -445,8 +485,7 @@ class _Judge:
     def _link(self, link: _Link) -> None:
         """What is wrong with one link."""
         cmap, base = self.cmap, f"totem.interface.{link.number}."
-        broadcasts = any(cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in self.links)
-        if self.transport == "udp" and not broadcasts:
+        if self.transport == "udp" and not self._broadcasts():
             named = self.release.grammar > 1 and cmap.text("totem.cluster_name") is not None
             if f"{base}mcastaddr" not in cmap.entries and not named:
                 self.refuse("mcast-missing", "No multicast address specified", line=link.line)
@@ -497,6 +536,18 @@ class _Judge:
         if (self.cmap.text("totem.rrp_mode") or "none") == "none":
             message = f"{len(rings)} is too many configured interfaces for the rrp_mode setting none."
             self.refuse("too-many-links", message, "totem.rrp_mode", "nodelist.node.0.ring1_addr")
+        first, second = rings
+        shares_address = self._multicast_group(first) == self._multicast_group(second) is not None
+        if self.transport == "udp" and shares_address and abs(first.port - second.port) <= 1:
+            message = "Interfaces multicast address/port pair must differ"
+            self.refuse("port-clash", ERROR_PREFIX + message, line=second.line)
+
+    def _multicast_group(self, ring: _Link) -> Address | None:
+        """Return the address that a ring of 1.x or 2.x sends to. Broadcast on one ring applies to both."""
+        return parse_address("255.255.255.255") if self._broadcasts() else ring.mcast
+
+    def _broadcasts(self) -> bool:
+        return any(self.cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in self.links)
 
     def _timers(self) -> None:
         """totem_volatile_config_validate. A default that is computed from a wrong timer is not reported as well."""

@@ -24,6 +24,7 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import Document, Section, parse
 from corotui.conf.options import Option
+from corotui.conf.size import MAX_CONF_SIZE
 from corotui.conf.version import Version
 from corotui.console.render.layout import GLYPHS
 from corotui.console.style import PALETTES
@@ -157,7 +158,7 @@ def to_text(data: bytes) -> str | None:
 def read_draft(file: Path) -> bytes | None:
     """Returns the unsaved text of an earlier session; None if there is none."""
     try:
-        return read_optional(file)
+        return read_optional(file, limit=MAX_CONF_SIZE)
     except CorotuiError:
         return None
 

@@ -14,6 +14,7 @@ from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.model import Cluster, Node, name_fault
 from corotui.cluster.toml_input import MAX_TOML_SIZE
+from corotui.conf.size import MAX_CONF_SIZE, check_conf_size
 from corotui.conf.summary import file_mode, has_inline_key
 from corotui.directory import toml_edit
 from corotui.directory.database import STATE_TABLES, StateDatabase, connect
@@ -89,11 +90,18 @@ class Directory:
         return read_file(self.cluster_toml, hint="create it with `corotui new DIR`", limit=MAX_TOML_SIZE)
 
     def read_conf(self) -> bytes | None:
-        """corosync.conf as it is now; None if there is none yet."""
-        return read_optional(self.corosync_conf)
+        """Return the content of corosync.conf, or None if it does not exist. Raises FileError if it is too large."""
+        data = read_optional(self.corosync_conf, limit=MAX_CONF_SIZE)
+        if data is not None:
+            check_conf_size(data, str(self.corosync_conf))
+        return data
 
     def write_conf(self, data: bytes) -> None:
-        """Replaces corosync.conf as a whole. It keeps its mode; with a key in it, others cannot read it."""
+        """Replace corosync.conf atomically. The mode is kept, except that a file with a key becomes private.
+
+        Raises FileError for content that is too large to be read again.
+        """
+        check_conf_size(data, str(self.corosync_conf))
         mode = None
         if has_inline_key(data):
             try:

@@ -50,6 +50,7 @@ def main() -> int:
     result = fuzz(daemon, islice(_files(options), options.files), options)
     if options.starts:
         result |= start_all(daemon, _files(options), options)
+    result["started"] = {path: daemon.start(Path(path).read_bytes(), END_SECONDS)[0] for path in options.start}
     print(json.dumps(result, indent=1))
     return 0
 
@@ -60,6 +61,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--corosync", default="3.1.7", help="the release that is in that system")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--starts", type=int, default=0, help="real starts of accepted files, some seconds each")
+    parser.add_argument("--start", nargs="*", default=[], metavar="FILE", help="also start corosync with these files")
     parser.add_argument("--root", default="/", help="a system with corosync in it; it is left as it is")
     parser.add_argument("--layer", default="", help="a folder laid over that system, such as unpacked packages")
     parser.add_argument("--corpus", default="", help="JSON lines with the key conf, to damage too")

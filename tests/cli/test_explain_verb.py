@@ -82,3 +82,17 @@ def test_a_log_is_read_line_by_line(monkeypatch: pytest.MonkeyPatch, run: Comman
 
     monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=Endless(b"x" * 100_000 + b"\n" + LOG)))
     assert "in 5 lines" in run("explain", "-").err
+
+
+@pytest.mark.parametrize("ends", [(b"\r",), (b"\r\n",), (b"\r", b"\n", b"\r\n")], ids=["CR", "CRLF", "mixed"])
+def test_log_is_read_with_any_line_ends(
+    ends: tuple[bytes, ...], monkeypatch: pytest.MonkeyPatch, run: CommandLine
+) -> None:
+    lines = LOG.splitlines() * 400  # more than one chunk
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=io.BytesIO(b"\n".join(lines))))
+    expected = run.json("explain", "-", "--all")
+    assert expected["lines"] == len(lines)
+    log = b"".join(line + ends[number % len(ends)] for number, line in enumerate(lines))
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=io.BytesIO(log)))
+    assert run.json("explain", "-", "--all") == expected
+    assert run.json("explain", log.decode("utf-8", "replace"), "--all") == expected

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from corotui.cluster.limits import MAX_CONF_SIZE, bounded_conf
+from corotui.cluster.limits import bounded_conf
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
+from corotui.conf.size import MAX_CONF_SIZE
 
 
 def test_the_largest_real_file_is_whole() -> None:

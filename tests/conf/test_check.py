@@ -34,7 +34,7 @@ def only(code: str, data: bytes) -> Diagnostic:
 
 
 def test_every_code_has_an_example() -> None:
-    assert sorted(EXAMPLES) == sorted(code for code, means in CODES.items() if means != "no longer given")
+    assert sorted(EXAMPLES) == sorted(CODES)
 
 
 @pytest.mark.parametrize("code", EXAMPLES)

@@ -183,7 +183,7 @@ def test_a_file_that_is_none_is_not_judged_line_by_line(file: Path, run: Conf) -
     """200,000 lines took 94 s, 443 MB and 86 MB of output."""
     file.write_bytes(b"a: b\n" * 60_000)
     told = run("check", file, ends=2)
-    assert "no corosync.conf needs" in told.err
+    assert "256 KiB" in told.err
     assert len(told.out) < 1000
 
 
@@ -280,3 +280,22 @@ def test_a_file_for_multicast_is_told_its_nodes(file: Path, run: Conf) -> None:
         ("b", {0: "10.0.0.2"}),
     ]
     assert predict_verdict(made).start == "runs"
+
+
+@pytest.mark.parametrize(("key", "value"), [("window_size", 20000), ("netmtu", 10), ("send_join", 1 << 29)])
+def test_set_refuses_a_value_that_crashes_corosync(key: str, value: int, file: Path, run: Conf) -> None:
+    run("set", file, f"totem.{key}", value, ends=4)
+    assert file.read_bytes() == WELL
+
+
+def test_json_lists_secondary_codes_after_their_cause(file: Path, run: Conf) -> None:
+    file.write_bytes(conf("transport: udpu\nrrp_mode: passive"))
+    cause, *others = json.loads(run("check", file, "--json", ends=1).out)["diagnostics"]
+    assert (cause["code"], cause["secondary"]) == ("older-release", False)
+    assert {"crypto-transport", "other-release-option"} <= {item["code"] for item in others if item["secondary"]}
+    assert "[crypto-transport]" not in run("check", file, ends=1).out
+
+
+def test_defaults_of_3_2_are_also_listed_as_main(run: Conf) -> None:
+    (option,) = json.loads(run("explain", "crypto_cipher", "--json").out)["options"]
+    assert option["defaults"] == {"3.0.0": "none", "3.2.0": "aes256", "main": "aes256"}

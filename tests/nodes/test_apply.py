@@ -216,3 +216,14 @@ def test_a_sudo_that_asks_for_a_password(practice_factory: PracticeFactory, tmp_
     healthy_words = at_terminal(["status", str(path)], answers)
     assert "healthy" in healthy_words
     assert made.password not in said
+
+
+@pytest.mark.parametrize("setting", ["window_size: 20000", "netmtu: 10"])
+def test_value_that_crashes_corosync_is_refused(setting: str, quick: Path, practice: PracticeCluster) -> None:
+    conf = quick / "corosync.conf"
+    conf.write_text(conf.read_text().replace("totem {", f"totem {{\n    {setting}"))
+    before = fingerprint(practice)
+    done = corotui("apply", quick, "--yes")
+    assert done.returncode == 4
+    assert setting in done.stderr
+    assert fingerprint(practice) == before

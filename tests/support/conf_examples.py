@@ -233,6 +233,7 @@ EXAMPLES: dict[str, Example] = {
     "address-short": Example(swap(WELL, "10.77.0.2", "10.77.2"), WELL),
     "trailing-comment": Example(swap(WELL, "cluster_name: db", "cluster_name: db # it"), WELL),
     "odd-blank": Example(WELL.replace(b"version: 2", b"version:\xc2\xa02", 1), WELL),
+    "file-too-large": Example(b"a {\n" * 1001, b"a {\n" * 1000),
     "empty-file": Example(b"\n", WELL),
     "line-ends": Example(WELL.replace(b"\n", b"\r"), WELL.replace(b"\n", b"\r\n")),
     "line-marks": Example(WELL.replace(b"\n", b"\n> ").join((b"> ", b"")), WELL),
@@ -338,4 +339,43 @@ EXAMPLES: dict[str, Example] = {
     ),
     "cluster-name-missing": Example(swap(WELL, "cluster_name: db\n", ""), WELL),
     "config-version-missing": Example(swap(WELL, "config_version: 1\n", ""), WELL),
+    "crash": Example(
+        conf("interface {\nknet_transport: udp\nsub {\n}\n}"), conf("interface {\nknet_transport: udp\n}\nsub {\n}")
+    ),
+    "window-size": Example(conf("window_size: 16368"), conf("window_size: 16367")),
+    "send-join": Example(conf("send_join: 536870912"), conf("send_join: 536870911")),
+    "first-node-nameless": Example(
+        conf(nodes=("node {\nnodeid: 4\n}", *NODES)), conf(nodes=("node {\nnodeid: 4\nname: node4\n}", *NODES))
+    ),
+    "max-messages": Example(OLD % b"max_messages: 700", OLD % b"max_messages: 699", corosync="1.4.10"),
+    "netmtu": Example(conf("netmtu: 90"), conf("netmtu: 1500")),
+    "port-clash": Example(
+        (RINGS % (SAME + "mcastaddr: 239.1.1.1\nmcastport: 5406\n}\n")).encode(),
+        (RINGS % (SAME + "mcastaddr: 239.1.1.1\nmcastport: 5407\n}\n")).encode(),
+        corosync="2.4.6",
+    ),
+    "section-in-node": Example(conf(nodes=(node(1, "sub {\nkey: 1\n}"),)), conf(nodes=(node(1, "key: 1"),))),
+    "section-twice": Example(
+        OLD % b"" + b"totem {\ntoken: 9000\n}\n", OLD % b"" + b"uidgid {\nuid: 1\n}\n" * 2, corosync="1.4.10"
+    ),
+    "dotted-name": Example(conf(rest="totem.token: 5000"), conf("token: 5000")),
+    "subsys-unknown": Example(
+        conf(rest="logging {\nlogger_subsys {\nsubsys: TOTOM\n}\n}"),
+        conf(rest="logging {\nlogger_subsys {\nsubsys: TOTEM\n}\n}"),
+    ),
+    "link-twice": Example(
+        conf("interface {\nmcastport: 5407\n}\ninterface {\nknet_link_priority: 2\n}", nodes=LINKS),
+        conf("interface {\nmcastport: 5407\n}\ninterface {\nlinknumber: 1\nknet_link_priority: 2\n}", nodes=LINKS),
+    ),
+    "families-differ": Example(
+        conf(nodes=tuple(one.replace("10.78.0.", "fd99::") for one in LINKS)), conf(nodes=LINKS)
+    ),
+    "old-name": Example(conf(rest="logging {\nto_file: no\n}"), conf(rest="logging {\nto_logfile: no\n}")),
+    "single-node": Example(conf(nodes=(node(1),)), conf(nodes=TWO)),
+    "no-votes": Example(
+        conf(nodes=(node(1, "quorum_votes: 0"), node(2))), conf(nodes=(node(1, "quorum_votes: 1"), node(2)))
+    ),
+    "secauth": Example(conf("secauth: on"), conf(crypto="secauth: on")),
+    "sctp": Example(conf("interface {\nknet_transport: sctp\n}"), conf("interface {\nknet_transport: udp\n}")),
+    "debug": Example(conf(rest="logging {\ndebug: on\n}"), conf(rest="logging {\ndebug: off\n}")),
 }

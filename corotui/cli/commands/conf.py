@@ -14,8 +14,7 @@ from pathlib import Path
 from corotui.cli import exit_codes
 from corotui.cli.commands.explain import explain_all, explain_name
 from corotui.cli.output import Output
-from corotui.cluster.limits import MAX_CONF_SIZE
-from corotui.conf.check import apply_fixes, check
+from corotui.conf.check import apply_fixes, check, secondary_diagnostics
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.convert import convert, find_refusals
 from corotui.conf.diagnostic import Diagnostic, Severity
@@ -27,12 +26,15 @@ from corotui.conf.host import HOST_KEYS, Host, host_from_json
 from corotui.conf.lint.context import Environment
 from corotui.conf.options import find_by_map_key, similar_names
 from corotui.conf.semantic_diff import ConfDiff, diff_documents
+from corotui.conf.size import MAX_CONF_SIZE, check_conf_size
 from corotui.conf.syntax import to_display
 from corotui.conf.verdict import Verdict, predict_verdict
 from corotui.conf.version import Version, parse_version
 from corotui.directory import Directory
-from corotui.directory.files import write_atomic
+from corotui.directory.files import os_error_text, read_limited, write_atomic
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError
+
+_MAX_FACTS_SIZE = 4 << 20  # bytes
 
 
 async def conf(args: argparse.Namespace, out: Output) -> int:
@@ -64,15 +66,12 @@ def _check(args: argparse.Namespace, out: Output) -> int:
     code = 0
     for path in args.files:
         try:
-            data = read_file(path)
-            if len(data) > MAX_CONF_SIZE:  # it could have a million findings
-                raise FileError(path, f"it has more than {MAX_CONF_SIZE >> 10} KiB, which no corosync.conf needs")
+            document = read_conf(path)
         except FileError as error:
             out.document({"file": path, **error.to_json()})  # each file gets a document, even one that cannot be read
             out.tell(str(error))
             code = error.exit_code
             continue
-        document = parse(data)
         host = _host_for(document, args.node, facts)
         context = Environment(cloud=args.cloud, latency_ms=args.latency, host=host)
         fixed: Sequence[Diagnostic] = ()
@@ -85,8 +84,16 @@ def _check(args: argparse.Namespace, out: Output) -> int:
         effects = compute_effects(document, release=release)
         if host_verdict.start != "runs" or any(diagnostic.severity is Severity.ERROR for diagnostic in diagnostics):
             code = code or 1
-        found = {"diagnostics": diagnostics, "verdict": host_verdict, "consequences": effects}
-        out.document({"file": path, **found, **({"fixed": fixed} if args.fix else {})})
+        secondary = secondary_diagnostics(document, diagnostics, release=release, environment=context)
+        result: dict[str, object] = {
+            "file": path,
+            "diagnostics": (*diagnostics, *secondary),
+            "verdict": host_verdict,
+            "consequences": effects,
+        }
+        if args.fix:
+            result["fixed"] = fixed
+        out.document(result)
         for each in fixed:
             title = each.fix.title if each.fix else ""
             out.data(f"{out.mark(Severity.OK)} {path}:{each.line}: {each.message}  fixed: {title}")
@@ -97,7 +104,7 @@ def _check(args: argparse.Namespace, out: Output) -> int:
 
 def _load_host_facts(path: str, out: Output) -> Host:
     try:
-        value = json.loads(read_file(path))
+        value = json.loads(_read_input(path, _MAX_FACTS_SIZE))
     except json.JSONDecodeError as error:
         raise FileError(path, f"it is not JSON: {error.msg} at column {error.colno}", line=error.lineno) from error
     except (ValueError, RecursionError) as error:
@@ -159,7 +166,7 @@ def _print_effects(effects: ConfEffects, out: Output) -> None:
 
 def _get(args: argparse.Namespace, out: Output) -> int:
     """Prints the value of a key, or all keys that begin with it."""
-    entries = parse(read_file(_conf_path(args.file))).cmap(_release(args)).entries
+    entries = read_conf(_conf_path(args.file)).cmap(_release(args)).entries
     values = {key: to_display(str(entry.value)) for key, entry in sorted(entries.items())}
     if args.key != "totem.key":  # a secret, printed only if it is asked for by this name
         values.pop("totem.key", None)
@@ -180,7 +187,7 @@ def _set(args: argparse.Namespace, out: Output) -> int:
     _require_files([args.file])
     directory, release = Directory.open(args.file) if Path(args.file).is_dir() else None, _release(args)
     with nullcontext() if directory is None else directory.lock("conf"):
-        old = parse(read_file(_conf_path(args.file)))
+        old = read_conf(_conf_path(args.file))
         if args.what == "unset":
             new = unset_key(old, args.key, release).document
         elif find_by_map_key(args.key) is None:
@@ -247,7 +254,7 @@ def _parse_nodes(texts: Iterable[str]) -> Iterator[NodeSpec]:
 
 
 def _diff(args: argparse.Namespace, out: Output) -> int:
-    old, new = (parse(read_file(path)) for path in args.files)
+    old, new = (read_conf(path) for path in args.files)
     diff = diff_documents(old, new, release=_release(args))
     release = _release(args) if args.corosync else None
     refused = {path: find_refusals(file, release) for path, file in zip(args.files, (old, new), strict=True)}
@@ -281,7 +288,7 @@ def _diagnostic_line(diagnostic: Diagnostic, file: str, out: Output) -> str:
 
 
 def _convert(args: argparse.Namespace, out: Output) -> int:
-    document = parse(read_file(args.files[0]))
+    document = read_conf(args.files[0])
     nodes = list(_parse_nodes(args.nodes))
     conversion = convert(document, release=_release(args), names=parse_names(args.name, document), nodes=nodes)
     for entry in conversion.report:
@@ -292,7 +299,7 @@ def _convert(args: argparse.Namespace, out: Output) -> int:
 
 
 def _format(args: argparse.Namespace, out: Output) -> int:
-    formatted = format_document(parse(read_file(args.files[0])))
+    formatted = format_document(read_conf(args.files[0]))
     for note in formatted.notes:
         out.say(note)
     refused = find_refusals(formatted.document)
@@ -307,12 +314,21 @@ def _print_conf(data: bytes, out: Output, extra: dict[str, object]) -> int:
     return 0
 
 
-def read_file(path: str) -> bytes:
-    """A file of the operator, "-" for standard input. Raises FileError where it cannot be read."""
+def read_conf(path: str) -> Document:
+    """Parse a corosync.conf; "-" is standard input. Raises FileError if it cannot be read or is too large."""
+    data = _read_input(path, MAX_CONF_SIZE)
+    check_conf_size(data, path)
+    return parse(data)
+
+
+def _read_input(path: str, limit: int) -> bytes:
     try:
-        return sys.stdin.buffer.read() if path == "-" else Path(path).read_bytes()
+        if path == "-":
+            return read_limited(sys.stdin.buffer, limit, path)
+        with Path(path).open("rb") as file:
+            return read_limited(file, limit, path)
     except OSError as error:
-        raise FileError(path, f"it cannot be read: {error.strerror}") from error
+        raise FileError(path, f"cannot be read: {os_error_text(error)}") from error
 
 
 def parse_names(texts: Iterable[str], document: Document) -> dict[str, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from typing import BinaryIO
@@ -15,13 +16,15 @@ from corotui.conf import options
 from corotui.conf.check import CODES, REASONS
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.version import Version
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, FileError
 from corotui.messages import ExplainedMessage
 from corotui.messages.explain import summarise_log
 from corotui.messages.glossary import find_word
 from corotui.source.releases import read_manifest
 
 _MAX_LINE = 1 << 13  # bytes; the rest of a longer line is skipped
+_CHUNK = 1 << 16
+_MAX_WITHOUT_LINE_END = 256 << 20  # bytes; a log can hold megabytes of NUL bytes after a crash
 
 
 async def explain(args: argparse.Namespace, out: Output) -> int:
@@ -29,17 +32,24 @@ async def explain(args: argparse.Namespace, out: Output) -> int:
     text = " ".join(args.text)
     if text == "-":
         return _explain_log(_log_lines(sys.stdin.buffer), args.all, out)
-    lines = text.strip().split("\n")
+    lines = re.split(r"[\r\n]+", text.strip())
     return _explain_log(lines, args.all, out) if len(lines) > 1 else _explain_one(text, out)
 
 
 def _log_lines(log: BinaryIO) -> Iterator[str]:
-    """Yields the lines of a log, which may be larger than the memory; of a very long line only its beginning."""
-    begins = True
-    while piece := log.readline(_MAX_LINE):
-        if begins:
-            yield piece.removesuffix(b"\n").decode("utf-8", "replace")
-        begins = piece.endswith(b"\n")
+    """Yield the non-empty lines of a log of any size, each cut to _MAX_LINE bytes. LF, CR and CRLF end a line."""
+    pending = b""
+    unterminated = 0
+    while chunk := log.readline(_CHUNK):
+        *lines, pending = (pending + chunk).replace(b"\r", b"\n").split(b"\n")
+        pending = pending[:_MAX_LINE]
+        unterminated = 0 if lines else unterminated + len(chunk)
+        if unterminated > _MAX_WITHOUT_LINE_END:
+            raise FileError("-", f"is not a log: it has a line of more than {_MAX_WITHOUT_LINE_END >> 20} MiB")
+        for line in filter(None, lines):
+            yield line[:_MAX_LINE].decode("utf-8", "replace")
+    if pending:
+        yield pending.decode("utf-8", "replace")
 
 
 def _explain_one(text: str, out: Output) -> int:

@@ -34,6 +34,7 @@ def lint_quorum(context: LintContext) -> Iterator[Diagnostic]:
     yield from _two_node(context, quorum, count)
     yield from _tie_breaker(context, quorum)
     yield from _votes(context, quorum)
+    yield from _nodes_without_votes(context, quorum)
     numbers = {str(node.nodeid) for node in context.nodes}
     for key in ("quorum.auto_tie_breaker_node", _TIE_BREAKER):
         line = context.option(key)
@@ -67,6 +68,8 @@ def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterato
     if line is not None and is_on and count > 2:
         why = "It has an effect only while at most two nodes are up, and then one of many goes on alone. Take it out."
         yield context.at(line).error("two-node-nodes", f"two_node with {count} nodes.", why, fix=take_out(line))
+    elif is_on and count == 1:
+        yield context.at(line).info("two-node-nodes", "two_node is set, but the nodelist has only one node.")
     elif is_on and count == 2 and quorum.expected != 2 and not has_device:
         never = bool(context.nodes) and quorum.wait_for_all and quorum.expected > quorum.votes
         why = _waits_forever(quorum) if never else "Either node goes on alone, whatever the votes say."
@@ -82,10 +85,8 @@ def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterato
         and needs_both
         and not quorum.auto_tie_breaker
     ):
-        why, fix = (
-            "With two_node: 1 and fencing, the survivor goes on.",
-            add_below(context.document, provider, "two_node: 1"),
-        )
+        why = "With two_node: 1 and fencing, the surviving node keeps quorum."
+        fix = add_below(context.document, provider, "two_node: 1")
         message = "If one of the two nodes fails, the other stops too."
         yield context.at(provider).warning("two-node-missing", message, why, fix=fix)
     wait = context.option("quorum.wait_for_all")
@@ -140,6 +141,14 @@ def _votes(context: LintContext, quorum: QuorumConfig) -> Iterator[Diagnostic]:
         message = f"expected_votes is {quorum.expected}, {owners} have {quorum.votes}."
         place = context.at(line, "value")
         yield place.diagnostic(severity, "expected-votes", message, why, fix=take_out(line))
+
+
+def _nodes_without_votes(context: LintContext, quorum: QuorumConfig) -> Iterator[Diagnostic]:
+    for position, votes in enumerate(quorum.node_votes):
+        line = context.cmap.line(f"nodelist.node.{position}.quorum_votes")
+        if votes == 0 and line:
+            why = "The node is a member of the cluster, but does not count toward quorum."
+            yield context.at(line, "value").info("no-votes", "This node has no votes.", why)
 
 
 def _waits_forever(quorum: QuorumConfig) -> str:

@@ -1,4 +1,4 @@
-"""What corosync accepts although the ring breaks or is weak with it: nodes, links, timers, encryption, logging."""
+"""What corosync accepts although the ring breaks or is weak with it: nodes, links, timers, encryption."""
 
 from __future__ import annotations
 
@@ -35,11 +35,21 @@ def lint_nodes(context: LintContext) -> Iterator[Diagnostic]:
     yield from _addresses(context)
     yield from _missing_addresses(context)
     yield from _swapped(context)
-    place = context.at(context.sections_at("nodelist")[0].head, "key")
+    yield from _node_count(context)
+
+
+def _node_count(context: LintContext) -> Iterator[Diagnostic]:
+    sections = context.sections_at("nodelist") or context.sections_at("nodelist.node")
+    place = context.at(sections[0].head, "key")
     count = len(context.nodes)
-    if count > _MANY:
-        why = f"Rings of more than {_MANY} nodes are rarely used; corosync has room for {MAX_NODES}. "
-        yield place.warning("many-nodes", f"{count} nodes.", f"{why}token grows to {context.timers.token} ms.")
+    if count > MAX_NODES:
+        message = f"The nodelist has {count} nodes, but corosync supports at most {MAX_NODES}."
+        yield place.error("many-nodes", message, "Split the nodes into several clusters.")
+    elif count > _MANY:
+        why = f"Clusters of more than {_MANY} nodes are rare. The token timeout grows to {context.timers.token} ms."
+        yield place.warning("many-nodes", f"The nodelist has {count} nodes.", why)
+    elif count == 1:
+        yield place.info("single-node", "The nodelist has only one node.", "If this node fails, the cluster is down.")
 
 
 def _twice(context: LintContext, name: str, what: str, consequence: str) -> Iterator[Diagnostic]:
@@ -160,20 +170,44 @@ def lint_links(context: LintContext) -> Iterator[Diagnostic]:
     """Links and transport: interface sections without a link, multicast, IP families."""
     yield from _interfaces(context)
     yield from _elsewhere(context)
+    yield from _families(context)
     transport = context.option("totem.transport")
     if context.transport == "udp":
         yield from _multicast(context)
+    if transport is not None and transport.value == "knet" and context.release.grammar == 2:
+        message = f"corosync {context.release} has no knet transport, and uses udp (multicast) instead."
+        why = "knet needs corosync 3. Upgrade corosync, or set transport: udpu."
+        yield context.at(transport, "value").error("transport", message, why)
+    for _, line, key in context.options:
+        if key == "totem.interface.knet_transport" and line.value == "sctp":
+            why = "Use knet_transport: udp, which is the default."
+            yield context.at(line, "value").warning("sctp", "sctp is deprecated since corosync 3.1.10.", why)
     if context.transport in ("udp", "udpu") and context.release.grammar >= 3:
         why = "`corotui ready --apply` changes the ring to knet, by a restart of all nodes at once."
         message = f"corosync 3.2 has no transport {context.transport}."
         yield context.at(transport, "value").warning("transport-ends", message, why)
 
 
+def _families(context: LintContext) -> Iterator[Diagnostic]:
+    versions = {
+        placed.link: placed.address.version
+        for placed in context.addresses
+        if placed.node.position == 0 and placed.address is not None
+    }
+    if len(set(versions.values())) > 1:
+        listed = ", ".join(f"link {link} uses IPv{version}" for link, version in sorted(versions.items()))
+        why = "Firewall rules and the MTU differ between IPv4 and IPv6. Check that this is intended."
+        place = context.at(context.nodes[0].line, "key")
+        yield place.info("families-differ", f"The links use different IP versions: {listed}.", why)
+
+
 def _interfaces(context: LintContext) -> Iterator[Diagnostic]:
     is_v3 = context.release.grammar >= 3
     used = {link.number for link in context.links}
+    first_lines: dict[int, int] = {}
     for section in context.sections_at("totem.interface"):
-        old, given = section.option("ringnumber"), section.option("linknumber" if is_v3 else "ringnumber")
+        old = section.option("ringnumber")
+        given = section.option("linknumber") if is_v3 else old
         if is_v3 and old is not None:
             why = "corosync 3 calls it linknumber. Without linknumber the whole section applies to link 0."
             is_harmless = given is not None or parse_integer(old.value) == 0
@@ -190,6 +224,10 @@ def _interfaces(context: LintContext) -> Iterator[Diagnostic]:
         if number is None:
             continue
         place = context.at(section.head, "key") if given is None else context.at(given, "value")
+        first = first_lines.setdefault(number, section.head.number)
+        if first != section.head.number and any(line is not given for line in section.options):
+            why = f"The first is in line {first}. If both sections set an option, this section takes precedence."
+            yield place.warning("link-twice", f"There is a second interface section for link {number}.", why)
         if context.nodes and used and number not in used and number < MAX_LINKS:
             why = f"No node has a ring{number}_addr. With other options in the section corosync 3 does not start."
             yield place.warning("link-unused", f"No node is on link {number}.", why)
@@ -313,6 +351,9 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
                 why = "It still works. To change it, stop corosync on all nodes, write the new value, and start them."
             place, fix = context.at(line, "value"), write_value(line, better)
             yield place.info("weak-hash", f"{line.value} is too weak.", why, fix=fix)
+    if secauth is not None and cipher is not None and digest is not None:
+        why = "crypto_cipher and crypto_hash override it. Remove secauth."
+        yield context.at(secauth, "key").info("secauth", "secauth has no effect.", why, fix=take_out(secauth))
     if key is not None:
         why = f"Anyone may read this file. Put the key into {AUTHKEY_PATH}, owner root, mode 0400."
         yield context.at(key, "key").warning("key-inline", "The key is in the file.", why)
@@ -325,14 +366,3 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
             why = "If it is raised with each change, corosync notices a node that has an older file."
             fix = add_below(context.document, head, "config_version: 1")
             yield place.info("config-version-missing", "The file has no config_version.", why, fix=fix)
-
-
-def lint_logging(context: LintContext) -> Iterator[Diagnostic]:
-    """Logging that goes nowhere, or everywhere."""
-    on, file, old = (context.option(f"logging.{name}") for name in ("to_logfile", "logfile", "to_file"))
-    if on is not None and on.value in ("yes", "on") and file is None:
-        why = "No log file is written. Set logfile; its directory must exist."
-        yield context.at(on).warning("logfile-missing", "to_logfile has no logfile.", why)
-    if file is not None and file.value and all(line is None or line.value in ("no", "off") for line in (on, old)):
-        why = "corosync still opens it, and does not start if it cannot. Set to_logfile: yes, or take it out."
-        yield context.at(file, "key").info("logfile-unused", "logfile without to_logfile.", why)

@@ -123,6 +123,13 @@ class Option:
             return f"{self.low} to {self.high}"
         return {"address": "an address or a name", "path": "a path", "words": "words"}.get(self.kind, "text")
 
+    def _defaults_json(self) -> dict[str, str]:
+        defaults = {str(first): default for first, default in self.defaults}
+        # Scripts know the defaults of 3.2 by the name of the development branch that became that release.
+        if "3.2.0" in defaults:
+            defaults["main"] = defaults["3.2.0"]
+        return defaults
+
     def to_json(self) -> dict[str, object]:
         """All fields, releases as text."""
         return {
@@ -135,7 +142,7 @@ class Option:
             "unit": self.unit,
             "zero": self.zero_means,
             "default": self.default,
-            "defaults": {str(first): default for first, default in self.defaults},
+            "defaults": self._defaults_json(),
             "since": None if self.since <= _FIRST else str(self.since),
             "until": None if self.until is None else str(self.until),
             "gap": None if self.gap is None else [str(end) for end in self.gap],
