@@ -96,7 +96,7 @@ def secondary_diagnostics(
     release: Version = DEFAULT_RELEASE,
     environment: Environment = NO_ENVIRONMENT,
 ) -> tuple[Diagnostic, ...]:
-    """Return the first diagnostic of each code that applies to the file but is not in `primary`, the result of `check`.
+    """Return one diagnostic for each code that applies to the file but is not in `primary`, the result of `check`.
 
     `check` reports a cause without its consequences. A script that looks for a specific code needs those too.
     """
@@ -105,12 +105,14 @@ def secondary_diagnostics(
         return ()
     refused = refusals(document, release, environment.host)
     refusals_at = {(item.line, item.code) for item in refused}
-    first: dict[str, Diagnostic] = {}
-    for item in (*refused, *_lint(document, release, environment)):
+    # A host cannot be in a nodelist that is missing, and corosync has one message for both cases.
+    refused += [replace(item, code="not-in-nodelist") for item in refused if item.code == "nodelist-missing"]
+    worst: dict[str, Diagnostic] = {}
+    for item in sorted([*refused, *_lint(document, release, environment)], key=lambda item: item.severity.rank):
         is_restated = any((item.line, code) in refusals_at for code in _RESTATES.get(item.code, ()))
         if item.code not in reported and not is_restated:
-            first.setdefault(item.code, replace(item, secondary=True))
-    return tuple(sorted(first.values(), key=lambda item: item.line))
+            worst.setdefault(item.code, replace(item, secondary=True))
+    return tuple(sorted(worst.values(), key=lambda item: item.line))
 
 
 def apply_fixes(

@@ -186,7 +186,7 @@ def _has_meaning(option: Option, value: str) -> bool:
     number = leading_integer(value)
     if option.key in ("totem.version", "nodelist.node.nodeid", "totem.interface.linknumber"):
         return True  # refused
-    if option.section == "totem" and option.unit in ("ms", "%") and number < option.low:
+    if option.section == "totem" and option.unit in ("ms", "%") and 0 <= number < option.low:
         return True  # the rules of the timers say it better
     return option.low <= number <= option.high or (number == 0 and bool(option.zero_means))
 
