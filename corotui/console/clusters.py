@@ -22,7 +22,8 @@ from corotui.console.dialogs.forms import Form, NodeForm
 from corotui.console.dialogs.help import HelpDialog, help_topic
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.dialogs.prompter import ConsolePrompter
-from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
+from corotui.console.keymap.actions import CLUSTER_LIST
+from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections, spread
 from corotui.console.search import Entry
@@ -177,9 +178,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
             KeyBinding("question_mark", "help", self._show_help),
             KeyBinding("q", "quit", self.request_quit),
         )
-        keymap = app.style_context.keymap
-        self._keys = with_own_keys(keys, keymap, EVERYWHERE)
-        self._always = with_own_keys(always, keymap, EVERYWHERE)
+        self._chosen_keys = app.style_context.keymap.screen_keys.get(CLUSTER_LIST, {})
+        self._keys = with_own_keys(keys, self._chosen_keys)
+        self._always = with_own_keys(always, self._chosen_keys)
 
     def compose(self) -> ComposeResult:
         yield self._header
@@ -192,6 +193,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
     def on_mount(self) -> None:
         self._select(self._selected)
+        self.say(self.style_context.keymap.start_message)
         self.call_after_refresh(self._ask_nodes)
 
     def on_resize(self) -> None:
@@ -317,7 +319,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         elif event.key in ("ctrl+c", "escape"):
             event.stop()
             self.request_quit()
-        self.action_click_key(self.style_context.keymap.meant(EVERYWHERE, event.key))
+        self.action_click_key(default_key(event.key, self._chosen_keys))
 
     def action_click_key(self, key: str) -> None:
         """Does what a key does."""
@@ -369,7 +371,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.console_app.open_dialog(NodeForm(ask_folder, title="Adopt a cluster that runs: any of its nodes"))
 
     def _show_help(self) -> None:
-        self.console_app.open_dialog(HelpDialog(help_topic("Clusters"), self._keys, self._always))
+        self.console_app.open_dialog(HelpDialog(help_topic("Clusters"), CLUSTER_LIST, self._keys, self._always))
 
 
 def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool) -> tuple[int, Sequence[str]]:

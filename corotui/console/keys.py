@@ -1,24 +1,18 @@
-"""Keys: what a key is bound to, the last line of the screen that shows them, and the keys that the operator has chosen.
-
-    # keys.toml: what the key on the left does is done by the one on the right
-    "?" = "F1"
-    [nodes]
-    x = "D"
-
-Keys outside of a table count everywhere, those in the table of a step only there. `?` lists what each key does.
-"""
+"""Key bindings, how keys are written, and the map from pressed keys to default keys. `keymap/` reads keys.toml."""
 
 from __future__ import annotations
 
-import tomllib
 import unicodedata
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
+from enum import IntEnum, auto
 
 from corotui.console.render.layout import StyledLine
 
 MAX_HINTS = 6  # keys in the last line
+NO_KEY = "none"
+"""Takes the place of the key of an action that has none."""
+_NOTICES_AT_START = 2  # what fits in the message bar at 80x24
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +42,17 @@ def do_nothing() -> None:
     """The action of a key that is disabled because there is nothing it could act on."""
 
 
-def with_own_keys(keys: Sequence[KeyBinding], keymap: Keymap, step: str) -> tuple[KeyBinding, ...]:
-    """Returns the bindings with the keys that the operator has chosen. `step`: where they count."""
-    return tuple(replace(key, own_key=keymap.shown(step, key.key)) for key in keys)
+def with_own_keys(keys: Sequence[KeyBinding], chosen: Mapping[str, str]) -> tuple[KeyBinding, ...]:
+    """Return the bindings with the operator's keys. `chosen` maps default keys to those keys."""
+    return tuple(replace(key, own_key=chosen.get(key.key, "")) for key in keys)
+
+
+def default_key(pressed: str, chosen: Mapping[str, str]) -> str:
+    """Return the default key that a pressed key stands for, or "" if its action has moved to another key."""
+    for default, own in chosen.items():
+        if own == pressed:
+            return default
+    return "" if pressed in chosen else pressed
 
 
 _KEY_NAMES = {
@@ -93,8 +95,9 @@ def choose_hints(
     def fits(hints: Sequence[tuple[str, StyledLine]]) -> bool:
         return len(hints) <= MAX_HINTS and sum(text.width + 3 for _, text in hints) <= width + 2
 
+    keys = [key for key in keys if key.shown_key != NO_KEY]
     chosen = list(map(hint, keys[:1]))
-    last = list(map(hint, always))
+    last = [hint(key) for key in always if key.shown_key != NO_KEY]
     for key in keys[1:]:
         if fits([*chosen, hint(key), *last]) and key.label != keys[0].label:
             chosen.append(hint(key))
@@ -104,8 +107,6 @@ def choose_hints(
     return chosen
 
 
-EVERYWHERE = ""
-"""Stands for the name of a step where keys count in all steps."""
 LETTERS = {
     "a": "add",
     "b": "bring the file before back",
@@ -135,46 +136,50 @@ LETTERS = {
     "X": "remove what is dead for ever",
 }
 """What a letter means in every step. The help says it where a pane has nothing to add."""
-MOVED = {
-    "nodes": {"d": "X", "o": "w"},
-    "software": {"m": "f", "v": "c", "b": "B"},
-    "network": {"m": "f", "t": "a"},
-    "configuration": {"d": "D", "w": "W"},
-    "rollout": {"a": "c", "f": "F", "k": "K"},
-    "review": {"k": "c", "K": "c"},
-    "ring": {"r": "R", "g": "U", "n": "A"},
-    EVERYWHERE: {"w": "ctrl+s"},
-}
-"""Step of keys.toml -> key of a former release -> the key that does the same now."""
 _NAMES = {"/": "slash", "\\": "backslash", "@": "at", "-": "minus", "+": "plus", "_": "underscore", "esc": "escape"}
+
+
+class NoticeKind(IntEnum):
+    """Why the operator should look at keys.toml, the most urgent reason first."""
+
+    INVALID_FILE = auto()
+    DISRUPTIVE = auto()
+    """An entry with more than one possible meaning was bound to an action that changes nodes."""
+    AMBIGUOUS = auto()
+    CONFLICT = auto()
+    IGNORED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class KeyNotice:
+    """A message about how keys.toml was read."""
+
+    kind: NoticeKind
+    text: str
 
 
 @dataclass(frozen=True, slots=True)
 class Keymap:
-    """The keys that the operator has chosen, by step."""
+    """The keys that the operator has chosen, as Textual names them."""
 
-    keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """Step, or `EVERYWHERE` -> built-in key -> the operator's key, as Textual names them."""
-    fault: str = ""
-    """What is wrong with the file, as a sentence; "" if nothing is. The built-in keys are used then."""
+    screen_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """Screen -> default key -> the operator's key, for the keys that the screen handles itself."""
+    global_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The same for the keys that the main screen handles in every step."""
+    notices: tuple[KeyNotice, ...] = ()
+    """The most urgent first."""
 
-    def shown(self, step: str, key: str) -> str:
-        """Returns the key to press for what a built-in key does."""
-        return self.keys.get(step, {}).get(key, key)
-
-    def meant(self, step: str, pressed: str) -> str:
-        """Returns the built-in key that a pressed one stands for; "" if what it did has moved to another key."""
-        keys = self.keys.get(step, {})
-        for built_in, own in keys.items():
-            if own == pressed:
-                return built_in
-        return "" if pressed in keys else pressed
-
-
-def keymap_file(environ: Mapping[str, str]) -> Path:
-    """Returns where the operator's keys are: corotui/keys.toml below XDG_CONFIG_HOME or ~/.config."""
-    base = environ.get("XDG_CONFIG_HOME", "")
-    return (Path(base) if base.startswith("/") else Path.home() / ".config") / "corotui" / "keys.toml"
+    @property
+    def start_message(self) -> str:
+        """The notices to show when the console starts, or "" if there are none."""
+        if not self.notices:
+            return ""
+        if self.notices[0].kind is NoticeKind.INVALID_FILE:
+            return self.notices[0].text
+        heading = "keys.toml:"
+        if len(self.notices) > _NOTICES_AT_START:
+            heading = f"keys.toml ({_NOTICES_AT_START} of {len(self.notices)} notices, all are in the help):"
+        return " ".join([heading, *(notice.text for notice in self.notices[:_NOTICES_AT_START])])
 
 
 def parse_key(text: str) -> str:
@@ -185,29 +190,3 @@ def parse_key(text: str) -> str:
         return _NAMES.get(text) or unicodedata.name(text, "").lower().replace(" ", "_").replace("-", "_")
     lowered = text.lower()
     return f"ctrl+{lowered[1:]}" if lowered.startswith("^") else _NAMES.get(lowered, lowered)
-
-
-def read_keymap(file: Path, steps: Mapping[str, str]) -> Keymap:
-    """Reads the operator's keys. A file that is not there changes none. `steps`: names that a table may have, and the
-    step that each means today."""
-    try:
-        document = tomllib.loads(file.read_text("utf-8"))
-    except FileNotFoundError:
-        return Keymap()
-    except (OSError, ValueError) as error:
-        return Keymap(fault=f"{file} is not used: {error}.")
-    keys: dict[str, dict[str, str]] = {}
-    for name, value in document.items():
-        step, table = (name, value) if isinstance(value, dict) else (EVERYWHERE, {name: value})
-        if step not in {EVERYWHERE, *steps}:
-            return Keymap(fault=f"{file} is not used: there is no step {name!r}.")
-        today = steps.get(step, step)
-        own = keys.setdefault(today, {})
-        for built_in, key in table.items():
-            if not isinstance(key, str) or not key:
-                return Keymap(fault=f'{file} is not used: {built_in} needs the name of a key, such as "F1".')
-            pressed = parse_key(built_in)
-            own[{**MOVED.get(today, {}), **MOVED.get(step, {})}.get(pressed, pressed)] = parse_key(key)
-        if len(set(own.values())) < len(own):
-            return Keymap(fault=f"{file} is not used: a key has two meanings{f' in {step}' if step else ''}.")
-    return Keymap(keys)

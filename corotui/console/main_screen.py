@@ -5,7 +5,7 @@ A key is first the pane's, then one of those that work everywhere.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from importlib import import_module
 from typing import ClassVar
@@ -23,7 +23,7 @@ from corotui.console.command_line import all_entries, commands, run_command
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.help import HelpDialog, help_topic
 from corotui.console.dialogs.palette import PaletteDialog
-from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
+from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import STALE_AFTER, RenderContext, Row, StyledLine, mark, spread
 from corotui.console.session import Session
@@ -116,6 +116,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._step_list = RowList(focusable=False)
         self.message_bar = MessageBar()
         """Above the log: what the operator is told."""
+        self._keymap_notice = MessageBar()  # a bar of its own, so that work that starts by itself cannot replace it
         self._log_rule = HorizontalRule()
         self.rules = (HorizontalRule(), HorizontalRule())
         """The rules below the header and above the keys."""
@@ -150,9 +151,7 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("ctrl+l", "redraw", self._redraw, "repaint the screen if the terminal shows garbage"),
             KeyBinding("q", "quit", console.request_quit, "quit; asks first if work is running"),
         )
-        self.global_keys = with_own_keys(built_in, console.style_context.keymap, EVERYWHERE)
-        """The keys that work in every pane, in the order of the help."""
-        self._always_shown = [key for key in self.global_keys if key.label in ("help", "commands")]
+        self._default_global_keys = built_in
         self._log_keys = (
             KeyBinding("enter", "read", self._show_log_entry),
             KeyBinding("l", "larger", self.cycle_log_size),
@@ -177,6 +176,7 @@ class MainScreen(ConsolePart, Screen[None]):
             with Vertical():
                 yield self.pane
                 yield self.message_bar
+                yield self._keymap_notice
                 yield self._log_rule
                 yield self.log_pane
         yield self.rules[1]
@@ -188,7 +188,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.pane.row_list.focus()
         self.pane.activate()
         self.console.start()
-        self.console.say(self.style_context.keymap.fault)
+        self._keymap_notice.failure = self.style_context.keymap.start_message
 
     # What is shown
 
@@ -248,8 +248,9 @@ class MainScreen(ConsolePart, Screen[None]):
         """Opens the help of the current pane."""
         topic = help_topic(self.pane.heading or self.pane.step.title())
         own = self._pane_keys()
-        others = [key for key in self.global_keys if all(key.key != each.key for each in own)]
-        self.console.open_dialog(HelpDialog(topic, own, others))
+        taken = {key.shown_key for key in own}
+        others = [key for key in self.global_keys if key.shown_key not in taken]
+        self.console.open_dialog(HelpDialog(topic, self.pane.step.value, own, others))
 
     def on_resize(self) -> None:
         self._apply_breakpoints()
@@ -297,33 +298,54 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def update_key_hints(self) -> None:
         """Updates the line of keys for the pane and the item under its cursor."""
-        self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else self._always_shown)
+        always_shown = [key for key in self.global_keys if key.key in ("question_mark", "colon")]
+        self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
 
     # Keys and mouse
 
+    @property
+    def _chosen_pane_keys(self) -> Mapping[str, str]:
+        return self.style_context.keymap.screen_keys.get(self.pane.step.value, {})
+
+    @property
+    def _chosen_global_keys(self) -> Mapping[str, str]:
+        return self.style_context.keymap.global_keys.get(self.pane.step.value, {})
+
+    @property
+    def global_keys(self) -> tuple[KeyBinding, ...]:
+        """The keys that work in every pane, in the order of the help."""
+        return with_own_keys(self._default_global_keys, self._chosen_global_keys)
+
     def _pane_keys(self) -> tuple[KeyBinding, ...]:
-        keys = self.pane.key_bindings(self.console.state)
-        return with_own_keys(keys, self.style_context.keymap, self.pane.step.value)
+        """Return the keys of the pane, starting with Enter if the pane has a main action now."""
+        state = self.console.state
+        keys = list(self.pane.key_bindings(state))
+        if not (self.pane.is_typing or state.busy):
+            enter = self.pane.enter_key()
+            if enter.label:
+                keys.insert(0, enter)
+        return with_own_keys(keys, self._chosen_pane_keys)
 
     def _available_keys(self) -> Sequence[KeyBinding]:
         """Returns the keys for the last line that do something now, Enter first."""
         console = self.console
         pane = self.pane
         if self.log_pane.has_focus:
-            return self._log_keys
+            return with_own_keys(self._log_keys, self._chosen_global_keys)
         keys = self._pane_keys()
-        if not (pane.is_typing or console.state.busy):
-            keys = (*(key for key in [pane.enter_key()] if key.label), *keys)
         if console.stoppable and not pane.is_typing and all(key.key != "escape" for key in keys):
-            keys = (KeyBinding("escape", "stop", self._go_back), *keys)
+            stop = KeyBinding("escape", "stop", self._go_back)
+            keys = with_own_keys([stop], self._chosen_global_keys) + keys
         usable = (key for key in keys if not key.disabled_reason)
         return sorted(usable, key=lambda key: (key.key != "enter", key.key != "escape"))
 
     def on_key(self, event: events.Key) -> None:
         if not self._command_input.has_focus_within:
             self.message_bar.message = ""
-            keymap = self.style_context.keymap
-            if self._press(keymap.meant(self.pane.step.value, event.key), keymap.meant(EVERYWHERE, event.key)):
+            self._keymap_notice.failure = ""
+            pane_key = default_key(event.key, self._chosen_pane_keys)
+            global_key = default_key(event.key, self._chosen_global_keys)
+            if self._press(pane_key, global_key):
                 event.stop()
                 event.prevent_default()
 

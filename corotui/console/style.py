@@ -17,10 +17,10 @@ from rich.style import Style
 from textual.strip import Strip
 from textual.theme import BUILTIN_THEMES, Theme
 
-from corotui.console.keys import Keymap, keymap_file, read_keymap
+from corotui.console.keymap.reader import keymap_file, read_keymap
+from corotui.console.keys import Keymap
 from corotui.console.render.layout import Piece, RenderContext, StyledLine, StyleName, to_ascii
 from corotui.errors import UsageError
-from corotui.workflow.state import STEP_NAMES
 
 
 @dataclass(frozen=True, slots=True, eq=False)  # each theme has one
@@ -168,7 +168,7 @@ def terminal_style(*, ascii: bool = False) -> StyleContext:
     encoding = getattr(sys.__stderr__, "encoding", None) or "ascii"
     return StyleContext(
         choose_palette(os.environ),
-        keymap=read_keymap(keymap_file(os.environ), STEP_NAMES),
+        keymap=read_keymap(keymap_file(os.environ)),
         # The fonts of the Linux console, also seen through a server's remote management, lack most of the other glyphs.
         ascii=ascii or kind == "linux" or "utf" not in encoding.lower(),
     )

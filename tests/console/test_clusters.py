@@ -9,7 +9,8 @@ import pytest
 
 from corotui.cluster.phrasing import format_clock
 from corotui.console.clusters import cluster_rows, summary_line
-from corotui.console.keys import EVERYWHERE, Keymap
+from corotui.console.keymap.actions import CLUSTER_LIST
+from corotui.console.keys import Keymap
 from corotui.console.render.layout import RenderContext
 from corotui.errors import WorkError
 from corotui.workflow.clusters import ClusterOverview
@@ -38,14 +39,15 @@ async def test_the_list_fits_every_size(here: Path, size: tuple[int, int]) -> No
 
 
 async def test_the_help_says_what_each_key_does_and_a_key_can_be_another_one(here: Path) -> None:
-    keymap = Keymap({EVERYWHERE: {"question_mark": "f1"}})
+    keymap = Keymap({CLUSTER_LIST: {"question_mark": "f1"}})
     async with cluster_list(here, (80, 24), keymap=keymap) as it:
         await it.press("question_mark")
-        assert "corotui status --all" not in it.text
+        assert "[q back]" not in it.text
         assert "F1 help" in it.text
         await it.press("f1")
-        assert "corotui status --all" in it.text
         assert "a cluster that runs already" in it.text
+        await it.press("pagedown")
+        assert "corotui status --all" in it.text
         await it.press("escape")
         assert "2 clusters" in it.text
 
@@ -124,7 +126,7 @@ async def test_another_cluster_shows_nothing_of_the_one_before(here: Path) -> No
         assert "Too late" not in it.text
         assert "Doctor" not in it.text
         await it.press("question_mark")
-        assert "corotui facts" in it.text
+        assert "── Nodes ─" in it.text
         await it.press("escape", "q", "enter")
         assert it.opened == here / "web"  # the cursor is where it was
 

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
 from corotui.console.command_line import all_entries, commands, search
-from corotui.console.keys import EVERYWHERE, Keymap, parse_key, read_keymap
+from corotui.console.keys import parse_key
 from corotui.console.terminal.clipboard import osc52_sequence
-from corotui.workflow.state import STEP_NAMES, Step
+from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.open_console import console
 
@@ -89,29 +88,6 @@ def test_keys_are_written_as_people_do(text: str, key: str) -> None:
     assert parse_key(text) == key
 
 
-def test_a_key_can_move_everywhere_or_in_one_step(tmp_path: Path) -> None:
-    file = tmp_path / "keys.toml"
-    file.write_text('"?" = "F1"\n[nodes]\nx = "D"\n[rollout]\nk = "F5"\n')
-    keymap = read_keymap(file, STEP_NAMES)
-    assert keymap.fault == ""
-    assert (keymap.meant("nodes", "D"), keymap.meant("nodes", "x"), keymap.meant("ring", "x")) == ("x", "", "x")
-    assert keymap.meant("rollout", "f5") == "K", "the same did k in a former release"
-    file.write_text('[prerequisites]\no = "F2"\n[install]\nv = "F3"\n[review]\nk = "F4"\nr = "F5"\n')
-    former = read_keymap(file, STEP_NAMES)
-    assert [former.meant("software", key) for key in ("f2", "f3", "o")] == ["o", "c", ""]
-    assert [former.meant("rollout", key) for key in ("f4", "f5", "K")] == ["c", "r", "K"]
-    assert (keymap.meant(EVERYWHERE, "f1"), keymap.shown(EVERYWHERE, "question_mark")) == ("question_mark", "f1")
-
-
-@pytest.mark.parametrize("text", ["x = ", "x = 1", '[moon]\nx = "D"', 'a = "D"\nb = "D"'])
-def test_a_file_with_a_mistake_changes_no_key_and_is_named(text: str, tmp_path: Path) -> None:
-    file = tmp_path / "keys.toml"
-    file.write_text(text)
-    keymap = read_keymap(file, STEP_NAMES)
-    assert keymap == Keymap(fault=keymap.fault)
-    assert keymap.fault.startswith(f"{file} is not used: ")
-
-
 def test_tmux_gets_a_copy_for_itself_and_one_to_pass_on() -> None:
     plain = osc52_sequence("x", {"TERM": "xterm"})
     for environ in ({"TERM": "screen", "TMUX": "1"}, {"TERM": "tmux-256color"}):  # here, and at the other end of ssh
@@ -124,11 +100,3 @@ def test_gnu_screen_gets_a_long_copy_in_pieces() -> None:
         pieces = osc52_sequence("x" * 1000, environ).removeprefix("\x1bP").removesuffix("\x1b\\").split("\x1b\\\x1bP")
         assert "".join(pieces) == plain
         assert max(map(len, pieces)) <= 256
-
-
-def test_a_key_of_a_former_release_keeps_its_effect(tmp_path: Path) -> None:
-    file = tmp_path / "keys.toml"
-    file.write_text('w = "F9"\n[nodes]\nd = "F2"\n[ring]\nr = "F3"\n[prerequisites]\nm = "F4"\n')
-    keymap = read_keymap(file, STEP_NAMES)
-    pressed = [("nodes", "f2"), ("ring", "f3"), ("software", "f4"), (EVERYWHERE, "f9")]
-    assert [keymap.meant(*each) for each in pressed] == ["X", "R", "f", "ctrl+s"]

@@ -12,8 +12,10 @@ async def test_it_is_behind_the_help_and_each_word_can_be_typed() -> None:
         assert "STONITH" in it.text
         assert "Glossary" in it.text
         await it.press("w")
-        assert "corotui facts" in it.text
+        assert "Glossary" not in it.text
+        assert "previous step" in it.text
         await it.press("w", "escape", "question_mark")
-        assert "corotui facts" in it.text
+        assert "Glossary" not in it.text
+        assert "previous step" in it.text
         await it.press("escape", "colon", *"quorum", "enter")
         assert "More than half of all votes" in it.text

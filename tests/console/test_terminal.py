@@ -61,7 +61,7 @@ def test_renders_takes_keys_and_leaves(cluster: str) -> None:
         it.wait_for("Software")
         it.wait_for("add node")
         it.press("?")
-        it.wait_for("corotui facts")
+        it.wait_for("w words")
         it.press("Esc")
         time.sleep(0.3)  # an escape must not become the start of a sequence
         it.press("q")
@@ -99,7 +99,7 @@ def test_ctrl_z_goes_to_the_shell_and_fg_comes_back(cluster: str) -> None:
         it.press("fg", "Enter")
         it.wait_for("add node")
         it.press("?")
-        it.wait_for("corotui facts")
+        it.wait_for("w words")
 
 
 def test_ctrl_z_without_a_shell_stops_nothing(cluster: str) -> None:
@@ -150,7 +150,7 @@ def test_a_mouse_report_that_is_no_utf8_does_not_end_the_console(cluster: str) -
         os.write(it.master, b"\x1b[M \xff\xfe")
         time.sleep(0.5)
         it.press("?")
-        it.wait_for("corotui facts")
+        it.wait_for("w words")
 
 
 def test_without_mouse_no_mouse_mode_is_asked_for(cluster: str) -> None:
@@ -186,7 +186,7 @@ def test_a_defect_of_ours_is_a_message_and_the_console_lives_on(cluster: str) ->
         it.press("l")
         it.wait_for("corotui itself failed: ZeroDivisionError")
         it.press("?")
-        it.wait_for("corotui facts")
+        it.wait_for("w words")
         it.press("q")
         it.wait_for("No node yet.")
         it.press("q")

@@ -22,7 +22,8 @@ from corotui.cli.commands.reference import verb_schema
 from corotui.cli.parser import subcommands
 from corotui.cli.verbs import VERBS, console_parser
 from corotui.conf.check import CODES
-from corotui.console.keys import MOVED
+from corotui.console.keymap.actions import ACTIONS
+from corotui.console.keymap.entries import OLD_KEYS
 from corotui.directory import Directory
 from corotui.messages.glossary import load_finding_codes
 from corotui.ring.hooks import message, read_hooks
@@ -178,7 +179,7 @@ async def _keys() -> dict[str, dict[str, str]]:
                     found[it.step].setdefault(key.key, key.label)
     tables = {name: dict(found[step.value]) for name, step in STEP_NAMES.items()}
     for name, step in STEP_NAMES.items():
-        moved = {**MOVED.get(step.value, {}), **MOVED.get(name, {})}
+        moved = {key: ACTIONS[action].key for key, action in OLD_KEYS[name].items()}
         labels = {former: found[step.value][now] for former, now in moved.items()}
         tables[name] |= {former: _FORMER_LABELS.get(label, label) for former, label in labels.items()}
     tables["everywhere"] = everywhere

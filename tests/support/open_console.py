@@ -17,6 +17,7 @@ from corotui.console.background import import_the_rest
 from corotui.console.clusters import ClusterListScreen
 from corotui.console.dialogs import base as dialogs
 from corotui.console.dialogs.prompter import ConsolePrompter
+from corotui.console.keys import Keymap
 from corotui.console.main_screen import MainScreen
 from corotui.console.panes.base import StepPane
 from corotui.console.session import Session
@@ -174,11 +175,12 @@ def make_app(
     ascii_only: bool = False,
     readonly: bool = False,
     theme: str = "dark",
+    keymap: Keymap | None = None,
     screen_type: type[MainScreen] = MainScreen,
 ) -> tuple[ConsoleApp, FakeWorkflow, ConsolePrompter]:
     """The console on a fake workflow with this state, which asks by the prompter. Its clock stands still at NOW."""
     workflow, prompter = FakeWorkflow(state), ConsolePrompter()
-    app = app_type(StyleContext(PALETTES[theme], lambda: NOW, ascii=ascii_only))
+    app = app_type(StyleContext(PALETTES[theme], lambda: NOW, keymap or Keymap(), ascii=ascii_only))
     app.session = Session(app, workflow, prompter, screen_type, readonly=readonly)
     return app, workflow, prompter
 

@@ -141,13 +141,18 @@ class Dialog(ConsolePart, ModalScreen[T]):
     def on_resize(self) -> None:
         self.update_content()
 
+    @property
+    def max_body_height(self) -> int:
+        """The number of rows of the body that are visible without scrolling."""
+        fields_height = sum(max(1, widget.size.height) for widget in self.query(".field"))
+        return max(0, self.app.size.height - fields_height - _FRAME_HEIGHT)
+
     def update_content(self) -> None:
         """Renders heading and body for the size of the screen."""
-        width, height = self.app.size
+        width = self.app.size.width
         self._heading_line.show(self.style_context.render_context(width).rule(self.heading))
         rows = self.body(self.style_context.render_context(max(8, width - 3)))
-        fields_height = sum(max(1, widget.size.height) for widget in self.query(".field"))
-        self.rows.styles.height = max(0, min(len(rows), height - fields_height - _FRAME_HEIGHT))
+        self.rows.styles.height = min(len(rows), self.max_body_height)
         self.rows.set_rows(rows)
 
     def action_scroll_body(self, lines: int) -> None:

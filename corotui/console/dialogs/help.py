@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 import corotui
 from corotui.console.dialogs.base import Dialog
+from corotui.console.keymap.actions import ACTIONS
 from corotui.console.keys import LETTERS, KeyBinding, display_key
 from corotui.console.render.layout import (
     GLYPHS,
@@ -17,11 +18,13 @@ from corotui.console.render.layout import (
     Row,
     StyledLine,
     StyleName,
+    mark,
     sections,
 )
 from corotui.messages.glossary import load_glossary
 
 _COLUMN = 7  # cells of a key, or of the word before a text
+_GRID_GAP = 2  # cells between two keys of a row
 _MEANINGS = {
     "done": "done",
     "running": "current",
@@ -63,36 +66,83 @@ def help_topic(title: str) -> HelpTopic:
 
 
 class HelpDialog(Dialog[None]):
-    """The help of a screen: its text, its keys, the keys that work everywhere, and what the glyphs mean. Or the
-    glossary."""
+    """The help of a screen: keys first, then notices about keys.toml and the explanation. Also shows the glossary."""
 
-    def __init__(self, topic: HelpTopic, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]) -> None:
+    def __init__(
+        self, topic: HelpTopic, screen: str, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]
+    ) -> None:
+        """`screen` is the name of the screen's table in keys.toml."""
         super().__init__(topic.title, {"q": "back", "w": "words"})
         self._topic = topic
+        self._table = screen
         self._own_keys = own_keys
         self._global_keys = global_keys
         self._shows_glossary = False
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         if self._shows_glossary:
-            return _render_texts(load_glossary(), context, style="strong")
+            return _render_texts(load_glossary().items(), context, style="strong")
+        notices = self._render_notices(context)
+        notices_height = len(notices) + 1 if notices else 0
+        keys, key_details = self._layout_keys(context, self.max_body_height - notices_height)
         topic = self._topic
+        explanation = {"what": topic.what, "why": topic.why, "shell": topic.shell, "node": topic.node}
         glyphs = "   ".join(f"{GLYPHS[state][0]} {means}" for state, means in _MEANINGS.items())
         return sections(
-            _render_texts({"what": topic.what, "why": topic.why, "shell": topic.shell, "node": topic.node}, context),
-            self._render_keys(self._own_keys, context),
-            self._render_keys(self._global_keys, context),
+            keys,
+            notices,
+            _render_texts(explanation.items(), context),
+            key_details,
+            self._render_action_names(context),
             context.note(glyphs) + context.note("In most terminals, dragging with Shift held selects text."),
         )
 
+    def _layout_keys(self, context: RenderContext, height: int) -> tuple[list[Row], list[Row]]:
+        """Return the most detailed list of keys that fits in `height` rows, and the details that it omits."""
+        own_rows = self._render_keys(self._own_keys, context)
+        global_rows = self._render_keys(self._global_keys, context)
+        full = sections(own_rows, global_rows)
+        if len(full) <= height:
+            return full, []
+        global_grid = self._render_key_grid(self._global_keys, context)
+        global_details = self._render_keys([key for key in self._global_keys if key.help], context)
+        mixed = sections(own_rows, global_grid)
+        if len(mixed) <= height:
+            return mixed, global_details
+        own_grid = self._render_key_grid(self._own_keys, context)
+        return sections(own_grid, global_grid), sections(own_rows, global_details)
+
+    def _display_key(self, key: KeyBinding) -> str:
+        return display_key(key.shown_key, ascii=self.style_context.ascii)
+
     def _render_keys(self, keys: Sequence[KeyBinding], context: RenderContext) -> list[Row]:
-        texts = {}
+        texts = []
         for key in keys:
-            reason = f" (not now: {key.disabled_reason})" if key.disabled_reason else ""
-            texts[display_key(key.shown_key, ascii=self.style_context.ascii)] = (
-                f"{key.help or LETTERS.get(key.key, key.label)}{reason}"
-            )
+            text = key.help or LETTERS.get(key.key, key.label)
+            if key.disabled_reason:
+                text += f" (not now: {key.disabled_reason})"
+            texts.append((self._display_key(key), text))
         return _render_texts(texts, context, style="key")
+
+    def _render_key_grid(self, keys: Sequence[KeyBinding], context: RenderContext) -> list[Row]:
+        """Return the keys with their short labels, several in each row."""
+        cells = [StyledLine((f"{self._display_key(key):<3} ", "key"), key.label) for key in keys]
+        width = max((cell.width for cell in cells), default=0) + _GRID_GAP
+        per_row = max(1, context.width // width)
+        padded = [cell.pad(width) for cell in cells]
+        return [Row(StyledLine(*padded[start : start + per_row])) for start in range(0, len(padded), per_row)]
+
+    def _render_action_names(self, context: RenderContext) -> list[Row]:
+        names = [
+            f"{action.name} ({display_key(action.key, ascii=self.style_context.ascii)})"
+            for action in ACTIONS.values()
+            if action.exists_on(self._table)
+        ]
+        return context.note(f"Action names for [{self._table}] in keys.toml, with default keys: {', '.join(names)}.")
+
+    def _render_notices(self, context: RenderContext) -> list[Row]:
+        first = StyledLine(mark("needs"), "keys.toml  ")
+        return [row for notice in self.style_context.keymap.notices for row in context.text(notice.text, first=first)]
 
     def choose(self, key: str) -> None:
         if key == "w":
@@ -104,11 +154,9 @@ class HelpDialog(Dialog[None]):
             self.answer(None)
 
 
-def _render_texts(texts: Mapping[str, str], context: RenderContext, style: StyleName = "context") -> list[Row]:
+def _render_texts(
+    texts: Collection[tuple[str, str]], context: RenderContext, style: StyleName = "context"
+) -> list[Row]:
     """Returns each text with what it is about before it."""
-    column = max([_COLUMN, *(len(word) + 2 for word in texts)])
-    return [
-        row
-        for word, text in texts.items()
-        for row in context.text(text, first=StyledLine((f"{word:<{column}}", style)))
-    ]
+    column = max([_COLUMN, *(len(word) + 2 for word, _ in texts)])
+    return [row for word, text in texts for row in context.text(text, first=StyledLine((f"{word:<{column}}", style)))]

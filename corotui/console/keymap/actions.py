@@ -1,0 +1,121 @@
+"""The actions that keys.toml can bind. Names are a compatibility promise: never rename one or change its meaning."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from corotui.workflow.state import Step
+
+CLUSTER_LIST = "clusters"
+"""The name of the list of clusters, as a screen and as a table of keys.toml."""
+STEPS = tuple(step.value for step in Step)
+SCREENS = (*STEPS, CLUSTER_LIST)
+"""The doctor uses the keys of the Ring step."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeyAction:
+    """Something that a key can do."""
+
+    name: str
+    key: str
+    """The default key, as Textual names it."""
+    screens: tuple[str, ...] = ()
+    """The screens that handle the key themselves."""
+    is_global: bool = False
+    """True if the main screen handles the key in every step."""
+    is_disruptive: bool = False
+    """True if the action leads to a change on the nodes."""
+    is_editor_only: bool = False
+    """True if the key works only while the editor has the focus."""
+
+    def exists_on(self, screen: str) -> bool:
+        """True if the action is available on the screen."""
+        return screen in self.screens or (self.is_global and screen in STEPS)
+
+
+def _global(name: str, key: str, *screens: str) -> KeyAction:
+    return KeyAction(name, key, screens, is_global=True)
+
+
+def _local(name: str, key: str, *screens: str) -> KeyAction:
+    return KeyAction(name, key, screens)
+
+
+def _disruptive(name: str, key: str, *screens: str) -> KeyAction:
+    return KeyAction(name, key, screens, is_disruptive=True)
+
+
+def _editor(name: str, key: str) -> KeyAction:
+    return KeyAction(name, key, ("configuration",), is_editor_only=True)
+
+
+_ALL = (
+    _global("help", "question_mark", CLUSTER_LIST),
+    _global("commands", "colon", CLUSTER_LIST),
+    _global("search", "ctrl+p", CLUSTER_LIST),
+    _global("filter", "slash", CLUSTER_LIST),
+    _global("redraw", "ctrl+l", CLUSTER_LIST),
+    _global("quit", "q", CLUSTER_LIST),
+    _global("interrupt", "ctrl+c"),
+    _global("back", "escape"),
+    _global("previous-step", "left"),
+    _global("next-step", "right"),
+    *(_global(f"go-to-{step}", str(number)) for number, step in enumerate(STEPS, 1)),
+    _global("switch-pane", "tab"),
+    _global("next-match", "n"),
+    _global("previous-match", "N"),
+    _global("copy", "y"),
+    _global("doctor", "d", "ring"),
+    _global("undo", "u", "configuration"),
+    _global("resize-log", "l"),
+    _global("save-log", "ctrl+s"),
+    _local("refresh", "r", *SCREENS),
+    _disruptive("main-action", "enter", *STEPS),
+    _local("fix", "f", "software", "network", "configuration", "ring"),
+    _local("open-cluster", "enter", CLUSTER_LIST),
+    _local("new-cluster", "n", CLUSTER_LIST),
+    _local("adopt-cluster", "a", CLUSTER_LIST),
+    _local("practice", "p", CLUSTER_LIST),
+    _local("tour", "t", CLUSTER_LIST),
+    _local("add-node", "a", "nodes"),
+    _local("edit-node", "e", "nodes"),
+    _disruptive("remove-node", "x", "nodes"),
+    _disruptive("remove-dead-node", "X", "nodes"),
+    _local("skip-node", "w", "nodes"),
+    _local("choose-method", "space", "software"),
+    _local("show-passed-checks", "o", "software"),
+    _local("next-release", "c", "software"),
+    _local("toggle-pacemaker", "P", "software"),
+    _local("build-here", "B", "software"),
+    _local("toggle-link", "space", "network"),
+    _local("add-network", "a", "network"),
+    _local("probe", "p", "network"),
+    _local("edit-config", "e", "configuration"),
+    _local("save-config", "ctrl+s", "configuration"),
+    _local("diff-config", "D", "configuration"),
+    _local("regenerate-config", "W", "configuration"),
+    _local("next-finding", "f8", "configuration"),
+    _editor("editor-leave", "escape"),
+    _editor("editor-fix", "f7"),
+    _editor("editor-undo", "ctrl+z"),
+    _editor("editor-redo", "ctrl+y"),
+    _editor("editor-quit", "ctrl+q"),
+    _disruptive("roll-back", "b", "rollout"),
+    _disruptive("undo-rollout", "x", "rollout"),
+    _disruptive("forget-rollout", "F", "rollout"),
+    _local("pull-config", "g", "rollout"),
+    _local("keep-failed", "K", "rollout"),
+    _local("choose-authkey", "c", "rollout"),
+    _local("show-logs", "o", "ring"),
+    _local("time-span", "c", "ring"),
+    _local("earlier", "less_than_sign", "ring"),
+    _local("later", "greater_than_sign", "ring"),
+    _disruptive("restart", "R", "ring"),
+    _disruptive("stop", "s", "ring"),
+    _disruptive("start", "t", "ring"),
+    _disruptive("upgrade", "U", "ring"),
+    _disruptive("rotate-authkey", "A", "ring"),
+    _disruptive("toggle-qdevice", "v", "ring"),
+)
+ACTIONS = {action.name: action for action in _ALL}

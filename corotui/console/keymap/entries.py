@@ -1,0 +1,202 @@
+"""Decides which action each entry of keys.toml means.
+
+An entry identifies an action by its name or by its default key. Some default keys had another meaning in the release
+with eight steps, and the file has no version. The other entries therefore decide which layout the file was written for.
+The modification time is not used: copying a file must not change its meaning.
+"""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, KeyAction
+from corotui.console.keys import KeyNotice, NoticeKind, parse_key
+from corotui.workflow.state import STEP_NAMES
+
+TOP_LEVEL = ""
+"""The table name of entries that are outside any table."""
+TABLES: Mapping[str, tuple[str, ...]] = {
+    TOP_LEVEL: SCREENS,
+    CLUSTER_LIST: (CLUSTER_LIST,),
+    **{name: (step.value,) for name, step in STEP_NAMES.items()},
+}
+"""Table name -> the screens on which its entries apply."""
+
+_OLD_SOFTWARE = {"m": "fix", "v": "next-release", "b": "build-here"}
+_OLD_ROLLOUT = {"a": "choose-authkey", "f": "forget-rollout"}
+OLD_KEYS: Mapping[str, Mapping[str, str]] = {
+    TOP_LEVEL: {
+        "w": "save-log",
+        "enter": "open-cluster",
+        "a": "adopt-cluster",
+        "p": "practice",
+        "t": "tour",
+        "3": "go-to-software",
+        "4": "go-to-network",
+        "5": "go-to-configuration",
+        "6": "go-to-rollout",
+        "7": "go-to-rollout",
+        "8": "go-to-ring",
+    },
+    "nodes": {"d": "remove-dead-node", "o": "skip-node"},
+    "prerequisites": _OLD_SOFTWARE,
+    "install": _OLD_SOFTWARE,
+    "software": _OLD_SOFTWARE,
+    "network": {"m": "fix", "t": "add-network"},
+    "configuration": {"d": "diff-config", "w": "regenerate-config"},
+    "review": {**_OLD_ROLLOUT, "k": "choose-authkey", "K": "choose-authkey"},
+    "rollout": {**_OLD_ROLLOUT, "k": "keep-failed"},
+    "ring": {"r": "restart", "g": "upgrade", "n": "rotate-authkey"},
+}
+"""Table name -> key -> the action that the key had in the old layout."""
+NEW_KEYS: Mapping[str, frozenset[str]] = {
+    "nodes": frozenset("Xw"),
+    "software": frozenset("fcBP"),
+    "network": frozenset("fa"),
+    "configuration": frozenset("DWr"),
+    "rollout": frozenset("gcKF"),
+    "ring": frozenset("RUAcf"),
+}
+"""Step -> the default keys that did nothing in that step in the old layout."""
+_OLD_TABLES = ("prerequisites", "install", "review")
+_NEW_TABLES = ("software", CLUSTER_LIST)
+_EVERY_STEP_KEYS = ("f", "d", "r")
+"""The guide describes these keys as working in every step, so they never prove that a file is old."""
+
+
+class Layout(Enum):
+    """The set of default keys that a file was written for."""
+
+    OLD = auto()
+    CURRENT = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One line of keys.toml, as it was written."""
+
+    table: str
+    left: str
+    """An action name or a default key."""
+    right: str
+    """The key that the operator wants to press."""
+
+    @property
+    def is_named(self) -> bool:
+        """True if the left side is an action name."""
+        return self.left in ACTIONS
+
+    def __str__(self) -> str:
+        table = f"[{self.table}] " if self.table else ""
+        return f'{table}{excerpt(self.left, 30)} = "{excerpt(self.right, 30)}"'
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """The meaning of an entry."""
+
+    entry: Entry
+    actions: tuple[KeyAction, ...]
+    """Empty if the entry is ignored."""
+    notice: KeyNotice | None = None
+
+
+def interpret(entries: Sequence[Entry]) -> list[Reading]:
+    """Return the meaning of each entry."""
+    evidence = {layout for entry in entries if (layout := _evidence(entry)) is not None}
+    layout = evidence.pop() if len(evidence) == 1 else None
+    return [_interpret(entry, layout) for entry in entries]
+
+
+def _current_actions(entry: Entry) -> tuple[KeyAction, ...]:
+    screens = TABLES[entry.table]
+    available = [action for action in ACTIONS.values() if any(map(action.exists_on, screens))]
+    if entry.is_named:
+        return tuple(action for action in available if action.name == entry.left)
+    key = parse_key(entry.left)
+    if entry.table == TOP_LEVEL and key == "escape":
+        return (ACTIONS["back"],)  # The editor keeps Esc: it would take a letter as text, and could not be left.
+    return tuple(action for action in available if action.key == key)
+
+
+def _old_action(entry: Entry) -> KeyAction | None:
+    """Return the action that the entry had in the old layout, unless it is the same as today."""
+    name = OLD_KEYS.get(entry.table, {}).get(parse_key(entry.left))
+    if name is None or _current_actions(entry) == (ACTIONS[name],):
+        return None
+    return ACTIONS[name]
+
+
+def _evidence(entry: Entry) -> Layout | None:
+    """Return the only layout for which the entry makes sense, or None if it fits both."""
+    if entry.is_named:
+        return None  # Replacing one key with a name must not make the other entries look current.
+    if entry.table in _OLD_TABLES:
+        return Layout.OLD
+    key = parse_key(entry.left)
+    if entry.table in _NEW_TABLES or key in NEW_KEYS.get(entry.table, ()):
+        return Layout.CURRENT
+    old = _old_action(entry)
+    if old is None:
+        return None
+    if parse_key(entry.right) == old.key:
+        return Layout.OLD  # For example r = "R": today, R restarts anyway.
+    if not _current_actions(entry) and key not in _EVERY_STEP_KEYS:
+        return Layout.OLD
+    return None
+
+
+def _interpret(entry: Entry, layout: Layout | None) -> Reading:
+    if character := _invisible_character(entry.left) or _invisible_character(entry.right):
+        return _ignored(entry, f"it contains a {character}. Remove that character.")
+    current = _current_actions(entry)
+    old = _old_action(entry)
+    if old is None:
+        return _unchanged(entry, current)
+    if entry.table in _OLD_TABLES or layout is Layout.OLD or not current:
+        # An old file may have been extended from today's guide, so a disruptive action is never bound silently.
+        if old.is_disruptive:
+            return _ambiguous(entry, (old,), current)
+        return Reading(entry, (old,))
+    if layout is Layout.CURRENT:
+        return Reading(entry, current)
+    if entry.table == TOP_LEVEL and not entry.left.isdigit():
+        # The old meanings of these keys are harmless. In the steps, Enter and t change nodes.
+        return _ambiguous(entry, (old,), [action for action in current if action != old])
+    return _ambiguous(entry, current, (old,))
+
+
+def _unchanged(entry: Entry, actions: tuple[KeyAction, ...]) -> Reading:
+    """Return the reading of an entry that had no other meaning in the old layout."""
+    if not actions:
+        return _ignored(entry, "no action here has that name or key. The help of each screen lists the names.")
+    if entry.table == TOP_LEVEL and not entry.is_named and any(action.is_disruptive for action in actions):
+        return _ambiguous(entry, actions, ())  # In earlier releases, such an entry had no effect in the steps.
+    return Reading(entry, actions)
+
+
+def _invisible_character(text: str) -> str:
+    """Return the name of the first character that cannot be seen, other than a plain space."""
+    for character in text:
+        if not character.isprintable():
+            return unicodedata.name(character, "control character").lower()
+    return ""
+
+
+def _ignored(entry: Entry, reason: str) -> Reading:
+    return Reading(entry, (), KeyNotice(NoticeKind.IGNORED, f"{entry} is ignored: {reason}"))
+
+
+def _ambiguous(entry: Entry, chosen: tuple[KeyAction, ...], others: Sequence[KeyAction]) -> Reading:
+    meaning = format_list([action.name for action in chosen])
+    key = excerpt(entry.right, 30)
+    choices = [" and ".join(f'{action.name} = "{key}"' for action in chosen)]
+    choices += [f'{action.name} = "{key}"' for action in others]
+    lines = " or ".join(choices)
+    is_disruptive = any(action.is_disruptive for action in chosen)
+    kind = NoticeKind.DISRUPTIVE if is_disruptive else NoticeKind.AMBIGUOUS
+    return Reading(entry, chosen, KeyNotice(kind, f"{entry} is read as {meaning}. To be explicit, write {lines}."))

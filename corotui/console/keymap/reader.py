@@ -1,0 +1,134 @@
+"""Reads keys.toml and assigns the operator's keys on each screen."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from corotui.cluster.phrasing import excerpt, format_list
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, KeyAction
+from corotui.console.keymap.entries import NEW_KEYS, TABLES, TOP_LEVEL, Entry, Reading, interpret
+from corotui.console.keys import NO_KEY, Keymap, KeyNotice, NoticeKind, parse_key
+from corotui.directory.files import read_toml
+from corotui.errors import CorotuiError, FileError
+
+MAX_ENTRIES = 1000
+"""More than a file needs to bind every action on every screen."""
+
+
+def keymap_file(environ: Mapping[str, str]) -> Path:
+    """Return the path of corotui/keys.toml below XDG_CONFIG_HOME or ~/.config."""
+    base = environ.get("XDG_CONFIG_HOME", "")
+    return (Path(base) if base.startswith("/") else Path.home() / ".config") / "corotui" / "keys.toml"
+
+
+def read_keymap(file: Path) -> Keymap:
+    """Read the operator's keys. A missing or invalid file leaves the default keys in place."""
+    try:
+        entries = _read_entries(file)
+    except CorotuiError as error:
+        text = f"{str(error).rstrip('.')}. The default keys are used."
+        return Keymap(notices=(KeyNotice(NoticeKind.INVALID_FILE, text),))
+    readings = interpret(entries)
+    notices = [reading.notice for reading in readings if reading.notice is not None]
+    screen_keys = {}
+    global_keys = {}
+    conflicts: dict[KeyNotice, list[str]] = {}
+    for screen in SCREENS:
+        assignment = _Assignment(screen, readings)
+        chosen = assignment.keys.items()
+        screen_keys[screen] = {action.key: key for action, key in chosen if screen in action.screens}
+        global_keys[screen] = {action.key: key for action, key in chosen if action.is_global}
+        for conflict in assignment.conflicts:
+            conflicts.setdefault(conflict, []).append(screen)
+    for conflict, screens in conflicts.items():
+        notices.append(KeyNotice(conflict.kind, f"In {format_list(screens)}, {conflict.text}"))
+    return Keymap(screen_keys, global_keys, tuple(sorted(notices, key=lambda notice: notice.kind)))
+
+
+def _read_entries(file: Path) -> list[Entry]:
+    # The file cannot start a command by itself, and is often a link into a repository of dotfiles.
+    document = read_toml(file, check_owner=False) or {}
+    entries = []
+    used_keys = set()
+    for name, value in document.items():
+        table = name if isinstance(value, dict) else TOP_LEVEL
+        if table not in TABLES:
+            raise FileError(str(file), f"there is no screen {excerpt(name, 30)!r}; use one of {', '.join(SCREENS)}")
+        for left, right in (value if isinstance(value, dict) else {name: value}).items():
+            if not isinstance(right, str) or not right:
+                raise FileError(str(file), 'needs the name of a key, such as "F1"', key=excerpt(left, 30))
+            entry = Entry(table, left, right)
+            key = parse_key(right)
+            if key != NO_KEY and not entry.is_named:  # Named actions of different screens can share a key.
+                if (table, key) in used_keys:
+                    raise FileError(str(file), f"{entry} repeats the key of an earlier entry")
+                used_keys.add((table, key))
+            entries.append(entry)
+            if len(entries) > MAX_ENTRIES:
+                raise FileError(str(file), f"has more than {MAX_ENTRIES} entries")
+    return entries
+
+
+class _Assignment:
+    """The keys that differ from the defaults on one screen."""
+
+    def __init__(self, screen: str, readings: Sequence[Reading]) -> None:
+        self._screen = screen
+        self._actions = [action for action in ACTIONS.values() if action.exists_on(screen)]
+        self._entries: dict[KeyAction, Entry] = {}
+        self.keys: dict[KeyAction, str] = {}
+        self.conflicts: list[KeyNotice] = []
+        applicable = [reading for reading in readings if screen in TABLES[reading.entry.table]]
+        # A table wins over the top level, and a name wins over a default key.
+        applicable.sort(key=lambda reading: (reading.entry.table == TOP_LEVEL, not reading.entry.is_named))
+        for reading in applicable:
+            for action in reading.actions:
+                if action.exists_on(screen):
+                    self._bind(action, reading.entry)
+        for action, entry in self._entries.items():
+            self._resolve_default_keys(action, entry)
+
+    def _bind(self, action: KeyAction, entry: Entry) -> None:
+        key = parse_key(entry.right)
+        earlier = self._entries.get(action)
+        if earlier is not None:
+            is_overridden_by_table = entry.table == TOP_LEVEL and earlier.table != TOP_LEVEL
+            if self.keys[action] != key and not is_overridden_by_table:
+                self._report(f"{entry} is ignored because {earlier} also binds {action.name}.")
+            return
+        for other, other_entry in self._entries.items():
+            if key != NO_KEY and self.keys[other] == key and other_entry != entry:
+                self._report(f"{entry} is ignored because {other_entry} uses the same key.")
+                return
+        self._entries[action] = entry
+        self.keys[action] = key
+
+    def _resolve_default_keys(self, action: KeyAction, entry: Entry) -> None:
+        """Decide between the operator's key for `action` and other actions that have that key by default."""
+        key = self.keys[action]
+        if key == action.key:
+            return
+        for other in self._actions:
+            if other.key != key or other in self.keys:
+                continue
+            is_local = self._screen in action.screens
+            if other.is_editor_only and not is_local:
+                continue  # Global keys do not work while the editor has the focus.
+            if self._keeps_default_key(other, entry):
+                self.keys[action] = action.key if is_local else NO_KEY
+                self._report(f"{entry} has no effect because that key runs {other.name}. Choose another key.")
+                return
+            self.keys[other] = NO_KEY
+            self._report(f'{entry} leaves {other.name} without a key. Add {other.name} = "KEY" or "{NO_KEY}".')
+
+    def _keeps_default_key(self, action: KeyAction, entry: Entry) -> bool:
+        """True if a step's own key wins over a top-level entry, as it did before actions had names."""
+        if entry.table != TOP_LEVEL or entry.is_named or self._screen == CLUSTER_LIST:
+            return False
+        return self._screen in action.screens and action.key not in NEW_KEYS[self._screen]
+
+    def _report(self, text: str) -> None:
+        notice = KeyNotice(NoticeKind.CONFLICT, text)
+        if notice not in self.conflicts:
+            self.conflicts.append(notice)

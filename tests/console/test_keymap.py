@@ -1,0 +1,282 @@
+"""keys.toml: action names, files written for the old and the current layout, and invalid files."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from textual.keys import Keys
+
+from corotui.console.dialogs.help import HelpDialog
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS
+from corotui.console.keymap.entries import TABLES
+from corotui.console.keymap.reader import MAX_ENTRIES, read_keymap
+from corotui.console.keys import Keymap, NoticeKind, default_key, display_key, parse_key
+from corotui.workflow.state import Step
+from tests.support import console_states
+from tests.support.code_structure import CHECKOUT
+from tests.support.console_scenes import PANES
+from tests.support.open_console import cluster_list, console
+
+OLD_EVIDENCE = '[install]\nspace = "F11"\n'
+CURRENT_EVIDENCE = '[software]\nspace = "F11"\n'
+OLD_ONLY = [
+    ("nodes", "o", "skip-node"),
+    ("prerequisites", "m", "fix"),
+    ("install", "m", "fix"),
+    ("install", "v", "next-release"),
+    ("install", "b", "build-here"),
+    ("network", "m", "fix"),
+    ("network", "t", "add-network"),
+    ("configuration", "w", "regenerate-config"),
+    ("review", "k", "choose-authkey"),
+    ("rollout", "k", "keep-failed"),
+    ("rollout", "f", "forget-rollout"),
+    ("ring", "g", "upgrade"),
+    ("", "7", "go-to-rollout"),
+    ("", "8", "go-to-ring"),
+]
+"""Table, key and action for keys of fba7141e that do nothing in that table today."""
+CHANGED = [
+    ("nodes", "d", "remove-dead-node", "doctor"),
+    ("configuration", "d", "diff-config", "doctor"),
+    ("ring", "r", "restart", "refresh"),
+    ("ring", "n", "rotate-authkey", "next-match"),
+    ("", "3", "go-to-software", "go-to-network"),
+    ("", "4", "go-to-network", "go-to-configuration"),
+    ("", "5", "go-to-configuration", "go-to-rollout"),
+    ("", "6", "go-to-rollout", "go-to-ring"),
+]
+"""Table, key, action in fba7141e, and action today."""
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    return tmp_path / "keys.toml"
+
+
+def load(file: Path, text: str) -> Keymap:
+    file.write_text(text, encoding="utf-8")
+    return read_keymap(file)
+
+
+def entry(table: str, left: str) -> str:
+    heading = f"[{table}]\n" if table else ""
+    return f'{heading}"{left}" = "F9"\n'
+
+
+def runs(keymap: Keymap, screen: str, pressed: str) -> str | None:
+    """Return the name of the action that a key runs. As in the console, the screen's own keys come first."""
+    own = default_key(pressed, keymap.screen_keys.get(screen, {}))
+    shared = default_key(pressed, keymap.global_keys.get(screen, {}))
+    names = [action.name for action in ACTIONS.values() if screen in action.screens and action.key == own]
+    if screen != CLUSTER_LIST:
+        names += [action.name for action in ACTIONS.values() if action.is_global and action.key == shared]
+    return next(iter(names), None)
+
+
+def kinds(keymap: Keymap) -> list[NoticeKind]:
+    return [notice.kind for notice in keymap.notices]
+
+
+@pytest.mark.parametrize(("table", "key", "action"), OLD_ONLY)
+def test_key_with_only_an_old_meaning_keeps_it(file: Path, table: str, key: str, action: str) -> None:
+    keymap = load(file, entry(table, key))
+    assert runs(keymap, TABLES[table][0], "f9") == action
+    assert kinds(keymap) == ([NoticeKind.DISRUPTIVE] if ACTIONS[action].is_disruptive else [])
+
+
+@pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
+def test_changed_key_follows_the_rest_of_the_file(file: Path, table: str, key: str, old: str, current: str) -> None:
+    screen = TABLES[table][0]
+    keymap = load(file, entry(table, key) + OLD_EVIDENCE)
+    assert runs(keymap, screen, "f9") == old
+    assert kinds(keymap) == ([NoticeKind.DISRUPTIVE] if ACTIONS[old].is_disruptive else [])
+    keymap = load(file, entry(table, key) + CURRENT_EVIDENCE)
+    assert runs(keymap, screen, "f9") == current
+    assert kinds(keymap) == []
+
+
+@pytest.mark.parametrize("rest", ["", OLD_EVIDENCE + '[clusters]\nr = "F12"\n'], ids=["no evidence", "mixed evidence"])
+@pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
+def test_ambiguous_key_is_harmless_and_reported(
+    file: Path, table: str, key: str, old: str, current: str, rest: str
+) -> None:
+    screen = TABLES[table][0]
+    keymap = load(file, entry(table, key) + rest)
+    assert runs(keymap, screen, "f9") == current
+    assert not ACTIONS[current].is_disruptive
+    assert kinds(keymap) == [NoticeKind.AMBIGUOUS]
+    suggested = re.findall(r'([a-z-]{2,}) = "F9"', keymap.start_message)
+    assert suggested == [current, old]
+    for name in suggested:
+        explicit = load(file, entry(table, name) + rest)
+        assert runs(explicit, screen, "f9") == name
+        assert kinds(explicit) == []
+
+
+@pytest.mark.parametrize(
+    ("key", "screen", "old", "current"),
+    [("w", "nodes", "save-log", "skip-node"), ("t", "ring", None, "start"), ("enter", "rollout", None, "main-action")],
+)
+def test_old_top_level_key_reaches_the_steps_only_in_a_current_file(
+    file: Path, key: str, screen: str, old: str | None, current: str
+) -> None:
+    assert runs(load(file, entry("", key)), screen, "f9") == old
+    assert runs(load(file, entry("", key) + OLD_EVIDENCE), screen, "f9") == old
+    assert runs(load(file, entry("", key) + CURRENT_EVIDENCE), screen, "f9") == current
+
+
+def test_top_level_letter_of_a_disruptive_action_is_reported(file: Path) -> None:
+    assert kinds(load(file, 'v = "F9"')) == [NoticeKind.DISRUPTIVE]
+
+
+def test_old_letter_moved_to_its_new_default_marks_an_old_file(file: Path) -> None:
+    assert runs(load(file, '[ring]\nr = "R"'), "ring", "R") == "restart"
+
+
+def test_every_name_binds_its_action_on_every_screen_that_has_it(file: Path) -> None:
+    for name, action in ACTIONS.items():
+        keymap = load(file, entry("", name))
+        assert kinds(keymap) == []
+        for screen in SCREENS:
+            assert runs(keymap, screen, "f9") == (name if action.exists_on(screen) else None)
+            assert runs(keymap, screen, action.key) != name
+
+
+def test_names_cannot_be_mistaken_for_keys_or_tables() -> None:
+    assert not ACTIONS.keys() & {*TABLES, *(key.value for key in Keys), *(action.key for action in ACTIONS.values())}
+
+
+def test_table_overrides_the_top_level(file: Path) -> None:
+    keymap = load(file, 'r = "F5"\n[ring]\nrefresh = "F6"\n')
+    assert [runs(keymap, "nodes", "f5"), runs(keymap, "ring", "f5")] == ["refresh", None]
+    assert runs(keymap, "ring", "f6") == "refresh"
+    assert kinds(keymap) == []
+
+
+@pytest.mark.parametrize("left", ["help", '"?"'])
+def test_operators_key_is_not_shadowed_by_a_newer_disruptive_key(file: Path, left: str) -> None:
+    keymap = load(file, f'{left} = "X"')
+    assert runs(keymap, "nodes", "X") == "help"
+    assert kinds(keymap) == [NoticeKind.CONFLICT]
+    assert kinds(load(file, f'{left} = "X"\nremove-dead-node = "none"')) == []
+
+
+def test_top_level_letter_leaves_an_old_key_of_a_step_in_place(file: Path) -> None:
+    keymap = load(file, 'l = "e"')
+    assert [runs(keymap, "nodes", "e"), runs(keymap, "ring", "e")] == ["edit-node", "resize-log"]
+    assert set(kinds(keymap)) == {NoticeKind.CONFLICT}
+
+
+def test_editor_key_does_not_conflict_with_a_global_key(file: Path) -> None:
+    keymap = load(file, 'q = "^q"')
+    assert keymap.global_keys["configuration"] == {"q": "ctrl+q"}
+    assert kinds(keymap) == []
+
+
+def test_merged_old_steps_can_reuse_a_key(file: Path) -> None:
+    keymap = load(file, '[review]\nr = "F5"\n[rollout]\nb = "F5"\n[nodes]\na = "F2"\n')
+    assert [runs(keymap, "rollout", "f5"), runs(keymap, "nodes", "f2")] == ["refresh", "add-node"]
+    assert kinds(keymap) == [NoticeKind.CONFLICT]
+
+
+def test_byte_order_mark_and_symbolic_link_are_accepted(file: Path) -> None:
+    load(file, '\ufeffhelp = "F1"\r\n')
+    link = file.with_name("link.toml")
+    link.symlink_to(file)
+    assert runs(read_keymap(link), "nodes", "f1") == "help"
+
+
+@pytest.mark.parametrize("text", ['help\xa0= "F1"', 'help = "F1\xa0"', '"help\xa0" = "F1"'])
+def test_no_break_space_is_named(file: Path, text: str) -> None:
+    keymap = load(file, text)
+    assert "no-break space" in keymap.start_message
+    assert runs(keymap, "nodes", "question_mark") == "help"
+
+
+def test_unknown_name_is_reported_and_other_entries_apply(file: Path) -> None:
+    keymap = load(file, 'docter = "F2"\nhelp = "F1"')
+    assert kinds(keymap) == [NoticeKind.IGNORED]
+    assert runs(keymap, "nodes", "f1") == "help"
+
+
+INVALID = {
+    "syntax": "x = ",
+    "number": "x = 1",
+    "unknown table": '[moon]\nx = "D"',
+    "nested table": '[nodes.x]\ny = "D"',
+    "repeated key": 'a = "D"\nb = "D"',
+    "deep": "x = " + "[" * 5000 + "]" * 5000,
+    "large": "#" * (2 << 20),
+    "many entries": "".join(f'a{number} = "b{number}"\n' for number in range(MAX_ENTRIES + 1)),
+}
+
+
+@pytest.mark.parametrize("name", INVALID)
+def test_invalid_file_changes_no_key_and_is_named(file: Path, name: str) -> None:
+    keymap = load(file, INVALID[name])
+    assert keymap == Keymap(notices=keymap.notices)
+    assert kinds(keymap) == [NoticeKind.INVALID_FILE]
+    assert str(file) in keymap.start_message
+
+
+def test_guide_lists_every_action_with_its_key_and_its_example_is_clean(file: Path) -> None:
+    guide = (CHECKOUT / "corotui/guide/screens.md").read_text(encoding="utf-8")
+    rows = re.findall(r"^\| `([a-z-]+)` \| `(\S+)` \|", guide, re.MULTILINE)
+    assert {name: parse_key(key) for name, key in rows} == {name: action.key for name, action in ACTIONS.items()}
+    example = guide.partition("```toml\n")[2].partition("```")[0]
+    keymap = load(file, example)
+    assert runs(keymap, "nodes", "f1") == "help"
+    assert kinds(keymap) == []
+
+
+async def test_every_key_of_every_pane_has_an_action_name() -> None:
+    async with console(PANES[0].state) as it:
+        for scene in PANES:
+            if scene.is_passive:
+                await it.show(scene)
+                named = {action.key for action in ACTIONS.values() if it.step in action.screens} | {"escape"}
+                assert {key.key for key in it.pane.key_bindings(it.workflow.state)} <= named, scene.name
+        assert it.session.screen.global_actions.keys() == {
+            action.key for action in ACTIONS.values() if action.is_global
+        }
+
+
+async def test_letters_from_the_guide_run_doctor_and_refresh(file: Path) -> None:
+    keymap = load(file, '[nodes]\nd = "F3"\n[ring]\nr = "F4"\n')
+    async with console(replace(console_states.ring(), step=Step.NODES), keymap=keymap) as it:
+        await it.become(replace(it.workflow.state, busy="connecting"))
+        await it.become(replace(it.workflow.state, busy=""))
+        assert keymap.start_message in it.words
+        await it.press("question_mark")
+        assert 'remove-dead-node = "F3"' in it.words
+        await it.press("escape", "d")
+        assert "keys.toml" not in it.text
+        assert it.pane.heading != "Doctor"
+        await it.press("f3")
+        assert it.pane.heading == "Doctor"
+        await it.press("6")
+        before = len(it.did)
+        await it.press("f4")
+        await it.session.background.join()
+        assert it.did[before] == "discover"
+        assert len(it.app.screen_stack) == 1
+
+
+async def test_cluster_list_shows_notices_at_start(file: Path, here: Path) -> None:
+    keymap = load(file, '[nodes]\nd = "F3"\n')
+    async with cluster_list(here, keymap=keymap) as it:
+        assert keymap.start_message in it.words
+
+
+@pytest.mark.parametrize("step", Step)
+async def test_help_shows_all_keys_without_scrolling_at_80x24(step: Step) -> None:
+    async with console(replace(console_states.ring(), step=step)) as it:
+        await it.press("question_mark")
+        assert isinstance(it.app.screen, HelpDialog)
+        for key in (*it.pane.key_bindings(it.workflow.state), *it.session.screen.global_keys):
+            shown = re.escape(display_key(key.key, ascii=False))
+            assert re.search(rf"(^ |  ){shown} ", it.text, re.MULTILINE), key.label
