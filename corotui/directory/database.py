@@ -8,7 +8,7 @@ import sqlite3
 import time
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -152,6 +152,26 @@ def connect(path: Path, tables: Tables, *, durable: bool = True, report: EventSi
         raise _failed(path, error) from None
     except OSError as error:
         raise write_error(path, error) from None
+
+
+def connect_read_only(path: Path, tables: Tables) -> StateDatabase:
+    """Open an existing database as it is: it is not migrated, and not replaced if it is damaged.
+
+    Raises WorkError, FileError (written by a newer corotui) or UntrustedFileError.
+    """
+    check_folder(path.parent)
+    for end in ("", "-wal", "-shm", "-journal"):
+        check_file(path.with_name(path.name + end))
+    uri = f"{path.absolute().as_uri()}?mode=ro"
+    try:
+        with ExitStack() as on_failure:
+            connection = sqlite3.connect(uri, uri=True, timeout=BUSY_SECONDS, check_same_thread=False)
+            on_failure.callback(connection.close)
+            _scripts_done(connection, path, tables)
+            on_failure.pop_all()
+    except sqlite3.DatabaseError as error:
+        raise _failed(path, error) from None
+    return StateDatabase(connection, path)
 
 
 def _open(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:

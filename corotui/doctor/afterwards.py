@@ -27,8 +27,9 @@ from corotui.errors import FileError
 from corotui.messages import explain_line
 from corotui.messages.explain import LoggedMessage, summarise_log
 from corotui.prerequisites.corosync import conf_diagnostics
+from corotui.ring.event_kinds import EventKind, EventSource
 from corotui.ring.expected import ExpectedRing, names_from_conf
-from corotui.ring.history.fill import FROM_JOURNALS, replay
+from corotui.ring.history.replay import replay
 from corotui.ring.links import LINK_DOWN
 from corotui.ring.membership import merge_views
 from corotui.ring.model import LoggedLine, NodeView, RingEvent
@@ -43,7 +44,11 @@ _MAX_LINES = 20_000
 """How many lines of a log are kept, the last ones."""
 _MAX_LINE = 600
 """How many characters of such a line are kept."""
-_CONF, _LOG, _JOURNAL, _NAME, _PACKAGES = "conf", "log", "journal", "name", "packages"
+_CONF = "conf"
+_LOG = "log"
+_JOURNAL = "journal"
+_NAME = "name"
+_PACKAGES = "packages"
 SOS_FILES = {
     "etc/corosync/corosync.conf": _CONF,
     "var/log/cluster/corosync.log": _LOG,
@@ -231,8 +236,10 @@ def logged_finding(node: str, logged: LoggedMessage) -> Finding:
     )
 
 
-BEFORE, AFTER = 300.0, 120.0
-"""Seconds before and after a past moment that are examined."""
+BEFORE = 300.0
+"""Seconds before a past moment that are examined."""
+AFTER = 120.0
+"""Seconds after it that are examined."""
 _MOST_PAST = 6
 """How many messages of each node become findings, those that name a cause first."""
 _ENDS = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
@@ -278,11 +285,11 @@ def judge_past(
 
 
 def _is_loss(event: RingEvent) -> bool:
-    return event.severity in (Severity.ERROR, Severity.WARNING) or event.text.endswith(" left")
+    return event.severity in (Severity.ERROR, Severity.WARNING) or event.kind is EventKind.NODE_LEFT
 
 
 def _source(event: RingEvent) -> str:
-    return "journal" if FROM_JOURNALS in event.detail else "history"
+    return "journal" if event.source is EventSource.JOURNAL else "history"
 
 
 def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Sequence[RingEvent]:

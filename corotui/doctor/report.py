@@ -24,6 +24,7 @@ from corotui.doctor.evidence import NodeEvidence
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
 from corotui.messages.explain import summarise_log
+from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.node_report import parse_report
 from corotui.ssh.remote_script import OutputSection
 
@@ -135,6 +136,7 @@ def _read_node(document: Mapping[str, Any]) -> NodeEvidence:
     known = {name: value for name, value in document.items() if name != "facts" or value is not None}
     node = decode(NodeEvidence, {**known, "report": None})
     node = replace(node, facts=replace(node.facts, ports=tuple(map(_upgrade_port_use, node.facts.ports))))
+    node = replace(node, view=with_error_reason(node.view))
     if (answers := document["report"]) is None:
         return node
     sections = {name: decode(OutputSection, section) for name, section in answers["sections"].items()}

@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import tomllib
 import urllib.request
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from http.client import HTTPException
 from pathlib import Path
@@ -22,10 +22,11 @@ from urllib.parse import urlsplit
 
 from corotui.cluster.events import EventSink, Note
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_clock
+from corotui.cluster.phrasing import excerpt, format_clock
 from corotui.cluster.text import outgoing_json
-from corotui.directory.files import read_file
+from corotui.directory.files import read_toml
 from corotui.errors import FileError, WorkError
+from corotui.ring.event_kinds import HISTORY_ONLY, EventKind
 from corotui.ring.model import RingEvent
 from corotui.ssh.fanout import wait_for_event
 
@@ -39,7 +40,9 @@ class Hook:
     url: str = ""
     """The webhook, which may hold a secret; "" for a command."""
     events: tuple[str, ...] = ("*",)
-    """Patterns of the texts of changes: "node3 *"."""
+    """Glob patterns for the sentence of an event: "node3 *"."""
+    kinds: tuple[EventKind, ...] = ()
+    """The kinds of events; empty for all."""
     severity: Severity = Severity.INFO
     """The least severity of a change."""
     wait: float = 5.0
@@ -53,10 +56,13 @@ class Hook:
         return self.command[0] if self.command else urlsplit(self.url).hostname or "webhook"
 
     def wants(self, event: RingEvent) -> bool:
-        """Whether the hook is called for this change."""
-        return event.severity.rank <= self.severity.rank and any(
-            fnmatchcase(event.text, pattern) for pattern in self.events
-        )
+        """True if the event passes all filters. A pattern may match the released sentence or the current one."""
+        if event.severity.rank > self.severity.rank:
+            return False
+        if self.kinds and event.kinds.isdisjoint(self.kinds):
+            return False
+        sentences = (event.released.text, event.text)
+        return any(fnmatchcase(sentence, pattern) for sentence in sentences for pattern in self.events)
 
 
 def read_hooks(path: Path) -> tuple[Hook, ...]:
@@ -64,15 +70,14 @@ def read_hooks(path: Path) -> tuple[Hook, ...]:
 
     Raises FileError for a file that cannot be read or understood, and UntrustedFileError.
     """
-    data = read_file(path)
-    try:
-        document = tomllib.loads(data.decode())
-    except ValueError as error:
-        raise FileError(str(path), f"This is no TOML: {error}.") from error
+    document = read_toml(path)
+    if document is None:
+        raise FileError(str(path), "does not exist")
     tables = document.get("hook")
-    if set(document) != {"hook"} or not isinstance(tables, list):
-        raise FileError(str(path), "A file of hooks has [[hook]] tables and nothing else.")
-    return tuple(_hook(table, str(path), f"hook {number}") for number, table in enumerate(tables, 1))
+    is_tables = isinstance(tables, list) and all(isinstance(table, dict) for table in tables)
+    if set(document) != {"hook"} or not is_tables:
+        raise FileError(str(path), "A hooks file must contain only [[hook]] tables.")
+    return tuple(_hook(table, str(path), f"hook {number}") for number, table in enumerate(document["hook"], 1))
 
 
 def _is_web_address(value: object) -> bool:
@@ -95,6 +100,7 @@ _KEYS: Mapping[str, tuple[Callable[[object], bool], str]] = {
     "command": (_is_words, "a list of strings"),
     "url": (_is_web_address, "an address that begins with https:// or http://"),
     "events": (_is_words, "a list of strings"),
+    "kinds": (lambda value: _is_words(value) and bool(value), "a list of one or more event kinds"),
     "severity": (lambda value: value in ("info", "warning", "error"), "info, warning or error"),
     "wait": (_is_time, "seconds, at most a day"),
     "interval": (_is_time, "seconds, at most a day"),
@@ -113,7 +119,19 @@ def _hook(table: Mapping[str, Any], path: str, where: str) -> Hook:
         raise FileError(path, "A hook has either a command or a url.", key=f"{where}: command")
     values: dict[str, Any] = {key: tuple(value) if isinstance(value, list) else value for key, value in table.items()}
     values["severity"] = Severity(table.get("severity", "info"))
+    values["kinds"] = tuple(_kind(name, path, f"{where}: kinds") for name in table.get("kinds", ()))
     return Hook(**values)
+
+
+def _kind(name: str, path: str, key: str) -> EventKind:
+    known = [kind.value for kind in EventKind if kind not in HISTORY_ONLY]
+    if name in known:
+        return EventKind(name)
+    shown = excerpt(name, 60)
+    advice = f"The kinds are: {', '.join(known)}."
+    if similar := get_close_matches(shown, known, n=1):
+        advice = f'Did you mean "{similar[0]}"? {advice}'
+    raise FileError(path, f'"{shown}" is not an event kind that a hook can select. {advice}', key=key)
 
 
 MAX_EVENTS: Final = 100
@@ -127,12 +145,12 @@ MAX_SECONDS: Final = 30
 
 def message(cluster: str, changes: Sequence[RingEvent]) -> bytes:
     """Returns the JSON that a hook gets. Some words are from nodes, so secrets and control characters are taken out."""
-    events, left_out = changes[-MAX_EVENTS:], max(0, len(changes) - MAX_EVENTS)
+    events = changes[-MAX_EVENTS:]
+    left_out = len(changes) - len(events)
     lines = [f"{left_out} earlier changes are left out."] if left_out else []
-    lines += [
-        f"{format_clock(event.at)} {event.text}{f' ({event.detail})' if event.detail else ''}" for event in events
-    ]
-    text = "\n".join([f"Ring {cluster}:", *lines] if len(lines) > 1 else [f"Ring {cluster}: {lines[0]}"])
+    lines += [_line(event) for event in events]
+    separator = "\n" if len(lines) > 1 else " "
+    text = separator.join([f"Ring {cluster}:", *lines])
     document = {
         "text": text,
         "cluster": cluster,
@@ -140,6 +158,11 @@ def message(cluster: str, changes: Sequence[RingEvent]) -> bytes:
         "left_out": left_out,
     }
     return outgoing_json(document).encode()
+
+
+def _line(event: RingEvent) -> str:
+    detail = f" ({event.detail})" if event.detail else ""
+    return f"{format_clock(event.at)} {event.text}{detail}"
 
 
 async def call(hook: Hook, body: bytes) -> None:
@@ -220,8 +243,9 @@ async def hooked(hooks: Sequence[Hook], cluster: str, report: EventSink) -> Asyn
     finally:
         for caller in callers:
             caller.close()
-        _, late = await asyncio.wait(tasks, timeout=_LAST_CALLS) if tasks else (None, ())
-        for task in late:
+        if tasks:
+            await asyncio.wait(tasks, timeout=_LAST_CALLS)
+        for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
@@ -262,7 +286,8 @@ class _Caller:
             await self._call()
 
     async def _call(self) -> None:
-        changes, self._waiting = self._waiting, []
+        changes = self._waiting
+        self._waiting = []
         try:
             await call(self._hook, message(self._cluster, changes))
         except WorkError as error:

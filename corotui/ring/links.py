@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import statistics
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from math import inf
 
 from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
-from corotui.cluster.phrasing import format_duration, format_latency
 from corotui.ring import tools
+from corotui.ring.event_kinds import EventCause, EventFields, EventKind, LinkScope
 from corotui.ring.model import LinkEnds, NodeView, RingEvent, answering_views
 
 LINK_DOWN = "link-down"
@@ -28,10 +28,9 @@ class Outage:
     """A link that is down between some nodes, for one reason."""
 
     link: int
-    ends: str
-    """ "to node3", "node1-node2" or "between all nodes"."""
-    node: str | None
-    """The node that is an end of every lost connection; None for a single pair, or if all nodes are concerned."""
+    scope: LinkScope
+    nodes: tuple[str, ...]
+    """The node that is an end of every lost connection, or the pair; empty if all nodes are affected."""
     pairs: set[LinkEnds]
     since: float
     flaps: bool = False
@@ -39,18 +38,33 @@ class Outage:
     """When it came up again, None while it is down."""
 
     @property
+    def node(self) -> str | None:
+        """The node that is an end of every lost connection, None if there is no such single node."""
+        return self.nodes[0] if self.scope is LinkScope.NODE else None
+
+    @property
+    def ends(self) -> str:
+        """The affected connections in a finding: "to node3", "node1-node2" or "between all nodes"."""
+        if self.scope is LinkScope.ALL:
+            return "between all nodes"
+        return f"to {self.node}" if self.node else "-".join(self.nodes)
+
+    @property
     def name(self) -> str:
-        """The link in a sentence."""
+        """The link as the `place` of a finding."""
         return f"link {self.link} {self.ends}"
 
     @property
-    def sides(self) -> str:
-        """The nodes that lost the connection to `node`, "" without such a node."""
-        return (
-            f"from {joined(sorted({name for ends in self.pairs for name in ends[1:]} - {self.node}))}"
-            if self.node
-            else ""
-        )
+    def fields(self) -> EventFields:
+        """The fields that identify the link in an event."""
+        return EventFields(link=self.link, scope=self.scope, nodes=self.nodes)
+
+    @property
+    def peers(self) -> tuple[str, ...]:
+        """The nodes that lost the connection to `node`; empty without such a node."""
+        if self.node is None:
+            return ()
+        return tuple(sorted({name for ends in self.pairs for name in ends[1:]} - {self.node}))
 
 
 def link_states(views: tuple[NodeView, ...]) -> dict[LinkEnds, bool]:
@@ -69,18 +83,18 @@ def link_outages(down: Collection[LinkEnds], links: Collection[LinkEnds], at: fl
     for number in sorted({link for link, _, _ in down}):
         pairs = {ends for ends in links if ends[0] == number}
         if len(pairs) > 1 and pairs <= rest:
-            outages.append(Outage(number, "between all nodes", None, pairs, at))
+            outages.append(Outage(number, LinkScope.ALL, (), pairs, at))
             rest -= pairs
     while rest:
         counts = Counter((link, name) for link, *names in rest for name in names)
         (link, name), times = min(counts.items(), key=lambda item: (-item[1], item[0]))
         if times == 1:
-            outages += [Outage(ends[0], f"{ends[1]}-{ends[2]}", None, {ends}, at) for ends in sorted(rest)]
+            outages += [Outage(ends[0], LinkScope.PAIR, ends[1:], {ends}, at) for ends in sorted(rest)]
             break
         of_node = {ends for ends in rest if ends[0] == link and name in ends[1:]}
-        outages.append(Outage(link, f"to {name}", name, of_node, at))
+        outages.append(Outage(link, LinkScope.NODE, (name,), of_node, at))
         rest -= of_node
-    return sorted(outages, key=lambda outage: (outage.link, outage.ends))
+    return sorted(outages, key=lambda outage: (outage.link, outage.name))
 
 
 def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterator[Finding]:
@@ -135,7 +149,8 @@ def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:
 
 _LOOK = 0.3  # seconds: knet checks its links five times a second, and the news of one node may come later
 _ALL_ENDS = 1.0  # seconds, at least, until all ends of a link have noticed one fault
-_NEW_RING, _PING = 12.0, 0.75  # seconds: `RingTimers.new_ring` and the ping interval with the defaults of corosync 3
+_NEW_RING = 12.0  # seconds: `RingTimers.new_ring` with the defaults of corosync 3
+_PING = 0.75  # seconds: the default ping interval of corosync 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,16 +168,22 @@ class RingTimers:
 
 def ring_timers(views: Iterable[NodeView]) -> RingTimers:
     """Returns the timers that the nodes report, the longest of each; the defaults of corosync 3 where none does."""
-    formed, pings = [], []
+    formed = []
+    pings = []
     for view in views:
-        token, consensus, interval = (
-            (tools.parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
-            for name in ("token", "consensus", "interface.0.knet_ping_interval")
-        )
-        formed += [2 + 1.5 * (token + consensus)] if token and consensus else []
-        pings += [interval] if interval else []
+        token = _timer(view, "token")
+        consensus = _timer(view, "consensus")
+        if token and consensus:
+            formed.append(2 + 1.5 * (token + consensus))
+        if interval := _timer(view, "interface.0.knet_ping_interval"):
+            pings.append(interval)
     all_ends = max(_ALL_ENDS, _LOOK + max(pings, default=_PING))
     return RingTimers(max(formed, default=_NEW_RING), all_ends, ssh=3.0)
+
+
+def _timer(view: NodeView, name: str) -> float:
+    """Return a running totem timer of the node in seconds, 0 if it is unknown."""
+    return (tools.parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
 
 
 _FLAPPING = 30.0  # seconds: a link that is down again within this time flaps
@@ -211,14 +232,17 @@ class LinkTracker:
         """Returns an event for each outage of these links, and remembers the outage."""
         events: list[RingEvent] = []
         for outage in link_outages(down, links, at)[:MAX_LISTED]:
-            before = next((other for other in self._outages if other.name == outage.name), None)
+            before = next((other for other in self._outages if other.fields == outage.fields), None)
             if before is not None:
-                before.flaps, before.since, before.up_since = True, at, None
-                events.append(RingEvent(at, f"{outage.name} flaps", Severity.WARNING, outage.node, "it is down again"))
+                before.flaps = True
+                before.since = at
+                before.up_since = None
+                events.append(RingEvent(at, EventKind.LINK_FLAPPING, Severity.WARNING, outage.node, outage.fields))
                 continue
             self._outages.append(outage)
             if not self._is_first:
-                events.append(RingEvent(at, f"{outage.name} is down", Severity.WARNING, outage.node, outage.sides))
+                fields = replace(outage.fields, peers=outage.peers)
+                events.append(RingEvent(at, EventKind.LINK_DOWN, Severity.WARNING, outage.node, fields))
         return events
 
     def _patience(self, ends: LinkEnds, links: Mapping[LinkEnds, bool], timers: RingTimers) -> float:
@@ -237,17 +261,19 @@ class LinkTracker:
         if outage.up_since is None and not is_down:
             outage.up_since = at
             if not outage.flaps:
-                detail = f"after {format_duration(at - outage.since)}"
-                return [RingEvent(at, f"{outage.name} is up", Severity.INFO, outage.node, detail)]
+                fields = replace(outage.fields, seconds=at - outage.since)
+                return [RingEvent(at, EventKind.LINK_UP, Severity.INFO, outage.node, fields)]
         elif outage.up_since is None and outage.flaps and at - outage.since > _FLAPPING:
             outage.flaps = False
-            return [RingEvent(at, f"{outage.name} is down", Severity.WARNING, outage.node, "it flapped before")]
+            fields = replace(outage.fields, cause=EventCause.FLAPPING)
+            return [RingEvent(at, EventKind.LINK_DOWN, Severity.WARNING, outage.node, fields)]
         elif outage.up_since is not None and outage.flaps and is_down:
-            outage.since, outage.up_since = at, None
+            outage.since = at
+            outage.up_since = None
         elif outage.up_since is not None and at - outage.up_since > (_STEADY if outage.flaps else _FLAPPING):
             self._outages.remove(outage)
             if outage.flaps:
-                return [RingEvent(at, f"{outage.name} is steady again", Severity.INFO, outage.node)]
+                return [RingEvent(at, EventKind.LINK_STABLE, Severity.INFO, outage.node, outage.fields)]
         return []
 
 
@@ -263,28 +289,26 @@ _ALL_NODES: LinkEnds = (-1, "", "")
 class _Band:
     """The usual range of a figure, for each link, and which links are outside of it."""
 
-    begin: str
-    """What is said of a link that leaves the range."""
-    end: str
-    """What is said of a link that is back in the range."""
+    high: EventKind
+    """The event for a link that leaves the range."""
+    normal: EventKind
+    """The event for a link that returns to the range."""
     times: int
     """A value is outside if it is more than so many times the usual value …"""
     margin: int
     """… and greater by at least this much."""
-    describe: Callable[[int], str]
-    """A figure in words."""
     _seen: dict[LinkEnds, deque[int]] = field(default_factory=dict)
     _since: dict[LinkEnds, float] = field(default_factory=dict)
     """Since when a link has been outside without being told, or back in the range without being told."""
-    _told: dict[LinkEnds, str] = field(default_factory=dict)
-    """Links that were told to be outside -> the name under which they were told."""
+    _told: dict[LinkEnds, EventFields] = field(default_factory=dict)
+    """Links that were reported as outside -> the group of links in that event."""
 
     def update(self, figures: Mapping[LinkEnds, int], at: float) -> list[RingEvent]:
         """Returns an event for links that left the range, one for all links with a common node, and for those back."""
-        names = set(self._told.values())
-        left: dict[LinkEnds, str] = {}
+        reported = list(dict.fromkeys(self._told.values()))
+        left: dict[LinkEnds, tuple[int, int]] = {}  # the value and the usual value
         self._seen = {ends: seen for ends, seen in self._seen.items() if ends in figures}
-        self._told = {ends: name for ends, name in self._told.items() if ends in figures}
+        self._told = {ends: group for ends, group in self._told.items() if ends in figures}
         for ends, figure in figures.items():
             seen = self._seen.setdefault(ends, deque(maxlen=_REMEMBERED))
             usual = int(statistics.median(seen)) if len(seen) >= _LEARNT else figure
@@ -298,37 +322,37 @@ class _Band:
             elif at - since >= _LASTING:
                 del self._since[ends]
                 if is_outside:
-                    left[ends] = f"{self.describe(figure)}, usually {self.describe(usual)}"
+                    left[ends] = figure, usual
                 else:
                     del self._told[ends]
         events = []
-        for name, links in _named(left, figures, at):
-            if name not in names:
-                events.append(RingEvent(at, f"{name}{self.begin}", Severity.WARNING, None, left[min(links)]))
-            self._told.update(dict.fromkeys(links, name))
-        over = sorted(names - set(self._told.values()))
-        return [*events, *(RingEvent(at, f"{name}{self.end}") for name in over)][:MAX_LISTED]
+        for group, links in _groups(left, figures):
+            if group not in reported:
+                value, usual = left[min(links)]
+                fields = replace(group, value=value, usual=usual)
+                events.append(RingEvent(at, self.high, Severity.WARNING, fields=fields))
+            self._told.update(dict.fromkeys(links, group))
+        still_outside = set(self._told.values())
+        events += [RingEvent(at, self.normal, fields=group) for group in reported if group not in still_outside]
+        return events[:MAX_LISTED]
 
 
-def _named(
-    links: Collection[LinkEnds], all_links: Mapping[LinkEnds, int], at: float
-) -> list[tuple[str, Collection[LinkEnds]]]:
+def _groups(
+    links: Collection[LinkEnds], all_links: Collection[LinkEnds]
+) -> list[tuple[EventFields, Collection[LinkEnds]]]:
+    """Return the links grouped by what they have in common, each group with the fields that identify it."""
     if _ALL_NODES in links:
-        return [("", links)]
-    return [(outage.name, outage.pairs) for outage in link_outages(links, all_links, at)]
+        return [(EventFields(), links)]
+    return [(outage.fields, outage.pairs) for outage in link_outages(links, all_links)]
 
 
 class FigureTracker:
     """Tells of figures that stay unusual for a while."""
 
     def __init__(self) -> None:
-        self._latency = _Band(" is slow", " is as fast as usual", 5, 10_000, lambda value: format_latency(value / 1000))
-        self._loss = _Band(
-            " loses packets", " loses no more than usual", 1, 10, lambda value: f"{value} % of its pings"
-        )
-        self._storm = _Band(
-            "nodes send many messages again", "few messages are sent again", 5, 10, lambda value: f"{value} each second"
-        )
+        self._latency = _Band(EventKind.LATENCY_HIGH, EventKind.LATENCY_NORMAL, times=5, margin=10_000)
+        self._loss = _Band(EventKind.PACKET_LOSS_HIGH, EventKind.PACKET_LOSS_NORMAL, times=1, margin=10)
+        self._storm = _Band(EventKind.RETRANSMITS_HIGH, EventKind.RETRANSMITS_NORMAL, times=5, margin=10)
         self._resent: dict[str, int] = {}
         self._looked_at = 0.0
 

@@ -17,8 +17,7 @@ from corotui.conf.summary import is_alone_on_loopback
 from corotui.conf.version import version_or_none
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.links import link_findings
-from corotui.ring.model import NodeView, Ring, answering_views
-from corotui.ring.node_report import ERROR_TEXTS, NO_ACCESS, NO_SPACE
+from corotui.ring.model import ErrorReason, NodeView, Ring, answering_views
 
 SPLIT_BRAIN = "split-brain"
 """Code of the finding for parts of one ring that have quorum at the same time."""
@@ -252,11 +251,11 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str]) -> list[Fi
             what = f"corosync on {view.name} runs but does not answer within 5 s."
             evidence = (Evidence(view.error, view.name),) if view.error else ()
             findings.append(Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence))
-        elif not view.running and not view.corosync_version and "not installed" in view.error:
+        elif view.error_reason is ErrorReason.NOT_INSTALLED and not view.corosync_version:
             findings.append(_error("not-installed", view.name, f"{view.name} has no corosync."))
-        elif view.error == ERROR_TEXTS[NO_ACCESS]:
+        elif view.error_reason is ErrorReason.NO_ACCESS:
             findings.append(_without_access(view.name))
-        elif view.running and view.error == ERROR_TEXTS[NO_SPACE]:
+        elif view.error_reason is ErrorReason.NO_SPACE:
             findings.append(_error("no-answer", view.name, f"On {view.name} {view.error}"))
         elif not view.running:
             findings.append(

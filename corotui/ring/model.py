@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Any
 
-from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
+from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
+from corotui.ring.event_text import current_wording
+from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.ring.pacemaker import Pacemaker
+from corotui.ring.released_text import released_wording
 
 LinkEnds = tuple[int, str, str]
 """Number of a link and the names of its two nodes, in alphabetical order."""
@@ -25,14 +30,14 @@ class LinkView:
     """Whether the peer answers on this link."""
     enabled: bool = True
     """Whether the daemon uses the link. False: the nodelist has it, and knet refused it."""
-    latency: int | None = None
+    latency: int | None = field(default=None, metadata=json_key("latency_us"))
     """Average round trip in microseconds, None where this version of corosync does not report it."""
     mtu: int | None = None
     """Bytes."""
     down_count: int | None = None
     """How often the link went down since corosync started, None where it does not count."""
-    loss: int | None = None
-    """Percent of its latest pings that got no answer, None where nobody has counted them."""
+    loss: int | None = field(default=None, metadata=json_key("loss_percent"))
+    """Percentage of recent pings without a reply, None if they were not counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,16 +58,25 @@ class DeviceView:
     """Votes of the device that this node counts, None if no member has a device registered."""
 
 
-TOLD = (
-    *("name", "reachable", "running", "hung", "node_id", "ring_id", "quorate", "members", "votes", "expected_votes"),
-    *("total_votes", "quorum", "flags", "retransmits", "token_losses", "taken_at", "error", "left_out"),
-)
-"""The fields of a NodeView that have the same name in JSON."""
+class ErrorReason(StrEnum):
+    """Why a node's view is missing or incomplete."""
+
+    UNREACHABLE = "unreachable"
+    TIMEOUT = "timeout"
+    NOT_INSTALLED = "not-installed"
+    NOT_RUNNING = "not-running"
+    BUSY = "busy"
+    NO_ACCESS = "no-access"
+    NO_SPACE = "no-space"
+    OTHER = "other"
 
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """The ring as one node sees it."""
+    """The cluster as one node sees it.
+
+    Every field that is not TRANSIENT appears in `--json`, in the schema and in the history; see json_form.py.
+    """
 
     name: str
     """Name of the node."""
@@ -70,7 +84,7 @@ class NodeView:
     """Whether ssh answered."""
     taken_at: float
     """When the node answered last: Unix seconds by this machine's clock."""
-    corosync_version: str = ""
+    corosync_version: str = field(default="", metadata=json_key("corosync"))
     """Installed version, "" where there is none."""
     running: bool = False
     """Whether corosync runs: it answered, or a query to it timed out."""
@@ -100,23 +114,29 @@ class NodeView:
     """Retransmitted messages since corosync started."""
     error: str = ""
     """Why the node did not answer, or which part of its answer was not understood."""
+    error_reason: ErrorReason | None = None
+    """The kind of `error`, None if there is no error."""
     token_losses: int | None = None
     """Lost tokens since corosync started."""
+    rings_formed: int | None = None
+    """Memberships that the node has entered since corosync started, None if unknown."""
+    join_counts: tuple[int, ...] = ()
+    """How often each of `members` has joined since corosync started on this node; empty if unknown."""
     left_out: tuple[str, ...] = ()
     """Answers that were longer than a node's can be, a sentence for each."""
     device: DeviceView | None = None
     """The quorum device, None if the node knows of none."""
-    settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
     """What corosync runs with, by cmap key; empty where it is not known."""
-    last_pause: tuple[int, float] | None = None
+    last_pause: tuple[int, float] | None = field(default=None, metadata=TRANSIENT)
     """When corosync was last not scheduled in time (Unix milliseconds of the node), and for how many seconds."""
-    late_token: tuple[float, float] | None = None
+    late_token: tuple[float, float] | None = field(default=None, metadata=TRANSIENT)
     """When the node last missed the token for long (Unix seconds of this machine), and for how many seconds."""
-    clock_jump: tuple[float, float] | None = None
+    clock_jump: tuple[float, float] | None = field(default=None, metadata=TRANSIENT)
     """When the node's clock was last set (Unix seconds of this machine), and by how many seconds."""
-    has_pacemaker: bool = False
+    has_pacemaker: bool = field(default=False, metadata=TRANSIENT)
     """Whether Pacemaker is installed."""
-    is_outdated: bool = False
+    is_outdated: bool = field(default=False, metadata=TRANSIENT)
     """Whether the node said that something changed, and has not yet said what."""
 
     @property
@@ -145,15 +165,7 @@ class NodeView:
 
     def to_json(self) -> dict[str, object]:
         """The view as a JSON object."""
-        links = [asdict(link) for link in self.links]
-        for link in links:
-            link["latency_us"], link["loss_percent"] = link.pop("latency"), link.pop("loss")
-        return {
-            **{name: encode(getattr(self, name)) for name in TOLD},
-            "corosync": self.corosync_version,
-            "links": links,
-            "device": encode(self.device),
-        }
+        return dict(to_json_form(self))
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,7 +221,9 @@ class Ring:
     @property
     def quorum_words(self) -> str:
         """Whether the ring has quorum, as far as that is known."""
-        return "quorate" if self.quorate else "quorum unknown" if self.unheard else "no quorum"
+        if self.quorate:
+            return "quorate"
+        return "quorum unknown" if self.unheard else "no quorum"
 
     @property
     def member_count(self) -> str:
@@ -231,22 +245,91 @@ class Ring:
 
 @dataclass(frozen=True, slots=True)
 class RingEvent:
-    """A change of the ring."""
+    """A change in the cluster. Code uses its kind and fields; its sentences are rendered from them."""
 
     at: float
     """Unix seconds by this machine's clock."""
-    text: str
-    """What changed: "node3 joined"."""
+    kind: EventKind
+    """What happened."""
     severity: Severity = Severity.INFO
-    """How bad it is."""
+    """How severe it is."""
     node: str | None = None
-    """Name of the node concerned, None for the whole ring."""
-    detail: str = ""
-    """What it means for the ring: "2 members, quorum kept"."""
+    """The affected node, None if there are several or none."""
+    fields: EventFields = field(default_factory=EventFields)
+    """The values that belong to the kind."""
+    source: EventSource = EventSource.LIVE
+    """How corotui learned of it."""
+    stored_wording: Wording | None = None
+    """The wording of an event that an earlier release stored. Its fields are too incomplete to render it again."""
+
+    @property
+    def kinds(self) -> frozenset[EventKind]:
+        """The kind, and also the kind of the quorum change if the event includes one."""
+        if self.fields.quorum is None:
+            return frozenset({self.kind})
+        return frozenset({self.kind, self.fields.quorum.kind})
+
+    @property
+    def wording(self) -> Wording:
+        """The event in words, for people."""
+        return self.stored_wording or current_wording(self.kind, self.node, self.fields, self.source)
+
+    @property
+    def released(self) -> Wording:
+        """The event in the frozen words that hook patterns and scripts match."""
+        return self.stored_wording or released_wording(self.kind, self.node, self.fields, self.source) or self.wording
+
+    @property
+    def text(self) -> str:
+        """The sentence for people: "node3 joined"."""
+        return self.wording.text
+
+    @property
+    def detail(self) -> str:
+        """The detail for people: "3 members, quorate"."""
+        return self.wording.detail
+
+    def fields_json(self) -> dict[str, object]:
+        """Return the fields that are set, as a JSON object."""
+        values = {key: getattr(self.fields, key) for key in EventFields.__dataclass_fields__}
+        return {key: to_json_form(value) for key, value in values.items() if value not in (None, ())}
 
     def to_json(self) -> dict[str, object]:
-        """The event as a JSON object."""
-        return asdict(self)
+        """Return the event as a JSON object; `event_schema` describes it."""
+        released = self.released
+        wording = self.wording
+        return {
+            "at": self.at,
+            "text": released.text,
+            "severity": self.severity,
+            "node": self.node,
+            "detail": released.detail,
+            "kind": self.kind,
+            "fields": self.fields_json(),
+            "source": self.source,
+            "message": wording.text,
+            "message_detail": wording.detail,
+        }
+
+
+def event_schema() -> dict[str, Any]:  # Any: JSON
+    """Return the JSON Schema of `RingEvent.to_json`."""
+    properties = json_schema(RingEvent)["properties"]
+    del properties["stored_wording"]
+    properties["fields"]["required"] = []
+    sentences = {
+        "text": "The event in the frozen wording that hook patterns and scripts can match.",
+        "detail": "The detail in that frozen wording.",
+        "message": "The event in words for people. The wording may change.",
+        "message_detail": "The detail in words for people. The wording may change.",
+    }
+    properties |= {key: {"type": "string", "description": text} for key, text in sentences.items()}
+    return {
+        "description": "A change in the cluster.",
+        "type": "object",
+        "properties": properties,
+        "required": list(properties),
+    }
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from functools import partial
 from corotui.cluster.text import one_line
 from corotui.conf.document import running_nodes
 from corotui.ring import tools
-from corotui.ring.model import DeviceView, LinkView, NodeView
+from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
 
 NO_PROVIDER = "NoProvider"
@@ -23,15 +23,15 @@ _COUNTERS = ("stats.srp.", "runtime.totem.pg.mrp.srp.")
 KnetCounters = Mapping[tuple[int, int], Mapping[str, int]]
 """knet's statistics: (node id of the peer, link number) -> name ("rx_ping_packets") -> value."""
 
-NO_ACCESS, NO_SPACE = 11, 15
-"""Two error codes of corosync (cs_error_t): it does not answer this user; /dev/shm has no room for its answer."""
 ERROR_TEXTS = {
-    2: "corosync is not running",
-    6: "corosync is busy (CS_ERR_TRY_AGAIN)",
-    NO_ACCESS: "corosync gives this user no access (CS_ERR_ACCESS)",
-    NO_SPACE: "corosync cannot answer, /dev/shm is full (CS_ERR_NO_SPACE)",
+    ErrorReason.NOT_RUNNING: "corosync is not running",
+    ErrorReason.BUSY: "corosync is busy (CS_ERR_TRY_AGAIN)",
+    ErrorReason.NO_ACCESS: "corosync gives this user no access (CS_ERR_ACCESS)",
+    ErrorReason.NO_SPACE: "corosync cannot answer, /dev/shm is full (CS_ERR_NO_SPACE)",
 }
-_ERROR_CODES = {"CS_ERR_LIBRARY": 2, "CS_ERR_TRY_AGAIN": 6, "CS_ERR_ACCESS": NO_ACCESS, "CS_ERR_NO_SPACE": NO_SPACE}
+_ERROR_CODES = {"CS_ERR_LIBRARY": 2, "CS_ERR_TRY_AGAIN": 6, "CS_ERR_ACCESS": 11, "CS_ERR_NO_SPACE": 15}
+_REASONS = {2: ErrorReason.NOT_RUNNING, 6: ErrorReason.BUSY, 11: ErrorReason.NO_ACCESS, 15: ErrorReason.NO_SPACE}
+"""The meaning of corosync's error codes (cs_error_t)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,11 +107,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     """Returns the view of a node that answered. `names`: node id -> name. The running nodelist names all other ids."""
     asked = {name: each for name, each in report.sections.items() if name != "version"}
     hung_tools = describe_limits(asked or report.sections)[0]  # `asked` is empty if the script ended too early
-    error = "; ".join(hung_tools)
     answers = bool(report.cmap) or report.quorum is not None or report.status is not None
-    if not answers:
-        error = error or _explain_silence(report)
-    refuses = not answers and error in (ERROR_TEXTS[NO_ACCESS], ERROR_TEXTS[NO_SPACE])  # so the daemon runs
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
     known = {**running_names, **names}
     if report.node_id is not None:
@@ -119,6 +115,16 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     quorum = report.quorum or tools.QuorumStatus()
     ids = tuple(member.node_id for member in quorum.members) or tools.member_ids(report.cmap)
     flags, quorate = _quorate(report, quorum, ids, known)
+    reason: ErrorReason | None
+    if hung_tools:
+        reason = ErrorReason.TIMEOUT
+        error = "; ".join(hung_tools)
+    elif answers:
+        error = _explain_missing_quorum(report, flags)
+        reason = ErrorReason.OTHER if error else None
+    else:
+        reason, error = _explain_silence(report)
+    refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE)  # only a running daemon returns these
     # 1.4 has ids that mean nothing to a reader, so its members are named by their addresses.
     addresses = tools.member_addresses(report.cmap) if "objects" in report.sections else {}
     named = {**{member: addresses.get(member, str(member)) for member in ids}, **known}
@@ -143,7 +149,10 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         retransmits=counter(report, "mcast_retx"),
         token_losses=counter(report, "operational_token_lost"),
         left_out=report.left_out,
-        error=error or _explain_missing_quorum(report, flags),
+        error=error,
+        error_reason=reason,
+        rings_formed=counter(report, "operational_entered"),
+        join_counts=tools.join_counts(report.cmap, ids),
         device=_device(report, quorum),
         settings=report.cmap if report.sections.get("cmap", MISSING_SECTION).is_whole else {},
         last_pause=tools.last_pause(report.stats),
@@ -211,7 +220,8 @@ def _links(report: NodeReport, named: Mapping[int, str], ids: tuple[int, ...]) -
         }
         for link, states in report.status.links.items() if report.status and not table else ():
             for peer, state in states.items():
-                name, is_enabled = named.get(peer, str(peer)), "not enabled" not in state
+                name = named.get(peer, str(peer))
+                is_enabled = "not enabled" not in state
                 links[link, peer] = LinkView(link, name, state.startswith("connected"), is_enabled)
         return tuple(links[ends] for ends in sorted(links) if ends[1] != own)
     faulty = report.status.faulty if report.status else {}
@@ -261,22 +271,27 @@ def error_code(text: str) -> int | None:
     return int(match[1]) if match else None
 
 
-def _explain_silence(report: NodeReport) -> str:
+def _explain_silence(report: NodeReport) -> tuple[ErrorReason, str]:
+    """Return why none of corosync's tools gave a result, as a reason and in words."""
     answers = [report.sections.get(name, MISSING_SECTION) for name in ("cmap", "objects", "cfgtool", "quorumtool")]
     if all(section.exit_code in (127, None) and not section.text for section in answers):
         if report.sections.get("version", MISSING_SECTION).exit_code == 127:
-            return "corosync is not installed"
-        return "corosync's tools are not installed"
+            return ErrorReason.NOT_INSTALLED, "corosync is not installed"
+        return ErrorReason.NOT_INSTALLED, "corosync's tools are not installed"
     for section in answers:
         code = error_code(section.text)
-        if code == 6 and "objects" in report.sections:
-            return ERROR_TEXTS[2]  # 1.4 returns "try again" where no daemon runs
-        if code is not None:
-            return ERROR_TEXTS.get(code, f"corosync's tools fail with error {code}")
+        if code is None:
+            continue
+        reason = _REASONS.get(code)
+        if reason is None:
+            return ErrorReason.OTHER, f"corosync's tools fail with error {code}"
+        if reason is ErrorReason.BUSY and "objects" in report.sections:
+            reason = ErrorReason.NOT_RUNNING  # 1.4 returns "try again" if no daemon runs
+        return reason, ERROR_TEXTS[reason]
     raw = next((section.text for section in answers if section.text.strip()), "")
     if "initialize" in raw or "initialise" in raw:
-        return ERROR_TEXTS[2]
-    return one_line(raw, limit=_MAX_ERROR_LENGTH) or "corosync's tools printed nothing"
+        return ErrorReason.NOT_RUNNING, ERROR_TEXTS[ErrorReason.NOT_RUNNING]
+    return ErrorReason.OTHER, one_line(raw, limit=_MAX_ERROR_LENGTH) or "corosync's tools printed nothing"
 
 
 def _explain_missing_quorum(report: NodeReport, flags: tuple[str, ...]) -> str:

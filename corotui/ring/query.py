@@ -10,7 +10,7 @@ from corotui.cluster.events import Purpose
 from corotui.errors import CorotuiError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
-from corotui.ring.model import NodeView, Ring
+from corotui.ring.model import ErrorReason, NodeView, Ring
 from corotui.ring.node_report import NodeReport, make_view, parse_report
 from corotui.ring.pacemaker import Pacemaker, Standing, ask_pacemaker
 from corotui.ssh.fanout import Shells, on_nodes
@@ -88,7 +88,7 @@ def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, st
 
 def unreachable_view(name: str, error: CorotuiError) -> NodeView:
     """Returns the view of a node that could not be reached."""
-    return NodeView(name=name, reachable=False, taken_at=time.time(), error=error.what)
+    return NodeView(name, reachable=False, taken_at=time.time(), error=error.what, error_reason=ErrorReason.UNREACHABLE)
 
 
 async def query_pacemaker(

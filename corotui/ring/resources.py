@@ -8,9 +8,10 @@ from dataclasses import replace
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_duration, format_list, format_moment
+from corotui.cluster.phrasing import format_list, format_moment
+from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.model import Ring, RingEvent
-from corotui.ring.pacemaker import MAINTENANCE_OFF, Failure, Pacemaker, PacemakerNode, Resource, Standing
+from corotui.ring.pacemaker import MAINTENANCE_OFF, Failure, Origin, Pacemaker, PacemakerNode, Resource, Standing
 
 STOPPED = "pacemaker-stopped"
 """Code of the finding that Pacemaker does not run where corosync does."""
@@ -238,18 +239,23 @@ def _resources(state: Pacemaker) -> Iterator[Finding]:
 def _broken(state: Pacemaker, resource: Resource, failures: list[Failure], severity: Severity) -> Finding:
     banned = state.bans.get(resource.name, ())
     if resource.blocked:
-        what, why = f"{resource.name} is blocked.", "Pacemaker leaves it alone until somebody cleans up."
+        what = f"{resource.name} is blocked."
+        why = "Pacemaker leaves it alone until somebody cleans up."
     elif resource.nodes:
-        what, why = f"{resource.name} has failed on {format_list(resource.nodes)}.", "Pacemaker tries to recover it."
+        what = f"{resource.name} has failed on {format_list(resource.nodes)}."
+        why = "Pacemaker tries to recover it."
     elif not state.quorate and state.no_quorum_policy != "ignore":
-        what, why = f"{resource.name} does not run.", "The ring has no quorum, and Pacemaker starts nothing without it."
+        what = f"{resource.name} does not run."
+        why = "The ring has no quorum, and Pacemaker starts nothing without it."
     elif len(banned) >= sum(node.state == "online" for node in state.nodes) > 0:
-        what, why = f"{resource.name} does not run.", f"It is banned from {format_list(banned)}."
+        what = f"{resource.name} does not run."
+        why = f"It is banned from {format_list(banned)}."
     elif state.fences and not failures and not any(each.is_fence_device for each in state.resources):
         what = f"{resource.name} does not run."
         why = "Fencing is on and there is no fence device: Pacemaker starts nothing before there is one."
     else:
-        what, why = f"{resource.name} should run, and does so nowhere.", failures[0].reason if failures else ""
+        what = f"{resource.name} should run, and does so nowhere."
+        why = failures[0].reason if failures else ""
     return Finding(
         severity,
         "resource-failed" if failures or resource.failed or resource.blocked else "resource-stopped",
@@ -283,7 +289,8 @@ class ResourceTracker:
         """Returns the changes since the last answer. `lost_at`: when the ring last lost a member."""
         if state is None or state.standing is not Standing.KNOWN or state == self._before:
             return []
-        before, self._before = self._before, state
+        before = self._before
+        self._before = state
         if before is None:
             return []
         # In maintenance mode a resource runs on unseen while Pacemaker restarts on its node.
@@ -294,30 +301,38 @@ class ResourceTracker:
             if resource.managed and resource.name in old and set(resource.nodes) != set(old[resource.name].nodes)
             if (event := _moved(old[resource.name], resource, state.taken_at, lost_at)) is not None
         ]
-        for setting in sorted(state.origins.keys() ^ before.origins.keys()):
-            origin = state.origins.get(setting)
-            kind, _, node = setting.partition(" ")
-            what = (
-                f"{node} {'entered' if origin else 'left'} {kind}"
-                if node
-                else f"{kind} {'began' if origin else 'ended'}"
-            )
-            severity = Severity.WARNING if origin else Severity.INFO
-            events.append(RingEvent(state.taken_at, what, severity, node or None, f"by {origin.by}" if origin else ""))
+        changed = sorted(state.origins.keys() ^ before.origins.keys())
+        events += [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
         return sorted(events, key=lambda event: event.at)
 
 
+def _mode_event(setting: str, origin: Origin | None, at: float) -> RingEvent:
+    """Return the event for a key of `Pacemaker.origins`. `origin` is None if the setting was removed."""
+    attribute, _, node = setting.partition(" ")
+    is_standby = attribute == "standby"
+    if origin is None:
+        kind = EventKind.STANDBY_ENDED if is_standby else EventKind.MAINTENANCE_ENDED
+        return RingEvent(at, kind, Severity.INFO, node or None)
+    kind = EventKind.STANDBY_STARTED if is_standby else EventKind.MAINTENANCE_STARTED
+    return RingEvent(at, kind, Severity.WARNING, node or None, EventFields(operator=origin.by))
+
+
 def _moved(old: Resource, new: Resource, at: float, lost_at: float | None) -> RingEvent | None:
-    came, left = [name for name in new.nodes if name not in old.nodes], [n for n in old.nodes if n not in new.nodes]
     if new.is_clone:
         return None
-    if not came:
-        ended = max((new.changes.get(name, at) for name in left), default=at)
-        detail = "somebody switched it off" if new.is_off else "it runs nowhere"
-        return RingEvent(ended, f"{new.name} stopped", Severity.INFO if new.is_off else Severity.ERROR, None, detail)
-    started = new.changes.get(came[0], at)
-    stops = [when for name, when in new.changes.items() if name not in new.nodes and when <= started]
-    ended = max([*stops, *([lost_at] if lost_at and lost_at <= started else [])], default=0.0)
-    detail = f"{format_duration(started - ended)} without it" if ended else ""
-    what = f"{new.name} {'moved to' if old.nodes else 'runs on'} {came[0]}"
-    return RingEvent(started, what, Severity.WARNING if old.nodes else Severity.INFO, came[0], detail)
+    fields = EventFields(resource=new.name)
+    target = next((name for name in new.nodes if name not in old.nodes), None)
+    if target is None:
+        ended = max((new.changes.get(name, at) for name in old.nodes if name not in new.nodes), default=at)
+        if new.is_off:
+            return RingEvent(ended, EventKind.RESOURCE_STOPPED, fields=replace(fields, cause=EventCause.DISABLED))
+        return RingEvent(ended, EventKind.RESOURCE_STOPPED, Severity.ERROR, fields=fields)
+    started = new.changes.get(target, at)
+    stops = [when for name, when in new.changes.items() if name not in new.nodes]
+    if lost_at is not None:
+        stops.append(lost_at)
+    if ended := max((when for when in stops if when <= started), default=0.0):
+        fields = replace(fields, seconds=started - ended)
+    if old.nodes:
+        return RingEvent(started, EventKind.RESOURCE_MOVED, Severity.WARNING, target, fields)
+    return RingEvent(started, EventKind.RESOURCE_STARTED, Severity.INFO, target, fields)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from corotui.cluster.limits import bounded_lines
@@ -57,6 +57,29 @@ def member_ids(values: Mapping[str, str]) -> tuple[int, ...]:
             int(match[1]) for key, value in values.items() if value == "joined" and (match := _MEMBER_STATUS.match(key))
         )
     )
+
+
+def join_counts(values: Mapping[str, str], ids: Sequence[int]) -> tuple[int, ...]:
+    """Return how often each of these nodes has joined since the daemon started; empty if the map lacks a count."""
+    counts = []
+    for node_id in ids:
+        key = f"members.{node_id}.join_count"
+        count = parse_int(values.get(f"runtime.{key}") or values.get(f"runtime.totem.pg.mrp.srp.{key}"))
+        if count is None:
+            return ()
+        counts.append(count)
+    return tuple(counts)
+
+
+def ring_sequence(ring_id: str) -> int | None:
+    """Return the sequence number of a ring ID, which grows with each membership; None for an unknown form.
+
+    The forms are "1.1a" (3.x, hexadecimal), "1/26" (2.x), "10.0.0.1:26" (in the log of 2.x) and "26" (1.4).
+    """
+    if match := RING_ID.fullmatch(ring_id):
+        return int(match[1], 16)
+    match = re.fullmatch(r"(?:[0-9A-Fa-f.:]{1,45}[/:])?(\d{1,20})", ring_id, re.ASCII)
+    return int(match[1]) if match else None
 
 
 _PAUSE = re.compile(r"^(stats\.schedmiss\.\d{1,3})\.timestamp$")

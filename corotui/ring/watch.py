@@ -13,7 +13,7 @@ from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
-from corotui.ring.model import NodeView, Ring, RingEvent
+from corotui.ring.model import ErrorReason, NodeView, Ring, RingEvent
 from corotui.ring.node_report import NodeReport
 from corotui.ring.pacemaker import Pacemaker
 from corotui.ring.query import fetch_report, named_views, query_pacemaker
@@ -131,20 +131,22 @@ class _WatchState:
 
     def merged(self, expected: ExpectedRing) -> Ring:
         """The ring as all nodes see it now, with the state of Pacemaker."""
-        before, self.ring = self.ring, merge_views(self.views(expected.names), expected)
+        before = self.ring
+        self.ring = merge_views(self.views(expected.names), expected)
         if before is None or (before.members, before.quorate) != (self.ring.members, self.ring.quorate):
             self.members_changed.set()
         return with_pacemaker(self.ring, self.pacemaker)
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """The views of all nodes. A node without a current answer has an error. `names`: node id -> name."""
-        silent = (NodeView(name, False, 0.0, error="it has not answered yet") for name in self._order)
+        silent = [_unreachable(NodeView(name, False, 0.0), "it has not answered yet") for name in self._order]
         views = named_views([self._reports.get(view.name, view) for view in silent], {**self._ids, **names})
         errors = self._errors
-        return [
-            replace(view, reachable=False, error=errors[view.name].what) if view.name in errors else view
-            for view in views
-        ]
+        return [_unreachable(view, errors[view.name].what) if view.name in errors else view for view in views]
+
+
+def _unreachable(view: NodeView, error: str) -> NodeView:
+    return replace(view, reachable=False, error=error, error_reason=ErrorReason.UNREACHABLE)
 
 
 async def _follow(connections: Connections, name: str, state: _WatchState, interval: float) -> None:

@@ -12,11 +12,12 @@ from corotui.cluster.events import StepChanged
 from corotui.cluster.finding import by_severity
 from corotui.directory import Directory
 from corotui.ring import query as ring_query
+from corotui.ring.event_kinds import EventSource
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.fill import fill_last_gap
 from corotui.ring.history.record import longest_pause, recording
-from corotui.ring.history.store import UNSEEN, latest_events, unseen
+from corotui.ring.history.store import latest_events, unseen
 from corotui.ring.log import follow_logs
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
@@ -113,8 +114,8 @@ class WatchedRing(Operations):
             await asyncio.sleep(wait)
             found = await fill_last_gap(await self.shells.open(), self.directory, expected, since)
             if found:
-                # The journals also have the changes that were concluded without them (UNSEEN): these go.
-                known = (event for event in self.state.ring_events if UNSEEN not in event.detail)
+                # The journals also have the changes that were concluded without them: these go.
+                known = (event for event in self.state.ring_events if event.source is not EventSource.INFERRED)
                 events = sorted((*known, *found), key=lambda event: event.at)
                 self.store.update(ring_events=tuple(events[-_MAX_RING_EVENTS:]))
 

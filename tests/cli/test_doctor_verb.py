@@ -20,8 +20,8 @@ from corotui.directory import Directory
 from corotui.doctor import Examination
 from corotui.doctor.report import read_document
 from corotui.errors import UsageError
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import HistoryEntry, RingHistory, Watched
-from corotui.ring.model import RingEvent
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
@@ -231,7 +231,7 @@ def test_a_report_has_what_was_changed_and_how_the_ring_went(
         journal.end(run, RunState.UNDONE)
         GenerationStore(directory, journal).add((recorded / "corosync.conf").read_bytes())
     with RingHistory(directory) as history:
-        left = RingEvent(now - 60, "node3 left", detail="2 members, quorum kept")
+        left = legacy_event(now - 60, "node3 left", detail="2 members, quorum kept")
         history.write(HistoryEntry(Watched(now - 90, now - 30, now - 30), events=(left,)))
     use(connect=FakeConnections(recorded_nodes()))
     file = tmp_path / "x.json"

@@ -12,9 +12,10 @@ from corotui.cluster.phrasing import parse_past
 from corotui.directory import Directory
 from corotui.errors import UsageError
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import HistoryEntry, RingHistory, Watched, make_sample
 from corotui.ring.membership import merge_views
-from corotui.ring.model import Ring, RingEvent
+from corotui.ring.model import Ring
 from corotui.rollout.history.journal import Journal
 from tests.support.command_line import CommandLine
 from tests.support.ring_outputs import node_view
@@ -40,14 +41,14 @@ def watched(tmp_path: Path) -> tuple[str, float]:
         for began, seen, event in ((9, NAMES, "node3 joined"), (3, NAMES[:2], "=node3 left")):
             start, end = now - began * HOUR, now - (began - 1) * HOUR
             samples = tuple(make_sample(ring(at, *seen), EXPECTED_RING, at) for at in (start, end))
-            events = (RingEvent(start + 60, event, node="node3", detail="2 members, quorum kept"),)
+            events = (legacy_event(start + 60, event, node="node3", detail="2 members, quorum kept"),)
             history.write(HistoryEntry(Watched(start, end, end), samples, events))
     return str(directory.path), now
 
 
 def test_changes_and_gaps_in_their_order(watched: tuple[str, float], run: CommandLine) -> None:
     lines = [line for line in run("history", watched[0]).out.splitlines() if line[2] == ":"]
-    words = ("node3 joined", "nobody looked", "=node3 left", "nobody looked")
+    words = ("node3 joined", "not monitored", "=node3 left", "not monitored")
     assert len(lines) == 4
     assert all(word in line for word, line in zip(words, lines, strict=True))
     assert " until 20" in lines[1]

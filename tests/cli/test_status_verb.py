@@ -15,8 +15,8 @@ from corotui.cluster.model import Node
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
-from corotui.ring.model import NodeView, Ring
-from corotui.ring.node_report import ERROR_TEXTS, NO_ACCESS
+from corotui.ring.model import ErrorReason, NodeView, Ring
+from corotui.ring.node_report import ERROR_TEXTS
 from corotui.ssh.fanout import Shells
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.fake_dependencies import FakeConnections, use
@@ -50,7 +50,10 @@ SILENT = [node_view(name, reachable=False) for name in EXPECTED[1:]]
         (ring(*(node_view(name, (name,), quorate=False) for name in EXPECTED)), "CRITICAL"),
         (SPLIT, "CRITICAL"),
         (ring(*(node_view(name, running=False) for name in EXPECTED)), "CRITICAL"),
-        (ring(*(node_view(name, (), quorate=False, error=ERROR_TEXTS[NO_ACCESS]) for name in EXPECTED)), "UNKNOWN"),
+        (
+            ring(*(node_view(name, (), quorate=False, error=ERROR_TEXTS[ErrorReason.NO_ACCESS]) for name in EXPECTED)),
+            "UNKNOWN",
+        ),
         (ring(node_view("node1", ("node1",), quorate=False), *SILENT), "UNKNOWN"),
         (ring(*(node_view(name, reachable=False) for name in EXPECTED)), "UNKNOWN"),
     ],

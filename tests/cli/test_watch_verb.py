@@ -11,6 +11,7 @@ from corotui.cli import exit_codes
 from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.directory import Directory
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import LoggedLine, RingEvent
 from corotui.workflow.ring import WatchedRing
 from tests.support.command_line import CommandLine
@@ -26,7 +27,7 @@ def cluster(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> str:
 
     async def changes(*_: object, **__: object) -> AsyncIterator[RingEvent]:
         await asyncio.sleep(0.1)
-        yield RingEvent(0.0, "node1 left")
+        yield legacy_event(0.0, "node1 left")
         await asyncio.Event().wait()
 
     monkeypatch.setattr(WatchedRing, "logged_lines", log)

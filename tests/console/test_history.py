@@ -9,7 +9,7 @@ from corotui.console.main_screen import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory import Directory
-from corotui.ring.model import RingEvent
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.pacemaker import Pacemaker, Resource, Standing
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.workflow.state import Progress, ProgressKind
@@ -19,7 +19,7 @@ from tests.support.states import NAMES, NOW
 
 CONTEXT = RenderContext(76, NOW)
 RESTART = Run("Restart corosync on 3 nodes", "root@bastion", NOW - 60, NOW - 25)
-LEFT = RingEvent(NOW - 50, "node1 left", Severity.WARNING, "node1", "2 members, quorum kept")
+LEFT = legacy_event(NOW - 50, "node1 left", Severity.WARNING, "node1", "2 members, quorum kept")
 BEFORE = replace(LEFT, at=NOW - 300, text="node2 vanished")
 AFTER = replace(LEFT, at=NOW - 5, text="node3 vanished")
 

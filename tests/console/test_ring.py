@@ -14,10 +14,11 @@ from corotui.console.render.ring import render_matrix, render_ring
 from corotui.console.style import DARK, StyleContext
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import CELLS, HistoryEntry, RingHistory, Watched, look_back, make_sample
 from corotui.ring.log import KEPT, MergedLog
 from corotui.ring.membership import merge_views
-from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring, RingEvent
+from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring
 from corotui.ring.ready import Need
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
@@ -40,8 +41,8 @@ def directory(tmp_path: Path) -> Directory:
         views = [node_view(name, members, taken_at=at, running=name in members) for name in NAMES]
         samples.append(make_sample(merge_views(views, EXPECTED), EXPECTED, at))
     events = (
-        RingEvent(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3", "2 members, quorum kept"),
-        RingEvent(JOINED, "node3 joined", Severity.INFO, "node3", "ring 1.a, 3 members"),
+        legacy_event(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3", "2 members, quorum kept"),
+        legacy_event(JOINED, "node3 joined", Severity.INFO, "node3", "ring 1.a, 3 members"),
     )
     with RingHistory(made) as history:
         history.write(HistoryEntry(Watched(NOW - 6 * HOUR, NOW - 3 * HOUR, NOW - 3 * HOUR), tuple(samples), events))
@@ -84,7 +85,7 @@ async def test_what_changes_nodes_is_of_the_present_only(directory: Directory) -
 
 
 async def test_enter_on_a_change_shows_the_ring_of_then(directory: Directory) -> None:
-    events = (RingEvent(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3"),)
+    events = (legacy_event(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3"),)
     async with console(replace(state(directory), ring_events=events), (120, 40)) as it:
         assert f"THE PAST: {format_clock(LEFT)}" in await looked(it, "end", "enter")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import RingEvent
 from tests.support import console_states
 from tests.support.open_console import console
@@ -11,7 +12,7 @@ from tests.support.states import NOW
 
 
 async def test_the_selected_item_stays_in_sight_when_rows_come_above_it() -> None:
-    events = tuple(RingEvent(NOW - 60 + number, f"change {number}") for number in range(9))
+    events = tuple(legacy_event(NOW - 60 + number, f"change {number}") for number in range(9))
     calm = replace(console_states.ring(), ring_events=events)
     async with console(calm) as it:
         await it.press(*["down"] * 8)

@@ -22,7 +22,7 @@ from corotui.doctor import examine
 from corotui.doctor.afterwards import ArchivedNode, is_archive, judge_archive, judge_past
 from corotui.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError
-from corotui.ring.model import RingEvent
+from corotui.ring.history.legacy import legacy_event
 from corotui.ssh.fanout import Shells
 from tests.support.hostile_text import HOSTILE
 from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, no_sleep, recorded_nodes
@@ -269,10 +269,10 @@ def test_recorded_nodes_are_no_archive() -> None:
 
 AT = 1_797_717_000.0
 EVENTS = (
-    RingEvent(AT - 200, "node1 joined", Severity.INFO, "node1"),
-    RingEvent(AT - 9, "link 0 node1-node3 is down", Severity.WARNING),
-    RingEvent(AT - 5, "node3 lost (no leave message)", Severity.WARNING, "node3", "2 members, quorum kept"),
-    RingEvent(AT + 60, "node3 joined", Severity.INFO, "node3"),
+    legacy_event(AT - 200, "node1 joined", Severity.INFO, "node1"),
+    legacy_event(AT - 9, "link 0 node1-node3 is down", Severity.WARNING),
+    legacy_event(AT - 5, "node3 lost (no leave message)", Severity.WARNING, "node3", "2 members, quorum kept"),
+    legacy_event(AT + 60, "node3 joined", Severity.INFO, "node3"),
 )
 DIGEST = "node3 corosync[7]:   [KNET  ] nsscrypto: Digest does not match. Check crypto key and configuration."
 LOST = (

@@ -21,6 +21,7 @@ from corotui.ring.model import Ring, RingEvent
 from corotui.ring.query import query_ring
 from corotui.ring.watch import watch
 from corotui.ssh.fanout import Shells
+from tests.support.changing_rings import outline, outlines
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.doctor import connected
 from tests.support.nodes.practice_factory import PracticeFactory
@@ -46,10 +47,10 @@ def corotui(*words: str | Path) -> subprocess.CompletedProcess[str]:
 
 
 async def until(events: AsyncIterator[object], end: str, limit: float = 60.0) -> list[RingEvent]:
-    """Reads events until one whose text ends like this; returns all of them."""
+    """Reads events until one whose outline ends like this; returns all of them."""
     told: list[RingEvent] = []
     async with asyncio.timeout(limit):
-        while not told or not told[-1].text.endswith(end):
+        while not told or not outline(told[-1]).endswith(end):
             item = await anext(events)
             if isinstance(item, RingEvent):
                 told.append(item)
@@ -61,10 +62,6 @@ async def until_healthy(events: AsyncIterator[object]) -> None:
     async with asyncio.timeout(60):
         while not isinstance(item := await anext(events), Ring) or not item.healthy:
             assert not isinstance(item, RingEvent), item
-
-
-def texts(events: list[RingEvent]) -> list[str]:
-    return [event.text for event in events]
 
 
 async def test_every_node_sees_every_node(ring: PracticeCluster) -> None:
@@ -93,27 +90,27 @@ async def test_the_watch_tells_once_how_a_node_left_and_that_it_is_back(ring: Pr
     async with watched(ring) as happening:
         await until_healthy(happening)
         await asyncio.to_thread(inside, ring, "node3", "systemctl stop corosync")
-        (left,) = await until(happening, "node3 left")
-        assert (left.node, left.detail) == ("node3", "2 members, quorum")
+        (left,) = await until(happening, "node-left node3")
+        assert (left.fields.members, left.fields.quorate) == (NAMES[:2], True)
         await asyncio.to_thread(inside, ring, "node3", "systemctl start corosync")
-        assert texts(await until(happening, "node3 joined")) == ["node3 joined"]
+        assert outlines(await until(happening, "node-joined node3")) == ["node-joined node3"]
         await asyncio.to_thread(wait_for_members, ring, dict.fromkeys(NAMES, 3))
         # knet brings a link up after the ring has formed. One that is new it finds down only after the next ring.
         linked = "until ! corosync-cfgtool -s | grep -q disconnected; do sleep 0.2; done; sleep 2"
         await asyncio.to_thread(on_all, ring, f"timeout 60 sh -c '{linked}'")
         await asyncio.to_thread(practice_clusters.inject, "node-off", "node3", name=ring.name)
-        assert texts(await until(happening, "node3 vanished")) == ["node3 vanished"]
+        assert outlines(await until(happening, "node-lost node3")) == ["node-lost node3"]
         await asyncio.to_thread(practice_clusters.heal, name=ring.name)
-        assert texts(await until(happening, "node3 joined", limit=90)) == ["node3 joined"]
+        assert outlines(await until(happening, "node-joined node3", limit=90)) == ["node-joined node3"]
 
 
 async def test_quorum_lost_and_regained(ring: PracticeCluster) -> None:
     async with watched(ring) as happening:
         await until_healthy(happening)
         await asyncio.to_thread(practice_clusters.inject, "majority-lost", "node1", name=ring.name)
-        await until(happening, "quorum lost")  # a busy node may lose the token first: then the nodes vanished
+        await until(happening, "quorum-lost")  # a busy node may lose the token first: then the nodes vanished
         await asyncio.to_thread(practice_clusters.heal, name=ring.name)
-        await until(happening, "quorum regained")
+        await until(happening, "quorum-regained")
 
 
 def test_status_is_a_document_with_an_exit_code(ring: PracticeCluster) -> None:

@@ -37,7 +37,7 @@ def lost(old: Any, new: Any, at: str = "") -> Iterator[str]:
         for key, value in old.items():
             yield from lost(value, new[key], f"{at}{key}: ") if key in new else [f"{at}{key} is gone"]
     elif isinstance(old, list) and isinstance(new, list):
-        yield from (f"{at}{each} is gone" for each in old if each not in new)
+        yield from (f"{at}{each} is gone" for each in old if all(any(lost(each, kept)) for kept in new))
     elif old != new:
         yield f"{at}{old!r} is now {new!r}"
 

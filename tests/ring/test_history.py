@@ -19,12 +19,14 @@ import pytest
 from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory import Directory
+from corotui.ring.event_kinds import EventKind, EventSource
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history import record, store
-from corotui.ring.history.fill import FROM_JOURNALS, _fill, parse_journal, replay
+from corotui.ring.history.fill import _fill, parse_journal
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.record import recording
+from corotui.ring.history.replay import replay
 from corotui.ring.history.store import (
-    UNSEEN,
     Gap,
     HistoryEntry,
     RingHistory,
@@ -38,7 +40,8 @@ from corotui.ring.history.store import (
     unrecorded,
 )
 from corotui.ring.membership import merge_views
-from corotui.ring.model import DeviceView, LoggedLine, NodeView, Ring, RingEvent
+from corotui.ring.model import DeviceView, ErrorReason, LoggedLine, NodeView, Ring, RingEvent
+from corotui.ring.released_text import RELEASED_SOURCES
 from tests.support.ring_outputs import node_view
 
 NAMES = ("node1", "node2", "node3")
@@ -53,7 +56,7 @@ def ring(*views: NodeView) -> Ring:
 def entry(at: float, *events: str, since: float = NOW, seen: Ring | None = None) -> HistoryEntry:
     """One ring that was seen, and what changed with it."""
     samples = (make_sample(seen or ring(), EXPECTED, at),)
-    changes = tuple(RingEvent(at, text, node="node3", detail="2 members") for text in events)
+    changes = tuple(legacy_event(at, text, node="node3", detail="2 members") for text in events)
     return HistoryEntry(Watched(since, at, at + 5), samples, changes)
 
 
@@ -62,7 +65,7 @@ def recorder(directory: Directory, interval: float = 1, report: EventSink = igno
 
 
 def told(events: Iterable[RingEvent]) -> list[str]:
-    return [event.text for event in events]
+    return [event.released.text for event in events]
 
 
 @pytest.fixture
@@ -87,7 +90,9 @@ def test_a_ring_comes_back_as_it_was(history: RingHistory) -> None:
             node_view("node1", down=("node3",), down_count=4, taken_at=NOW - 0.5), device=device, flags=("Quorate",)
         ),
         replace(node_view("node2", token_losses=7, taken_at=NOW - 1), retransmits=12, left_out=("too much",)),
-        node_view("node3", reachable=False, taken_at=0.0, error="no route to host"),
+        replace(
+            node_view("node3", reachable=False, taken_at=0.0), error="no route", error_reason=ErrorReason.UNREACHABLE
+        ),
     ]
     seen = ring(*views)
     history.write(entry(NOW, seen=seen))
@@ -102,7 +107,7 @@ def test_events_come_back_in_their_order(history: RingHistory) -> None:
     history.write(entry(NOW + 5, "node3 joined", "quorum regained"))
     assert texts(history) == ["node3 left", "node3 joined", "quorum regained"]
     (event,) = history.events(NOW, NOW + 1)
-    assert event == RingEvent(NOW, "node3 left", node="node3", detail="2 members")
+    assert event == legacy_event(NOW, "node3 left", node="node3", detail="2 members")
 
 
 def test_the_file_is_private_and_holds_no_secret(directory: Directory, history: RingHistory) -> None:
@@ -160,7 +165,7 @@ async def until(condition: Callable[[], bool]) -> None:
 
 
 def event(text: str) -> RingEvent:
-    return RingEvent(time.time(), text)
+    return legacy_event(time.time(), text)
 
 
 async def test_an_event_is_written_at_once(directory: Directory) -> None:
@@ -242,7 +247,7 @@ async def test_what_changed_while_nobody_looked_is_written(
             await asyncio.sleep(0.2)
     events = latest_events(directory, 0)
     assert told(events) == ["node3 left"]
-    assert events[0].detail == "2 members, quorum, while nobody looked"
+    assert (events[0].source, events[0].fields.members) == (EventSource.INFERRED, NAMES[:2])
 
 
 async def test_a_defect_is_raised_to_the_watch(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -297,8 +302,8 @@ def test_a_node_that_was_killed_and_came_back() -> None:
     assert "node3 vanished" in told(events)
     assert told(events).count("node3 joined") == 1
     assert not [text for text in told(events) if text.startswith(("node1", "node2"))]
-    assert all(FROM_JOURNALS in event.detail for event in events)
-    lost = next(event for event in events if "vanished" in event.text)
+    assert all(event.source is EventSource.JOURNAL for event in events)
+    lost = next(event for event in events if event.kind is EventKind.NODE_LOST)
     assert (int(lost.at), lost.severity, lost.node) == (1000, Severity.WARNING, "node3")
     assert ring.members == NAMES
 
@@ -358,7 +363,11 @@ def test_the_history_has_the_changes_of_a_gap_instead_of_the_difference(
         return HistoryEntry(Watched(at, at + 1, at + 1), (make_sample(ring, EXPECTED, at),), events)
 
     history.write(entry(WHOLE, 500))
-    history.write(entry(after, 3000, RingEvent(3000, "node2 left", detail=f"2 members, {UNSEEN}")))
+    history.write(
+        entry(
+            after, 3000, legacy_event(3000, "node2 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.INFERRED]}")
+        )
+    )
     gap = Gap(501, 3000)
     said = journals(KILLED + BACK, RESTARTED)
     assert _fill(directory, gap, WHOLE, said, EXPECTED)
@@ -371,7 +380,7 @@ def test_the_history_has_the_changes_of_a_gap_instead_of_the_difference(
 
 def test_what_the_watch_has_told_since_the_gap_is_not_told_again(directory: Directory, history: RingHistory) -> None:
     """node3 leaves two seconds after the gap; the journals are read after that."""
-    left = RingEvent(3002, "node3 left", detail="2 members, quorum")
+    left = legacy_event(3002, "node3 left", detail="2 members, quorum")
     samples = (make_sample(WHOLE, EXPECTED, 3000), make_sample(LESS, EXPECTED, 3002))
     history.write(HistoryEntry(Watched(3000, 3003, 3003), samples, (left,)))
     assert _fill(directory, Gap(501, 3000), WHOLE, journals("", " "), EXPECTED) == ()
@@ -381,7 +390,7 @@ def test_what_the_watch_has_told_since_the_gap_is_not_told_again(directory: Dire
 def test_a_node_that_joins_just_before_and_just_after_the_end_of_a_gap_has_joined_twice(
     directory: Directory, history: RingHistory
 ) -> None:
-    since = (RingEvent(2005, "node3 left", detail="2 members, quorum"), RingEvent(2008, "node3 joined"))
+    since = (legacy_event(2005, "node3 left", detail="2 members, quorum"), legacy_event(2008, "node3 joined"))
     samples = (make_sample(WHOLE, EXPECTED, 2003), make_sample(WHOLE, EXPECTED, 2008))
     history.write(HistoryEntry(Watched(2003, 2009, 2009), samples, since))
     assert _fill(directory, Gap(501, 2003), WHOLE, journals(KILLED + BACK, RESTARTED), EXPECTED)
@@ -389,9 +398,9 @@ def test_a_node_that_joins_just_before_and_just_after_the_end_of_a_gap_has_joine
 
 
 def test_an_event_that_both_saw_is_written_once() -> None:
-    seen = [RingEvent(10.2, "link 0 to node3 is down"), RingEvent(12.0, "link 0 to node3 is down")]
-    assert unrecorded(seen, [(10.0, "link 0 to node3 is down")]) == seen[1:]
-    assert unrecorded(seen, [(10.0, "node3 left"), (300.0, "link 0 to node3 is down")]) == seen
+    seen = [legacy_event(10.2, "link 0 to node3 is down"), legacy_event(12.0, "link 0 to node3 is down")]
+    assert unrecorded(seen, [replace(seen[0], at=10.0)]) == seen[1:]
+    assert unrecorded(seen, [legacy_event(10.0, "node3 left"), replace(seen[0], at=300.0)]) == seen
 
 
 def test_gaps() -> None:

@@ -17,11 +17,11 @@ from corotui.cli.verbs import VERBS
 from corotui.cluster.events import Event, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.errors import FileError, UntrustedFileError, WorkError
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.hooks import MAX_EVENTS, Hook, call, hooked, message, read_hooks
-from corotui.ring.model import RingEvent
 
-LOST = RingEvent(0.0, "node3 vanished", Severity.WARNING, "node3", "no leave message, 2 members, quorum")
-JOINED = RingEvent(9.0, "node3 joined", Severity.INFO, "node3")
+LOST = legacy_event(0.0, "node3 vanished", Severity.WARNING, "node3", "no leave message, 2 members, quorum")
+JOINED = legacy_event(9.0, "node3 joined", Severity.INFO, "node3")
 
 
 def file_of(tmp_path: Path, text: str) -> Path:
@@ -52,7 +52,7 @@ def test_the_example_of_the_help_is_a_file_of_hooks(tmp_path: Path) -> None:
         ('[[hook]]\ncommand = ["page"]\nwait = -1\n', "seconds"),
         ('[[hook]]\ncommand = ["page"]\nseverity = "ok"\n', "info, warning or error"),
         ("hook = 5\n", r"\[\[hook\]\]"),
-        ("[[hook]\n", "no TOML"),
+        ("[[hook]\n", "not TOML"),
     ],
 )
 def test_a_file_that_is_wrong_is_refused(tmp_path: Path, text: str, what: str) -> None:
@@ -72,7 +72,7 @@ async def test_changes_that_come_together_are_one_call_and_none_is_missed(tmp_pa
     hook = Hook(command=("sh", "-c", f"cat >> {written}; echo >> {written}"), wait=0.3, interval=0.3)
     async with hooked([hook], "db", ignore_event) as take:
         for number in range(20):
-            take(RingEvent(number, f"link {number} is down"))
+            take(legacy_event(number, f"link {number} is down"))
             await asyncio.sleep(0.05)
     calls = [json.loads(line)["events"] for line in written.read_text().splitlines()]
     assert 1 < len(calls) < 10
@@ -96,7 +96,7 @@ def test_a_call_has_a_bound() -> None:
 
 
 def test_the_message_is_for_programs_and_for_people() -> None:
-    hostile = RingEvent(0.0, "\x1b[2Jnode4 joined", Severity.INFO)
+    hostile = legacy_event(0.0, "\x1b[2Jnode4 joined", Severity.INFO)
     body = message("db", (LOST, hostile))
     assert b"\x1b" not in body
     document = json.loads(body)

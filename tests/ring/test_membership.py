@@ -11,8 +11,8 @@ from corotui.cluster.model import Node
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.expected import ExpectedRing, expected_ring
 from corotui.ring.membership import merge_views
-from corotui.ring.model import DeviceView, NodeView, Ring
-from corotui.ring.node_report import ERROR_TEXTS, NO_ACCESS
+from corotui.ring.model import DeviceView, ErrorReason, NodeView, Ring
+from corotui.ring.node_report import ERROR_TEXTS
 from tests.support.ring_outputs import node_view
 
 EXPECTED = ("node1", "node2", "node3")
@@ -106,7 +106,7 @@ def test_the_other_one_of_two_nodes_may_have_quorum() -> None:
 
 
 def test_a_user_whom_corosync_does_not_answer_learns_how_to_be_let_in() -> None:
-    silent = [replace(node_view(name, ()), error=ERROR_TEXTS[NO_ACCESS]) for name in EXPECTED]
+    silent = [node_view(name, (), error=ERROR_TEXTS[ErrorReason.NO_ACCESS]) for name in EXPECTED]
     ring = merged(*silent)
     assert codes(ring) == [("no-access", name) for name in EXPECTED]
     assert "/etc/corosync/uidgid.d/" in ring.findings[0].remedies[0].manual

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, Standing, parse_pacemaker, parse_status
 from corotui.ring.resources import ResourceTracker, with_pacemaker
@@ -142,7 +143,8 @@ def test_a_resource_that_moved_says_how_long_it_was_away() -> None:
     assert tracker.update(answer("healthy"), None) == []
     _, moved = tracker.update(answer("standby"), None)
     # stopped on node1 at 01:21:18, started on node2 at 01:21:20, asked at 01:21:22
-    assert (moved.text, moved.detail, moved.node) == ("db moved to node2", "2.0 s without it", "node2")
+    assert (moved.kind, moved.node) == (EventKind.RESOURCE_MOVED, "node2")
+    assert (moved.fields.resource, moved.fields.seconds) == ("db", 2.0)
     assert moved.at == NOW - 2
 
 
@@ -158,15 +160,17 @@ def test_resources_of_a_lost_node_count_from_its_loss() -> None:
     after = answer("standby")
     resources = tuple(replace(each, changes={"node2": NOW - 2}) for each in after.resources)
     moved, _ = tracker.update(replace(after, resources=resources), NOW - 29)
-    assert moved.detail == "27 s without it"
+    assert moved.fields.seconds == 27
 
 
 def test_a_node_that_is_back_took_no_resource_away() -> None:
     before, after = answer("healthy"), answer("standby")
     after = replace(after, resources=tuple(replace(each, changes={"node2": NOW - 2}) for each in after.resources))
     rings = [replace(one, pacemaker=before) for one in (whole(), without_node3(GONE), whole())]
-    moved = next(event for event in between(*rings, replace(whole(), pacemaker=after)) if "moved" in event.text)
-    assert moved.detail == ""
+    moved = next(
+        event for event in between(*rings, replace(whole(), pacemaker=after)) if event.kind is EventKind.RESOURCE_MOVED
+    )
+    assert moved.fields.seconds is None
 
 
 @pytest.mark.parametrize("text", ["", "not xml", "<!DOCTYPE a><a/>", "<crm_mon/>", "<a><summary/><nodes/></a>"])

@@ -29,6 +29,7 @@ from corotui.ring.watch import watch
 from corotui.ssh.local import LocalShell
 from corotui.ssh.remote_script import OutputSection, with_functions
 from corotui.ssh.shell import Shell
+from tests.support.changing_rings import outline, outlines
 from tests.support.ring_outputs import framed, ring_shell, sections_317
 from tests.support.ssh.processes import running, wait_until_gone
 
@@ -214,7 +215,7 @@ class Nodes:
 
 
 async def follow(nodes: Nodes, script: dict[int, tuple[str, str]], until: str) -> tuple[list[Ring], list[RingEvent]]:
-    """Follows until an event with that text; `script`: number of rings seen -> (node, new state)."""
+    """Follows until an event with that outline; `script`: number of rings seen -> (node, new state)."""
     rings: list[Ring] = []
     events: list[RingEvent] = []
     async with (
@@ -224,7 +225,7 @@ async def follow(nodes: Nodes, script: dict[int, tuple[str, str]], until: str) -
         async for item in happening:
             if isinstance(item, RingEvent):
                 events.append(item)
-                if item.text == until:
+                if outline(item) == until:
                     break
                 continue
             rings.append(item)
@@ -241,12 +242,12 @@ async def test_a_stopped_daemon_is_reported() -> None:
 async def test_a_lost_node_keeps_its_last_view_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ring.events.ring_timers", lambda views: RingTimers())
     nodes = Nodes(node1="up", other="stopped")
-    rings, events = await follow(nodes, {2: ("node1", "gone"), 5: ("node1", "up")}, "node1 answers")
+    rings, events = await follow(nodes, {2: ("node1", "gone"), 5: ("node1", "up")}, "node-reachable node1")
     lost = next(ring for ring in rings if not ring.nodes[0].reachable)
     assert lost.nodes[0].members == ("node1", "n2")
     assert lost.nodes[0].error == "no route to host"
     assert not lost.healthy
-    assert [event.text for event in events] == ["node1 cannot be reached", "node1 answers"]
+    assert outlines(events) == ["node-unreachable node1", "node-reachable node1"]
 
 
 async def test_the_first_ring_holds_every_node() -> None:

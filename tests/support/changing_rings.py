@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
@@ -39,6 +40,18 @@ def between(*rings: Ring) -> tuple[RingEvent, ...]:
     """The events of rings of which each is compared with the one before, with nothing to come."""
     changes = ChangeTracker()
     return tuple(event for number, one in enumerate(rings) for event in changes.update(one, float(number)))
+
+
+def outline(event: RingEvent) -> str:
+    """Return the kind of an event and what it is about: "link-down 1 node3", "node-lost node2 node3 quorum-lost"."""
+    fields = event.fields
+    link = [] if fields.link is None else [str(fields.link)]
+    nodes = fields.nodes or filter(None, [event.node])
+    return " ".join([event.kind, *link, *nodes, *(event.kinds - {event.kind})])
+
+
+def outlines(events: Iterable[RingEvent]) -> list[str]:
+    return [outline(event) for event in events]
 
 
 def linked(name: str, *down: tuple[int, str], **changes: Any) -> NodeView:

@@ -10,7 +10,8 @@ from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, 
 from corotui.cluster.finding import Severity
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.errors import WorkError
-from corotui.ring.model import Ring, RingEvent
+from corotui.ring.history.legacy import legacy_event
+from corotui.ring.model import Ring
 from corotui.rollout.model import Consent, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
@@ -100,9 +101,9 @@ def _ring_without_quorum() -> WorkflowState:
         states.view("node3", up=False),
     )
     events = (
-        RingEvent(NOW - 90, "the ring is whole", detail="3 members, quorum"),
-        RingEvent(NOW - 42, "node3 left", Severity.WARNING, "node3", "2 members, quorum kept"),
-        RingEvent(NOW - 41, "node2 left", Severity.ERROR, "node2", "1 member, quorum lost"),
+        legacy_event(NOW - 90, "the ring is whole", detail="3 members, quorum"),
+        legacy_event(NOW - 42, "node3 left", Severity.WARNING, "node3", "2 members, quorum kept"),
+        legacy_event(NOW - 41, "node2 left", Severity.ERROR, "node2", "1 member, quorum lost"),
     )
     ring = Ring(False, False, 3, ("node1",), views)
     return replace(states.planned(), step=Step.RING, ring=ring, ring_events=events)

@@ -155,7 +155,7 @@ def _events() -> set[str]:
         (rings.ring(*linked), rings.ring(*cut), rings.ring(*linked)),
         (rings.ring(*linked), rings.ring(*reloaded)),
     )
-    return {event.text for each in sequences for event in rings.between(*each)}
+    return {event.released.text for each in sequences for event in rings.between(*each)}
 
 
 _FORMER_LABELS = {

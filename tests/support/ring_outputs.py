@@ -7,6 +7,7 @@ from pathlib import Path
 
 from corotui.errors import CorotuiError
 from corotui.ring.model import LinkView, NodeView
+from corotui.ring.node_report import ERROR_TEXTS
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 
@@ -84,5 +85,6 @@ def node_view(
         total_votes=len(members),
         quorum=2,
         error=error,
+        error_reason=next((reason for reason, text in ERROR_TEXTS.items() if text == error), None),
         token_losses=token_losses,
     )

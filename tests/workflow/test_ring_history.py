@@ -13,11 +13,13 @@ import pytest
 
 from corotui.cluster.model import Node
 from corotui.directory import Directory
+from corotui.ring.event_kinds import EventSource
 from corotui.ring.expected import ExpectedRing
-from corotui.ring.history.fill import FROM_JOURNALS
+from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import HistoryEntry, RingHistory, Watched, history_path
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring, RingEvent
+from corotui.ring.released_text import RELEASED_SOURCES
 from corotui.ssh.fanout import Shells
 from corotui.workflow import ring
 from corotui.workflow.state import WorkflowState
@@ -113,14 +115,14 @@ async def test_what_changed_in_a_pause_of_the_watch_is_told_once(
     workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The watch notices it when the machine wakes up; the nodes' journals say when it was."""
-    left = RingEvent(time.time() - 60, "node3 left", detail=f"2 members, {FROM_JOURNALS}")
+    left = legacy_event(time.time() - 60, "node3 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.JOURNAL]}")
     in_journals = [(left,), (), ()]  # there was no gap before the watch
 
     async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent, None]:
         ring = merge_views([node_view("node1")], ExpectedRing(("node1",)))
         yield ring
         yield ring
-        yield RingEvent(time.time(), "node3 left", detail="2 members")
+        yield legacy_event(time.time(), "node3 left", detail="2 members")
         await asyncio.Event().wait()
 
     async def fill_last_gap(*_: object) -> tuple[RingEvent, ...]:
@@ -135,7 +137,7 @@ async def test_what_changed_in_a_pause_of_the_watch_is_told_once(
 
 
 async def test_a_change_after_a_slow_login_was_seen(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
-    left = RingEvent(time.time(), "node3 left", detail="2 members")
+    left = legacy_event(time.time(), "node3 left", detail="2 members")
 
     async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent, None]:
         yield merge_views([node_view("node1")], ExpectedRing(("node1",)))
@@ -151,7 +153,7 @@ async def test_a_change_after_a_slow_login_was_seen(workflow: Workflow, monkeypa
 
 async def test_a_console_that_opens_knows_what_happened_before(workflow: Workflow) -> None:
     now = time.time()
-    events = tuple(RingEvent(now - hours * 3600, f"{hours} hours ago") for hours in (20, 2, 1))
+    events = tuple(legacy_event(now - hours * 3600, f"{hours} hours ago") for hours in (20, 2, 1))
     with RingHistory(workflow.directory) as history:
         history.write(HistoryEntry(Watched(now - 9e4, now - 60, now - 60), events=events))
     async with watching(workflow):

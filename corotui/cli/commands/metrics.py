@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import re
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -24,7 +23,7 @@ from corotui.cluster.text import outgoing_line
 from corotui.errors import WorkError
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, Standing
-from corotui.ring.tools import RING_ID
+from corotui.ring.tools import ring_sequence
 
 
 async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
@@ -137,7 +136,8 @@ def _of_the_whole(ring: Ring) -> Iterator[Value]:
 
 def _of_nodes(ring: Ring, now: float) -> Iterator[Value]:
     for view in ring.nodes:
-        node, answers = (view.name,), view.running and not view.hung
+        node = (view.name,)
+        answers = view.running and not view.hung
         yield "node_reachable", view.reachable, node
         yield "node_answer_age_seconds", max(0.0, now - view.taken_at) if view.taken_at else None, node
         if view.reachable:
@@ -151,7 +151,7 @@ def _of_nodes(ring: Ring, now: float) -> Iterator[Value]:
 def _of_corosync(view: NodeView) -> Iterator[Value]:
     node = (view.name,)
     yield "node_members", len(view.members), node
-    yield "node_ring_sequence", _ring_sequence(view.ring_id), node
+    yield "node_ring_sequence", ring_sequence(view.ring_id), node
     yield "retransmits", view.retransmits, node
     yield "token_losses", view.token_losses, node
     yield "quorum_votes", view.expected_votes, (*node, "expected_votes")
@@ -183,11 +183,3 @@ def _of_pacemaker(state: Pacemaker) -> Iterator[Value]:
     for resource in state.resources:
         for name in resource.nodes or ("",):
             yield "pacemaker_resources", bool(name), (resource.name, name, resource.agent)
-
-
-def _ring_sequence(ring_id: str) -> int | None:
-    """The number in "1.1a" (3.x: hexadecimal), "1/26" (2.x) or "26" (1.4); None where it has another form."""
-    if match := RING_ID.fullmatch(ring_id):
-        return int(match[1], 16)
-    match = re.fullmatch(r"(?:\d{1,10}/)?(\d{1,20})", ring_id, re.ASCII)
-    return int(match[1]) if match else None

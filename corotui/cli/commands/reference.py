@@ -9,7 +9,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from pathlib import Path
 from typing import Any
 
 from corotui import __version__
@@ -17,6 +16,7 @@ from corotui.cli import exit_codes
 from corotui.cli.completion import shell_script
 from corotui.cli.output import Output
 from corotui.cli.parser import Parser, subcommands
+from corotui.cli.schemas import load_schemas
 from corotui.cli.verbs import VERBS, help_parser
 
 
@@ -36,7 +36,7 @@ async def schema(args: argparse.Namespace, out: Output) -> int:
 
 def verb_schema(verb: str) -> dict[str, Any]:  # Any: JSON
     """The schema of each line that a verb prints, with all objects to which the schema refers."""
-    known = json.loads(Path(__file__).parents[1].joinpath("schemas.json").read_text(encoding="utf-8"))
+    known = load_schemas()
     documents = [known["documents"][name] for name in known["verbs"][verb]]
     objects: dict[str, object] = {}
     text = json.dumps(documents)

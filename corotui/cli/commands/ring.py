@@ -6,6 +6,7 @@ import argparse
 import asyncio
 import csv
 import io
+import json
 import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing, suppress
@@ -27,7 +28,8 @@ from corotui.console.render.ring import render_ring
 from corotui.directory import Directory
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError, WorkError
-from corotui.ring.history.store import RingHistory, gaps, history_path, past_ring
+from corotui.ring.event_kinds import EventFields, EventKind
+from corotui.ring.history.store import HistoryReader, gaps, history_path, past_ring, read_history
 from corotui.ring.hooks import hooked, read_hooks
 from corotui.ring.membership import SEPARATE_RINGS, SPLIT_BRAIN
 from corotui.ring.model import Ring, RingEvent
@@ -43,7 +45,8 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     if args.all:
         return await _list_clusters(args, out)
     async with open_workflow(args, out, show_waiting=True, judge=False) as workflow:
-        ring, cluster = await workflow.ring.query(), workflow.state.cluster.name
+        ring = await workflow.ring.query()
+        cluster = workflow.state.cluster.name
     if args.check:
         state = check_state(ring)
         out.document({"state": state.name, **ring.to_json()})
@@ -234,7 +237,7 @@ async def history(args: argparse.Namespace, out: Output) -> int:
     if not history_path(directory).exists():
         next_step = "The console writes it while it watches the ring, and so does `corotui watch --record`."
         raise WorkError("This ring has no history yet.", changed="", next_step=next_step)
-    with RingHistory(directory) as history:
+    with read_history(directory) as history:
         if args.at is None:
             _print_changes(directory, history, moment, now, args, out)
         else:
@@ -243,21 +246,24 @@ async def history(args: argparse.Namespace, out: Output) -> int:
 
 
 def _print_changes(
-    directory: Directory, history: RingHistory, since: float, now: float, args: argparse.Namespace, out: Output
+    directory: Directory, history: HistoryReader, since: float, now: float, args: argparse.Namespace, out: Output
 ) -> None:
     """Prints what happened to the ring, what was done to it by whom, and when nobody looked for long."""
     events = list(history.events(since, now))
     unseen = list(gaps(history.watched(since, now), since, now))
     with Journal(directory) as journal:
         runs = [run for run in journal.runs(_MAX_RUNS) if run.began >= since]
-    done = [RingEvent(run.began, run.title, detail=f"by {run.operator}" if run.operator else "") for run in runs]
+    done = [
+        RingEvent(run.began, EventKind.OPERATION, fields=EventFields(title=run.title, operator=run.operator or None))
+        for run in runs
+    ]
     out.document({"since": since, "until": now, "events": events, "gaps": unseen, "runs": done})
-    looked_away = [
-        RingEvent(gap.began, "nobody looked", detail=f"until {format_moment(gap.ended) if gap.ended else 'now'}")
+    unmonitored = [
+        RingEvent(gap.began, EventKind.NOT_MONITORED, fields=EventFields(until=gap.ended))
         for gap in unseen
         if (gap.ended or now) - gap.began >= _SHORT_GAP
     ]
-    changes = sorted((*done, *events, *looked_away), key=attrgetter("at"))
+    changes = sorted((*done, *events, *unmonitored), key=attrgetter("at"))
     if args.csv:
         out.lines(csv_lines(changes))
     elif changes:
@@ -267,7 +273,7 @@ def _print_changes(
         out.say(f"Nothing changed since {format_moment(since)}.")
 
 
-def _print_state(directory: Directory, history: RingHistory, at: float, now: float, out: Output) -> None:
+def _print_state(directory: Directory, history: HistoryReader, at: float, now: float, out: Output) -> None:
     past = past_ring(history, at, now)
     if past is None:
         raise WorkError(f"Nothing is known of {format_moment(at)}: nobody had looked yet.", changed="")
@@ -278,6 +284,10 @@ def _print_state(directory: Directory, history: RingHistory, at: float, now: flo
     out.findings(past.ring.findings, title="What was found then:")
 
 
+_CSV_KEYS = ("text", "severity", "node", "detail", "kind", "source", "message", "message_detail", "fields")
+"""The JSON keys of an event that follow the time in CSV. New columns go at the end."""
+
+
 def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
     """The changes as CSV with a header. Times are in the time zone of this machine.
 
@@ -285,17 +295,20 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
     """
     table = io.StringIO()
     rows = csv.writer(table, lineterminator="\n")
-    rows.writerow(("time", "event", "severity", "node", "detail"))
+    rows.writerow(("time", "event", *_CSV_KEYS[1:]))
     for change in changes:
         moment = time.strftime("%Y-%m-%dT%H:%M:%S%z", time.localtime(change.at))
-        cells = (change.text, change.severity, change.node or "", change.detail)
+        document = {**change.to_json(), "fields": json.dumps(change.fields_json())}
+        cells = [str(document[key] or "") for key in _CSV_KEYS]
         rows.writerow((moment, *(f"'{cell}" if cell.startswith(("=", "+", "-", "@")) else cell for cell in cells)))
     return lines_of(table.getvalue())
 
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """A headline, then nodes, links and quorum device as the console shows them."""
-    state = ("healthy, " if ring.healthy else "not healthy, ") if ring.is_heard else ""
+    state = ""
+    if ring.is_heard:
+        state = "healthy, " if ring.healthy else "not healthy, "
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # The events below the rule belong to the console alone.

@@ -28,6 +28,7 @@ from corotui.console.render.layout import (
     spread,
 )
 from corotui.console.render.table import Column, render_table
+from corotui.ring.event_kinds import EventKind, Wording
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
 from corotui.ring.pacemaker import Pacemaker, Resource, Standing
 from corotui.ring.ready import ring_need
@@ -352,7 +353,8 @@ def render_history(
         rows += render_events(after, context) if after else []
         told = (f"by {run.operator}" if run.operator else "", format_count(len(own), "change") if own else "")
         detail = ", ".join(filter(None, told))
-        rows += item(run, render_events([RingEvent(run.began, run.title, detail=detail)], context))
+        heading = RingEvent(run.began, EventKind.OPERATION, stored_wording=Wording(run.title, detail))
+        rows += item(run, render_events([heading], context))
         rows += render_events(own, context) if own and run in opened else []
     return rows + (render_events(events, context) if events or not rows else [])
 

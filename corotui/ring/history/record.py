@@ -100,7 +100,8 @@ class _Recorder:
         now = time.time()
         if not 0 <= now - self._seen_at <= self._longest_pause:
             self._since = now  # the watch begins, the machine slept, or its clock was set
-        self._ring, self._seen_at = change, now
+        self._ring = change
+        self._seen_at = now
         if not 0 <= now - self._kept_at < SAMPLE_INTERVAL:
             self._keep_ring()
 
@@ -124,7 +125,8 @@ class _Recorder:
             is_last = self._is_closed
             if self._ring is None:
                 continue
-            changes, self._waiting = self._waiting, []
+            changes = self._waiting
+            self._waiting = []
             # Readers take the watch for one that goes on until its next ring would be late.
             until = self._seen_at + (0.0 if is_last else self._longest_pause)
             watched = Watched(self._since, self._seen_at, until)
@@ -160,7 +162,7 @@ class _Recorder:
                 return False
             # The first write after another corotui's: what that one has written is left out.
             recorded = self._history.events(watched.ended - 3 * SAME_EVENT, watched.ended)
-            events = unrecorded(events, [(event.at, event.text) for event in recorded])
+            events = unrecorded(events, recorded)
         if samples and not self._is_compared:
             events = [*self._changes_before(samples[0], watched.began), *events]
         self._history.write(HistoryEntry(watched, tuple(samples), tuple(events)))

@@ -10,24 +10,32 @@ from __future__ import annotations
 import hashlib
 import json
 import sqlite3
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Self
 
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.directory import Directory
-from corotui.directory.database import Packed, connect, unpack
+from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.errors import CorotuiError
+from corotui.ring.event_kinds import EventFields, EventKind, EventSource
 from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.history.legacy import legacy_event, with_error_reason
+from corotui.ring.json_form import from_json_form
 from corotui.ring.membership import merge_views
-from corotui.ring.model import TOLD, DeviceView, LinkView, NodeView, Ring, RingEvent
+from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
 
 _EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_device", "absent")
 """Fields of an ExpectedRing by which a ring is judged."""
+_NODE_FIGURES = ("retransmits", "token_losses")
+_LINK_FIGURES = ("latency_us", "down_count", "loss_percent")
+"""JSON keys whose values change with almost every sample. They are stored in this order beside the state, so that equal
+states are stored once. All other keys of a view are part of the state."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,17 +60,10 @@ def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
     for node in ring.nodes:
         view: dict[str, Any] = node.to_json()
         taken_at = view.pop("taken_at")
-        links = view["links"]
-        figures.append(
-            [
-                round(at - taken_at, 1) if taken_at else None,
-                view.pop("retransmits"),
-                view.pop("token_losses"),
-                [link.pop("latency_us") for link in links],
-                [link.pop("down_count") for link in links],
-                [link.pop("loss_percent") for link in links],
-            ]
-        )
+        age = round(at - taken_at, 1) if taken_at else None
+        of_node = [view.pop(key) for key in _NODE_FIGURES]
+        of_links = [[link.pop(key) for link in view["links"]] for key in _LINK_FIGURES]
+        figures.append([age, *of_node, *of_links])
         views.append(view)
     state = {"expected": {name: getattr(expected, name) for name in _EXPECTED}, "nodes": views}
     digest = hashlib.sha256(json.dumps(state).encode()).digest()
@@ -83,31 +84,20 @@ def views_of(sample: RingSample) -> list[NodeView]:
     ]
 
 
-def _view(view: Mapping[str, Any], figures: Sequence[Any], at: float) -> NodeView:
-    age, retransmits, token_losses, latencies, down_counts, *losses = figures
-    told: dict[str, Any] = {name: view[name] for name in TOLD if name in view}
-    told |= {name: tuple(value) for name, value in told.items() if isinstance(value, list)}
-    return NodeView(
-        **told,
-        taken_at=0.0 if age is None else at - age,
-        corosync_version=view["corosync"],
-        links=tuple(
-            LinkView(link["link"], link["peer"], link["connected"], link["enabled"], latency, link["mtu"], downs, loss)
-            for link, latency, downs, loss in zip(
-                view["links"], latencies, down_counts, *(losses or [[None] * len(latencies)]), strict=True
-            )
-        ),
-        retransmits=retransmits,
-        token_losses=token_losses,
-        device=DeviceView(**view["device"]) if view["device"] else None,
-    )
+def _view(state: Mapping[str, Any], figures: Sequence[Any], at: float) -> NodeView:
+    age, *values = figures
+    links = [dict(link) for link in state["links"]]
+    for key, column in zip(_LINK_FIGURES, values[len(_NODE_FIGURES) :], strict=False):
+        for link, value in zip(links, column, strict=True):
+            link[key] = value
+    document = {**state, **dict(zip(_NODE_FIGURES, values, strict=False))}
+    document["links"] = links
+    document["taken_at"] = 0.0 if age is None else at - age
+    return with_error_reason(from_json_form(NodeView, document))
 
 
 SAME_EVENT: Final = 10.0
 """Two corotuis notice the same change within so many seconds."""
-
-UNSEEN: Final = "while nobody looked"
-"""Marks a change that is only known from the difference between before and after a gap."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,20 +126,29 @@ class Gap:
         return asdict(self)
 
 
-def unrecorded(events: Iterable[RingEvent], recorded: Collection[tuple[float, str]]) -> list[RingEvent]:
-    """Returns the events that another corotui has not written. `recorded`: time and text of its last events.
+def unrecorded(events: Iterable[RingEvent], recorded: Iterable[RingEvent]) -> list[RingEvent]:
+    """Return the events that are not among `recorded`, the last events that another corotui wrote.
 
     Each recorded event accounts for a single one of `events`: a link may have gone down twice.
     """
-    unmatched = sorted(recorded)
+    unmatched = sorted(recorded, key=lambda event: event.at)
     new: list[RingEvent] = []
     for event in events:
-        same = next((one for one in unmatched if one[1] == event.text and abs(one[0] - event.at) <= SAME_EVENT), None)
+        same = next((other for other in unmatched if _is_same_event(event, other)), None)
         if same is None:
             new.append(event)
         else:
             unmatched.remove(same)
     return new
+
+
+def _is_same_event(event: RingEvent, other: RingEvent) -> bool:
+    def subject(of: RingEvent) -> object:
+        if of.kind is EventKind.UNKNOWN:
+            return of.released
+        return of.kinds, of.fields.nodes or (of.node,), of.fields.link, of.fields.resource
+
+    return abs(event.at - other.at) <= SAME_EVENT and subject(event) == subject(other)
 
 
 def changes_in_gap(before: Ring, after: Ring, at: float) -> tuple[RingEvent, ...]:
@@ -164,9 +163,9 @@ def changes_in_gap(before: Ring, after: Ring, at: float) -> tuple[RingEvent, ...
     return tuple(map(unseen, tracker.update(after, at)))
 
 
-def unseen(event: RingEvent, mark: str = UNSEEN) -> RingEvent:
-    """Returns the event with a mark which says that no watch saw it."""
-    return replace(event, detail=", ".join(filter(None, (event.detail, mark))))
+def unseen(event: RingEvent) -> RingEvent:
+    """Return the event, marked as inferred from the states before and after a gap."""
+    return replace(event, source=EventSource.INFERRED)
 
 
 def gaps(watched: Sequence[Watched], since: float, now: float) -> Iterator[Gap]:
@@ -218,7 +217,16 @@ _TABLES = {
         ALTER TABLE watched DROP COLUMN recorder;
         ALTER TABLE watched DROP COLUMN reached;
         """,
-    )
+    ),
+    # A separate part, because the previous release ignores parts that it does not know and so can still use the file.
+    # The new columns are NULL in the rows that it writes.
+    "event kinds": (
+        """
+        ALTER TABLE event ADD COLUMN kind TEXT;
+        ALTER TABLE event ADD COLUMN fields TEXT;
+        ALTER TABLE event ADD COLUMN source TEXT;
+        """,
+    ),
 }
 _UPKEEP_INTERVAL = 60.0  # seconds between two rounds of thinning
 _ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a sample; each reads all samples
@@ -236,116 +244,37 @@ class HistoryEntry:
     """Changes of the ring, oldest first."""
 
 
-class RingHistory:
+class HistoryReader:
     """A connection to the history of a directory. Close it, or use it as a context manager.
 
     Any thread may use it, one at a time.
     """
 
-    def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
-        """Opens the history, and creates it if there is none. Raises what `connect` raises."""
-        self._database = connect(history_path(directory), _TABLES, durable=False, report=report)
-        self._next_upkeep = self._next_orphans = 0.0
+    def __init__(self, database: StateDatabase) -> None:
+        self._database = database
 
-    def __enter__(self) -> RingHistory:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
     def close(self) -> None:
-        """Closes the database."""
+        """Close the database."""
         self._database.close()
 
-    def write(self, entry: HistoryEntry) -> None:
-        """Writes all of it or nothing."""
-        mine = entry.watched
-        with self._database as database:
-            database.execute("BEGIN IMMEDIATE")
-            last = database.execute("SELECT id, ended FROM watched ORDER BY id DESC LIMIT 1").fetchone()
-            if last is not None and mine.began <= last[1] <= mine.ended:
-                database.execute(
-                    "UPDATE watched SET ended = ?, until = ? WHERE id = ?", (mine.ended, mine.until, last[0])
-                )
-            else:
-                spans = (mine.began, mine.ended, mine.until)
-                database.execute("INSERT INTO watched (began, ended, until) VALUES (?, ?, ?)", spans)
-            self._insert_events(entry.events)
-            for sample in entry.samples:
-                if not database.execute("SELECT 1 FROM state WHERE id = ?", (sample.state_id,)).fetchone():
-                    database.execute("INSERT INTO state VALUES (?, ?)", (sample.state_id, Packed(sample.state)))
-                database.execute(
-                    "INSERT OR REPLACE INTO sample VALUES (?, ?, ?)",
-                    (round(sample.at * 1000), sample.state_id, Packed(sample.figures)),
-                )
-
-    def fill_gap(self, gap: Gap, events: Iterable[RingEvent], mark: str) -> bool:
-        """Replaces events with the mark UNSEEN in a gap. Returns False if the gap already has events with `mark`."""
-        until = (gap.ended or 0.0) + SAME_EVENT
-        with self._database as database:
-            database.execute("BEGIN IMMEDIATE")
-            marked = "SELECT 1 FROM event WHERE at >= ? AND at <= ? AND instr(detail, ?)"
-            if database.execute(marked, (gap.began, until, mark)).fetchone():
-                return False
-            database.execute(
-                "DELETE FROM event WHERE at >= ? AND at <= ? AND instr(detail, ?)", (gap.began, until, UNSEEN)
-            )
-            self._insert_events(events)
-        return True
-
-    def _insert_events(self, events: Iterable[RingEvent]) -> None:
-        self._database.executemany(
-            "INSERT INTO event (at, severity, node, text, detail) VALUES (?, ?, ?, ?, ?)",
-            [(event.at, event.severity, event.node, event.text, event.detail) for event in events],
-        )
-
-    def keep_small(self, now: float) -> None:
-        """Thins samples that have grown old and keeps the file within its size, once a minute."""
-        if 0 < self._next_upkeep - now <= _UPKEEP_INTERVAL:
-            return
-        with self._database as database:
-            database.execute("BEGIN IMMEDIATE")
-            for age, interval in LEVELS:
-                self._thin(age, interval * 1000, now)
-            self._cut()
-            if now >= self._next_orphans:
-                self._remove_unused_states()
-                self._next_orphans = now + _ORPHANS_INTERVAL
-        self._next_upkeep = now + _UPKEEP_INTERVAL
-
-    def _thin(self, age: int, step: int, now: float) -> None:
-        """Removes samples older than `age` seconds, but for the first of each step (ms) and of each new state."""
-        self._database.execute(
-            "DELETE FROM sample WHERE at IN (SELECT at FROM"
-            " (SELECT at, state, lag(at) OVER by_time AS last, lag(state) OVER by_time AS state_before FROM sample"
-            " WHERE at < ? WINDOW by_time AS (ORDER BY at))"
-            " WHERE state = state_before AND at / ? = last / ?)",
-            (int(now - age) * 1000 // step * step, step, step),
-        )
-
-    def _cut(self) -> None:
-        """Removes the events beyond MAX_EVENTS, and some samples beyond MAX_SIZE."""
-        execute = self._database.execute
-        execute("DELETE FROM event WHERE id <= (SELECT max(id) FROM event) - ?", (MAX_EVENTS,))
-        pages, free, size = (
-            execute(f"PRAGMA {name}").fetchone()[0] for name in ("page_count", "freelist_count", "page_size")
-        )
-        if (pages - free) * size > MAX_SIZE:
-            count = execute("SELECT count(*) FROM sample").fetchone()[0]
-            execute("DELETE FROM sample WHERE at IN (SELECT at FROM sample ORDER BY at LIMIT ?)", (count // 20 + 1,))
-            self._remove_unused_states()
-
-    def _remove_unused_states(self) -> None:
-        self._database.execute("DELETE FROM state WHERE id NOT IN (SELECT state FROM sample)")
-
     def events(self, since: float, until: float) -> Iterator[RingEvent]:
-        """Yields the events between two times, oldest first."""
-        rows = self._database.execute(
-            "SELECT at, text, severity, node, detail FROM event WHERE at >= ? AND at <= ? ORDER BY at, id",
-            (since, until),
-        )
-        for at, text, severity, node, detail in rows:
-            yield RingEvent(at, text, Severity(severity), node, detail)
+        """Yield the events between two times, oldest first."""
+        for _, event in self._numbered_events(since, until):
+            yield event
+
+    def _numbered_events(self, since: float, until: float) -> Iterator[tuple[int, RingEvent]]:
+        # All columns, because a file that only earlier releases wrote has fewer.
+        rows = self._database.execute("SELECT * FROM event WHERE at >= ? AND at <= ? ORDER BY at, id", (since, until))
+        columns = [column[0] for column in rows.description]
+        for row in rows:
+            values = dict(zip(columns, row, strict=True))
+            yield values["id"], _event(values)
 
     def last_events(self, until: float, most: int) -> tuple[RingEvent, ...]:
         """Returns the last events up to a time, oldest first."""
@@ -379,12 +308,127 @@ class RingHistory:
         return RingSample(row[0] / 1000, unpack(row[1]), row[2], unpack(row[3])) if row else None
 
 
+def _event(row: Mapping[str, Any]) -> RingEvent:
+    severity = Severity(row["severity"])
+    if row.get("kind") is not None:
+        with suppress(ValueError):  # a later release may store kinds and values that this one does not know
+            fields = from_json_form(EventFields, json.loads(row["fields"]))
+            kind = EventKind(row["kind"])
+            return RingEvent(row["at"], kind, severity, row["node"], fields, EventSource(row["source"]))
+    return legacy_event(row["at"], row["text"], severity, row["node"], row["detail"])
+
+
+def _row(event: RingEvent) -> tuple[object, ...]:
+    """Return the values of the columns. An event with a stored wording cannot be rendered, so it gets no kind."""
+    released = event.released
+    common = (event.at, event.severity, event.node, released.text, released.detail)
+    if event.stored_wording is not None:
+        return (*common, None, None, None)
+    return (*common, event.kind, event.fields_json(), event.source)
+
+
+def read_history(directory: Directory) -> HistoryReader:
+    """Open an existing history without changing it, whichever release wrote it. Raises WorkError and FileError."""
+    return HistoryReader(connect_read_only(history_path(directory), _TABLES))
+
+
+class RingHistory(HistoryReader):
+    """A connection that also writes to the history."""
+
+    def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
+        """Open the history, and create or migrate it if necessary. Raises what `connect` raises."""
+        super().__init__(connect(history_path(directory), _TABLES, durable=False, report=report))
+        self._next_upkeep = 0.0
+        self._next_orphans = 0.0
+
+    def write(self, entry: HistoryEntry) -> None:
+        """Writes all of it or nothing."""
+        mine = entry.watched
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            last = database.execute("SELECT id, ended FROM watched ORDER BY id DESC LIMIT 1").fetchone()
+            if last is not None and mine.began <= last[1] <= mine.ended:
+                database.execute(
+                    "UPDATE watched SET ended = ?, until = ? WHERE id = ?", (mine.ended, mine.until, last[0])
+                )
+            else:
+                spans = (mine.began, mine.ended, mine.until)
+                database.execute("INSERT INTO watched (began, ended, until) VALUES (?, ?, ?)", spans)
+            self._insert_events(entry.events)
+            for sample in entry.samples:
+                if not database.execute("SELECT 1 FROM state WHERE id = ?", (sample.state_id,)).fetchone():
+                    database.execute("INSERT INTO state VALUES (?, ?)", (sample.state_id, Packed(sample.state)))
+                database.execute(
+                    "INSERT OR REPLACE INTO sample VALUES (?, ?, ?)",
+                    (round(sample.at * 1000), sample.state_id, Packed(sample.figures)),
+                )
+
+    def fill_gap(self, gap: Gap, events: Iterable[RingEvent]) -> bool:
+        """Replace the inferred events of a gap. Return False if the gap already has events from the journals."""
+        until = (gap.ended or 0.0) + SAME_EVENT
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            sources = {number: event.source for number, event in self._numbered_events(gap.began, until)}
+            if EventSource.JOURNAL in sources.values():
+                return False
+            inferred = [(number,) for number, source in sources.items() if source is EventSource.INFERRED]
+            database.executemany("DELETE FROM event WHERE id = ?", inferred)
+            self._insert_events(events)
+        return True
+
+    def _insert_events(self, events: Iterable[RingEvent]) -> None:
+        self._database.executemany(
+            "INSERT INTO event (at, severity, node, text, detail, kind, fields, source)"
+            " VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+            [_row(event) for event in events],
+        )
+
+    def keep_small(self, now: float) -> None:
+        """Thins samples that have grown old and keeps the file within its size, once a minute."""
+        if 0 < self._next_upkeep - now <= _UPKEEP_INTERVAL:
+            return
+        with self._database as database:
+            database.execute("BEGIN IMMEDIATE")
+            for age, interval in LEVELS:
+                self._thin(age, interval * 1000, now)
+            self._cut()
+            if now >= self._next_orphans:
+                self._remove_unused_states()
+                self._next_orphans = now + _ORPHANS_INTERVAL
+        self._next_upkeep = now + _UPKEEP_INTERVAL
+
+    def _thin(self, age: int, step: int, now: float) -> None:
+        """Removes samples older than `age` seconds, but for the first of each step (ms) and of each new state."""
+        self._database.execute(
+            "DELETE FROM sample WHERE at IN (SELECT at FROM"
+            " (SELECT at, state, lag(at) OVER by_time AS last, lag(state) OVER by_time AS state_before FROM sample"
+            " WHERE at < ? WINDOW by_time AS (ORDER BY at))"
+            " WHERE state = state_before AND at / ? = last / ?)",
+            (int(now - age) * 1000 // step * step, step, step),
+        )
+
+    def _cut(self) -> None:
+        """Removes the events beyond MAX_EVENTS, and some samples beyond MAX_SIZE."""
+        execute = self._database.execute
+        execute("DELETE FROM event WHERE id <= (SELECT max(id) FROM event) - ?", (MAX_EVENTS,))
+        pages = execute("PRAGMA page_count").fetchone()[0]
+        free = execute("PRAGMA freelist_count").fetchone()[0]
+        size = execute("PRAGMA page_size").fetchone()[0]
+        if (pages - free) * size > MAX_SIZE:
+            count = execute("SELECT count(*) FROM sample").fetchone()[0]
+            execute("DELETE FROM sample WHERE at IN (SELECT at FROM sample ORDER BY at LIMIT ?)", (count // 20 + 1,))
+            self._remove_unused_states()
+
+    def _remove_unused_states(self) -> None:
+        self._database.execute("DELETE FROM state WHERE id NOT IN (SELECT state FROM sample)")
+
+
 def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
     """Returns the events from `since` on, oldest first; none where there is no history that can be read."""
     if not history_path(directory).exists():
         return ()
     try:
-        with RingHistory(directory) as history:
+        with read_history(directory) as history:
             return tuple(history.events(since, float("inf")))
     except (CorotuiError, sqlite3.Error):
         return ()  # `recording` reports what is wrong with the file
@@ -453,23 +497,23 @@ def look_back(directory: Directory, at: float, now: float, *, changes: int = 0) 
     """Returns the ring at a time before `now`; None if nobody had looked yet, or there is no such change.
 
     `changes`: -1 goes back to the last change before that time, 1 forward to the next one, 0 stays. Raises what
-    RingHistory raises.
+    `read_history` raises.
     """
     if not history_path(directory).exists():
         return None
-    with RingHistory(directory) as history:
+    with read_history(directory) as history:
         moment = history.next_change(at, back=changes < 0) if changes else at
         past = None if moment is None else past_ring(history, moment, now)
         return Moment(past, time_line(history, past.at, now)) if past else None
 
 
 def link_figures(directory: Directory, node: str, since: float, until: float) -> LinkFigures:
-    """Returns the links of a node over a span, in `FIGURES` steps. Raises what RingHistory raises."""
+    """Returns the links of a node over a span, in `FIGURES` steps. Raises what `read_history` raises."""
     figures: dict[tuple[int, str], list[LinkView | None]] = {}
     if not history_path(directory).exists():
         return figures
     step = (until - since) / FIGURES
-    with RingHistory(directory) as history:
+    with read_history(directory) as history:
         for number in range(FIGURES):
             sample = history.sample_at(since + (number + 1) * step)
             if sample is None or sample.at < since + number * step - _UNSEEN:
@@ -480,7 +524,7 @@ def link_figures(directory: Directory, node: str, since: float, until: float) ->
     return figures
 
 
-def past_ring(history: RingHistory, at: float, now: float) -> PastRing | None:
+def past_ring(history: HistoryReader, at: float, now: float) -> PastRing | None:
     """Returns the ring at a time before `now`, None if nobody had looked yet."""
     sample = history.sample_at(at)
     if sample is None:
@@ -490,7 +534,7 @@ def past_ring(history: RingHistory, at: float, now: float) -> PastRing | None:
     return PastRing(at, sample.at, ring_of(sample), unseen, history.last_events(at, _EVENTS))
 
 
-def time_line(history: RingHistory, at: float, now: float) -> TimeLine:
+def time_line(history: HistoryReader, at: float, now: float) -> TimeLine:
     """Returns the day around a moment, or the last 24 hours if the moment lies in them."""
     began = now - _SPAN if at > now - _SPAN else at - _SPAN / 2
     step = _SPAN / CELLS

@@ -1,0 +1,28 @@
+"""The JSON Schemas of `--json` output: those written in schemas.json, and those derived from dataclasses."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+from corotui.cli.output import VERSION
+from corotui.ring.json_form import json_schema
+from corotui.ring.model import DeviceView, NodeView, event_schema
+
+
+def load_schemas() -> dict[str, Any]:  # Any: JSON
+    """Return the documents of each command ("verbs"), their schemas ("documents") and the shared objects ("$defs")."""
+    known: dict[str, Any] = json.loads(Path(__file__).with_name("schemas.json").read_text(encoding="utf-8"))
+    known["$defs"]["NodeView"] = json_schema(NodeView)
+    known["$defs"]["DeviceView"] = json_schema(DeviceView)
+    known["$defs"]["RingEvent"] = event_schema()
+    known["documents"]["change"] = _change_document()
+    return known
+
+
+def _change_document() -> dict[str, Any]:
+    """Return the schema of the line that `watch --json` prints for an event."""
+    event = event_schema()
+    properties = {"schema": {"const": VERSION}, "event": {"const": "change"}, **event["properties"]}
+    return {**event, "properties": properties, "required": list(properties)}

@@ -1,0 +1,153 @@
+"""The kinds of ring events and their typed fields. Values and field names are stored, and printed in JSON."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+
+class EventKind(StrEnum):
+    """What happened. guide/watching.md lists the fields of each kind."""
+
+    NODE_JOINED = "node-joined"
+    NODE_LEFT = "node-left"
+    NODE_LOST = "node-lost"
+    CLUSTER_SPLIT = "cluster-split"
+    CLUSTER_MERGED = "cluster-merged"
+    MEMBERSHIP_REFORMED = "membership-reformed"
+    QUORUM_LOST = "quorum-lost"
+    QUORUM_REGAINED = "quorum-regained"
+    QUORUM_UNKNOWN = "quorum-unknown"
+    QUORUM_CONFIRMED = "quorum-confirmed"
+    NODE_UNREACHABLE = "node-unreachable"
+    NODE_REACHABLE = "node-reachable"
+    COROSYNC_HUNG = "corosync-hung"
+    COROSYNC_RESPONDING = "corosync-responding"
+    COROSYNC_STOPPED = "corosync-stopped"
+    COROSYNC_STARTED = "corosync-started"
+    COROSYNC_PAUSED = "corosync-paused"
+    CLOCK_CHANGED = "clock-changed"
+    TOKEN_LATE = "token-late"  # noqa: S105 - totem's token, not a secret
+    CONFIG_RELOADED = "config-reloaded"
+    QDEVICE_VOTE_LOST = "qdevice-vote-lost"
+    QDEVICE_VOTE_RESTORED = "qdevice-vote-restored"
+    LINK_DOWN = "link-down"
+    LINK_UP = "link-up"
+    LINK_FLAPPING = "link-flapping"
+    LINK_STABLE = "link-stable"
+    LATENCY_HIGH = "latency-high"
+    LATENCY_NORMAL = "latency-normal"
+    PACKET_LOSS_HIGH = "packet-loss-high"
+    PACKET_LOSS_NORMAL = "packet-loss-normal"
+    RETRANSMITS_HIGH = "retransmits-high"
+    RETRANSMITS_NORMAL = "retransmits-normal"
+    RESOURCE_STARTED = "resource-started"
+    RESOURCE_STOPPED = "resource-stopped"
+    RESOURCE_MOVED = "resource-moved"
+    STANDBY_STARTED = "standby-started"
+    STANDBY_ENDED = "standby-ended"
+    MAINTENANCE_STARTED = "maintenance-started"
+    MAINTENANCE_ENDED = "maintenance-ended"
+    OPERATION = "operation"
+    NOT_MONITORED = "not-monitored"
+    UNKNOWN = "unknown"
+
+
+HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.NOT_MONITORED, EventKind.UNKNOWN})
+"""Kinds that appear in the history, and that a watch never emits."""
+
+
+class QuorumChange(StrEnum):
+    """How quorum changed."""
+
+    LOST = "lost"
+    REGAINED = "regained"
+    UNKNOWN = "unknown"  # no reachable node has quorum, but unreachable nodes may have it
+    CONFIRMED = "confirmed"  # quorum was unknown
+
+    @property
+    def kind(self) -> EventKind:
+        """The kind of the event if nothing but quorum changed."""
+        return EventKind[f"QUORUM_{self.name}"]
+
+
+class EventCause(StrEnum):
+    """Why an event happened, if that is known."""
+
+    COROSYNC_EXITED = "corosync-exited"
+    NO_LEAVE_MESSAGE = "no-leave-message"
+    FLAPPING = "flapping"
+    DISABLED = "disabled"
+
+
+class LinkScope(StrEnum):
+    """Which connections of a link are affected."""
+
+    ALL = "all"
+    NODE = "node"
+    PAIR = "pair"
+
+
+class EventSource(StrEnum):
+    """How corotui learned of an event."""
+
+    LIVE = "live"
+    JOURNAL = "journal"  # replayed from the nodes' journals after a gap in monitoring
+    INFERRED = "inferred"  # the difference between the states before and after such a gap
+
+
+@dataclass(frozen=True, slots=True)
+class EventFields:
+    """The values of an event. JSON omits the fields that are not set."""
+
+    nodes: tuple[str, ...] = ()
+    """The nodes that joined, left, were lost, split off or restarted; for a link, the nodes of its scope."""
+    members: tuple[str, ...] = ()
+    """The members after the change."""
+    member_count: int | None = None
+    """The number of members after the change."""
+    quorate: bool | None = None
+    """Whether these members have quorum."""
+    quorum: QuorumChange | None = None
+    """How quorum changed with this event."""
+    cause: EventCause | None = None
+    """Why the event happened."""
+    link: int | None = None
+    """The link number."""
+    scope: LinkScope | None = None
+    """Whether the link is affected between all nodes, to one node, or between one pair."""
+    peers: tuple[str, ...] = ()
+    """The nodes that lost the link to the affected node."""
+    seconds: float | None = None
+    """The duration of a pause, delay or outage; the signed size of a clock change."""
+    value: int | None = None
+    """The measured latency (microseconds), packet loss (percent) or retransmit rate (per second)."""
+    usual: int | None = None
+    """The usual value of that measurement."""
+    votes: int | None = None
+    """The votes of the nodes, without the quorum device."""
+    votes_needed: int | None = None
+    """The votes needed for quorum."""
+    changes: tuple[str, ...] = ()
+    """The settings that a reload changed, for people."""
+    resource: str | None = None
+    """The name of the Pacemaker resource."""
+    operator: str | None = None
+    """Who made the change."""
+    title: str | None = None
+    """The title of an operation, for people."""
+    error: str | None = None
+    """The error of the node, for people."""
+    until: float | None = None
+    """When monitoring resumed, in Unix seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wording:
+    """An event in words."""
+
+    text: str
+    """What happened."""
+    detail: str = ""
+    """The cause or the consequence."""

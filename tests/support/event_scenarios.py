@@ -1,0 +1,131 @@
+"""Sequences of rings that produce every kind of event, in every variant of its sentence.
+
+The sentences that a release prints for them are recorded with that release on the module path:
+
+    python -m tests.support.event_scenarios > tests/fixtures/ring/events-COMMIT.json
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from corotui.ring.events import ChangeTracker
+from corotui.ring.history.store import changes_in_gap
+from corotui.ring.model import DeviceView, Ring, RingEvent
+from corotui.ring.pacemaker import Origin, Pacemaker, Resource, Standing
+from tests.support.changing_rings import EXPECTED, GONE, REST, TIMERS, between, linked, ring, whole, without_node3
+from tests.support.ring_outputs import node_view
+
+Scenario = tuple[str, tuple[RingEvent, ...]]
+
+
+def scenarios() -> dict[str, tuple[RingEvent, ...]]:
+    """Return the events of each scenario, by its name."""
+    return dict([*_membership(), *_nodes(), *_links(), *_figures(), *_pacemaker()])
+
+
+def _watched(*stages: tuple[int, Ring]) -> tuple[RingEvent, ...]:
+    """Return the events of a watch that sees each ring for the given number of seconds."""
+    rings = [one for seconds, one in stages for _ in range(seconds)]
+    tracker = ChangeTracker(patient=True)
+    return tuple(event for at, one in enumerate(rings) for event in tracker.update(one, float(at)))
+
+
+def _all(**changes: Any) -> Ring:
+    return ring(*(linked(name, **changes) for name in EXPECTED))
+
+
+def _membership() -> Iterator[Scenario]:
+    others = ("node2", "node3")
+    third_alone = node_view("node3", ("node3",), ring_id="3.d", quorate=False, token_losses=1, down=REST)
+    first_alone = node_view("node1", ("node1",), ring_id="1.d", quorate=False, token_losses=1, down=others)
+    stopped = [node_view(name, running=False) for name in others]
+    silent = [node_view(name, reachable=False) for name in others]
+    minority = [node_view(name, others, ring_id="2.d", quorate=False, down=("node1",)) for name in others]
+    crashed = ring(node_view("node1"), node_view("node2"), GONE)
+    reformed = ring(*(node_view(name, ring_id="1.d") for name in EXPECTED))
+    yield "left", between(whole(), without_node3(GONE, token_losses=0), whole())
+    yield "two left", between(whole(), ring(replace(first_alone, token_losses=0), *stopped), whole())
+    yield "crashed", between(whole(), without_node3(GONE))
+    yield "silent", between(whole(), without_node3(node_view("node3", reachable=False)))
+    yield "split", between(whole(), without_node3(third_alone), whole())
+    yield "split of two", between(whole(), ring(replace(first_alone, quorate=True), *minority), whole())
+    yield "majority crashed", between(whole(), ring(first_alone, *stopped), whole())
+    yield "majority silent", between(whole(), ring(first_alone, *silent), whole())
+    yield "quorum", between(whole(), _all(quorate=False), whole())
+    unsure = ring(node_view("node1", ("node1",)), *silent)
+    yield "quorum unknown", between(unsure, ring(replace(first_alone, ring_id="1.9"), *silent), unsure)
+    yield "reformed", between(whole(), reformed)
+    yield "reformed after a crash", between(whole(), crashed, reformed)
+    yield "gap", changes_in_gap(whole(), without_node3(GONE, token_losses=0), 5.0)
+
+
+def _nodes() -> Iterator[Scenario]:
+    def third(**changes: Any) -> Ring:
+        return ring(linked("node1"), linked("node2"), linked("node3", **changes))
+
+    def voting(votes_here: bool) -> Ring:
+        return _all(device=DeviceView(registered=True, alive=True, votes_here=votes_here, votes=1))
+
+    yield "unreachable", between(_all(), third(reachable=False, error="no route to host"), _all())
+    yield "hung", between(_all(), third(hung=True, error="timed out"), _all())
+    yield "stopped", between(_all(), third(running=False, error="exited"), _all())
+    yield "paused", between(_all(), third(last_pause=(1000, 1.8)))
+    yield "clock", between(_all(), third(clock_jump=(1.0, -3600.0)), third(clock_jump=(2.0, 200000.0)))
+    yield "late token", _watched((20, _all()), (20, _all(late_token=(20.0, 0.05))))
+    yield "qdevice", between(voting(True), voting(False), voting(True))
+    yield "reload", between(_all(), _all(settings={**TIMERS, "totem.token": "2000"}))
+
+
+def _links() -> Iterator[Scenario]:
+    to_third = ring(*(linked(name, (1, "node3")) for name in REST), linked("node3"))
+    pair = ring(linked("node1", (1, "node2")), linked("node2"), linked("node3"))
+    everywhere = ring(*(linked(name, *((1, peer) for peer in EXPECTED)) for name in EXPECTED))
+    for name, down in (("node", to_third), ("pair", pair), ("all", everywhere)):
+        yield f"link of {name}", between(_all(), down, _all())
+    flapping = ((3, _all()), (3, to_third), (3, _all()))
+    yield "flapping, then stable", _watched(*flapping, (3, to_third), (20, _all()))
+    yield "flapping, then down", _watched(*flapping, (40, to_third))
+
+
+def _figures() -> Iterator[Scenario]:
+    def measured(*, to: tuple[str, ...] = EXPECTED, retransmits: int = 0, **figures: int) -> Ring:
+        views = []
+        for view in _all(retransmits=retransmits).nodes:
+            links = [replace(link, latency=210, loss=0) for link in view.links]
+            links = [replace(link, **figures) if link.link == 0 and link.peer in to else link for link in links]
+            views.append(replace(view, links=tuple(links)))
+        return ring(*views)
+
+    usual = (330, measured())
+    yield "latency", _watched(usual, (60, measured(to=("node3",), latency=42_000)), (60, measured()))
+    yield "loss", _watched(usual, (60, measured(loss=15)), (60, measured()))
+    storm = [(15, measured(retransmits=300 * step)) for step in range(1, 5)]
+    yield "retransmits", _watched(usual, *storm, (60, measured(retransmits=1200)))
+
+
+def _pacemaker() -> Iterator[Scenario]:
+    def running(*nodes: str, origins: tuple[str, ...] = (), **changes: Any) -> Ring:
+        resource = Resource("db", nodes=nodes, **changes)
+        set_by = {setting: Origin(1.0, "alice with crm_attribute on node2") for setting in origins}
+        return replace(whole(), pacemaker=Pacemaker(Standing.KNOWN, resources=(resource,), origins=set_by))
+
+    yield "moved", between(running("node1"), running("node2", changes={"node1": 8.0, "node2": 30.0}), running("node3"))
+    yield "resource failed", between(running("node1"), running(), running("node1"))
+    yield "resource disabled", between(running("node1"), running(is_off=True))
+    for setting in ("standby node2", "maintenance node2", "maintenance-mode"):
+        yield setting, between(running("node1"), running("node1", origins=(setting,)), running("node1"))
+
+
+def released_form(event: RingEvent) -> list[object]:
+    """Return the values that a hook of every release receives for the event."""
+    document = event.to_json()
+    return [document[key] for key in ("text", "detail", "severity", "node")]
+
+
+if __name__ == "__main__":
+    lines = [f" {json.dumps(name)}: {json.dumps([*map(released_form, found)])}" for name, found in scenarios().items()]
+    print("{\n" + ",\n".join(lines) + "\n}")
