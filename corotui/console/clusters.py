@@ -18,13 +18,19 @@ from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.app import load_workflow, show_to_the_end
 from corotui.console.background import BackgroundTasks
-from corotui.console.command_line import Entry
-from corotui.console.dialogs import ConsolePrompter, Form, HelpDialog, NodeForm, PaletteDialog, help_topic
-from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
+from corotui.console.dialogs.forms import Form, NodeForm
+from corotui.console.dialogs.help import HelpDialog, help_topic
+from corotui.console.dialogs.palette import PaletteDialog
+from corotui.console.dialogs.prompter import ConsolePrompter
+from corotui.console.keymap.actions import CLUSTER_LIST
+from corotui.console.keys import KeyBinding, default_key, with_own_keys
+from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections, spread
+from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
+from corotui.console.terminal.pages import OpenCluster
 from corotui.console.widgets import CommandInput, FormFields, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
@@ -172,9 +178,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
             KeyBinding("question_mark", "help", self._show_help),
             KeyBinding("q", "quit", self.request_quit),
         )
-        keymap = app.style_context.keymap
-        self._keys = with_own_keys(keys, keymap, EVERYWHERE)
-        self._always = with_own_keys(always, keymap, EVERYWHERE)
+        self._chosen_keys = app.style_context.keymap.screen_keys.get(CLUSTER_LIST, {})
+        self._keys = with_own_keys(keys, self._chosen_keys)
+        self._always = with_own_keys(always, self._chosen_keys)
 
     def compose(self) -> ComposeResult:
         yield self._header
@@ -187,6 +193,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
     def on_mount(self) -> None:
         self._select(self._selected)
+        self.say(self.style_context.keymap.start_message)
         self.call_after_refresh(self._ask_nodes)
 
     def on_resize(self) -> None:
@@ -243,17 +250,17 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         remember_cluster(directory)
         self.background.cancel_watch(_SURVEY)
         self._prompter.detach()  # a password could be taken for one of this cluster
-        app.session = Session(app, workflow, prompter, readonly=self._readonly, slow=self._slow)
+        app.session = Session(app, workflow, prompter, MainScreen, readonly=self._readonly, slow=self._slow)
         await app.push_screen(app.session.screen)
 
-    def take_back(self, session: Session) -> None:
+    def take_back(self, session: OpenCluster) -> None:
         """Shows the list again, in place of a cluster."""
         session.detach()
         self.console_app.session = None
         for _ in self.app.screen_stack[1:]:
             self.app.pop_screen()
         self.background.start(session.close)
-        self._select(Path(session.state.directory))
+        self._select(Path(session.workflow.state.directory))
         self._ask_nodes()
 
     def detach(self) -> None:
@@ -312,7 +319,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         elif event.key in ("ctrl+c", "escape"):
             event.stop()
             self.request_quit()
-        self.action_click_key(self.style_context.keymap.meant(EVERYWHERE, event.key))
+        self.action_click_key(default_key(event.key, self._chosen_keys))
 
     def action_click_key(self, key: str) -> None:
         """Does what a key does."""
@@ -364,7 +371,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.console_app.open_dialog(NodeForm(ask_folder, title="Adopt a cluster that runs: any of its nodes"))
 
     def _show_help(self) -> None:
-        self.console_app.open_dialog(HelpDialog(help_topic("Clusters"), self._keys, self._always))
+        self.console_app.open_dialog(HelpDialog(help_topic("Clusters"), CLUSTER_LIST, self._keys, self._always))
 
 
 def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool) -> tuple[int, Sequence[str]]:
@@ -375,8 +382,9 @@ def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool
     selected = here
     while True:
         app = ConsoleApp(terminal_style(ascii=ascii))
-        clusters = app.home = ClusterListScreen(app, here, selected, readonly=readonly, slow=slow)
+        clusters = ClusterListScreen(app, here, selected, readonly=readonly, slow=slow)
+        app.home = clusters
         code = asyncio.run(show_to_the_end(app, mouse=mouse))
         if app.session is None or code:
             return code, clusters.practice
-        selected = Path(app.session.state.directory)
+        selected = Path(app.session.workflow.state.directory)

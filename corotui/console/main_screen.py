@@ -5,10 +5,10 @@ A key is first the pane's, then one of those that work everywhere.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from textual import events
 from textual.app import ComposeResult
@@ -20,18 +20,17 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count, format_list, format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import all_entries, commands, run_command
-from corotui.console.dialogs import HelpDialog, PaletteDialog, Sheet, help_topic
-from corotui.console.keys import EVERYWHERE, KeyBinding, with_own_keys
+from corotui.console.dialogs.base import Sheet
+from corotui.console.dialogs.help import HelpDialog, help_topic
+from corotui.console.dialogs.palette import PaletteDialog
+from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import STALE_AFTER, RenderContext, Row, StyledLine, mark, spread
+from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
 from corotui.ring.model import Ring
 from corotui.workflow.state import Step, StepState, WorkflowState
-
-if TYPE_CHECKING:
-    from corotui.console.session import Session
-
 
 DOCTOR = "doctor"
 """The pane that belongs to no step."""
@@ -62,7 +61,8 @@ def _render_ring(state: WorkflowState, context: RenderContext) -> StyledLine:
     answered = max((node.taken_at for node in ring.nodes), default=0.0)
     if not answered:
         return StyledLine(mark("old"), "no node has answered yet")
-    quorum, age = _render_quorum(ring), context.now - answered
+    quorum = _render_quorum(ring)
+    age = context.now - answered
     if age < STALE_AFTER:
         return quorum
     return StyledLine(mark("old"), quorum.styled("context"), (f", {format_age(age)} ago", "needs"))
@@ -116,6 +116,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._step_list = RowList(focusable=False)
         self.message_bar = MessageBar()
         """Above the log: what the operator is told."""
+        self._keymap_notice = MessageBar()  # a bar of its own, so that work that starts by itself cannot replace it
         self._log_rule = HorizontalRule()
         self.rules = (HorizontalRule(), HorizontalRule())
         """The rules below the header and above the keys."""
@@ -147,12 +148,10 @@ class MainScreen(ConsolePart, Screen[None]):
             KeyBinding("u", "undo", console.undo, "undo the last change you made to the cluster directory"),
             KeyBinding("1", "step", partial(console.go_to_step, Step.NODES), f"to {len(Step)}: go to that step"),
             KeyBinding("l", "log", self.cycle_log_size, "make the log larger, or small again"),
-            KeyBinding("ctrl+l", "redraw", console.app.redraw, "repaint the screen if the terminal shows garbage"),
+            KeyBinding("ctrl+l", "redraw", self._redraw, "repaint the screen if the terminal shows garbage"),
             KeyBinding("q", "quit", console.request_quit, "quit; asks first if work is running"),
         )
-        self.global_keys = with_own_keys(built_in, console.app.style_context.keymap, EVERYWHERE)
-        """The keys that work in every pane, in the order of the help."""
-        self._always_shown = [key for key in self.global_keys if key.label in ("help", "commands")]
+        self._default_global_keys = built_in
         self._log_keys = (
             KeyBinding("enter", "read", self._show_log_entry),
             KeyBinding("l", "larger", self.cycle_log_size),
@@ -177,6 +176,7 @@ class MainScreen(ConsolePart, Screen[None]):
             with Vertical():
                 yield self.pane
                 yield self.message_bar
+                yield self._keymap_notice
                 yield self._log_rule
                 yield self.log_pane
         yield self.rules[1]
@@ -188,7 +188,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.pane.row_list.focus()
         self.pane.activate()
         self.console.start()
-        self.console.say(self.style_context.keymap.fault)
+        self._keymap_notice.failure = self.style_context.keymap.start_message
 
     # What is shown
 
@@ -204,7 +204,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
     async def show_current_pane(self) -> None:
         """Shows the pane of the current step, or the doctor."""
-        pane, previous = self._find_pane(self._wanted), self.pane
+        pane = self._find_pane(self._wanted)
+        previous = self.pane
         if pane is not previous:
             self.pane = pane
             with self.app.batch_update():  # else a frame could show neither pane
@@ -222,12 +223,34 @@ class MainScreen(ConsolePart, Screen[None]):
         self._doctor_open = is_shown
         self.app.call_later(self.show_current_pane)
 
+    def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
+        """Show the pane of a step, then call `act` with that pane."""
+
+        def run() -> None:
+            if self.pane.step is step:
+                act(self.pane)
+
+        self.console.go_to_step(step)
+        self.app.call_after_refresh(run)
+
+    def show_message(self, text: str) -> None:
+        """Show a message until the next key press. An empty text clears the message."""
+        self.message_bar.message = text
+
+    def use_theme(self, name: str) -> None:
+        """Switch to another theme."""
+        self.console_app.use_theme(name)
+
+    def _redraw(self) -> None:
+        self.console_app.redraw()
+
     def show_help(self) -> None:
         """Opens the help of the current pane."""
         topic = help_topic(self.pane.heading or self.pane.step.title())
         own = self._pane_keys()
-        others = [key for key in self.global_keys if all(key.key != each.key for each in own)]
-        self.console.app.open_dialog(HelpDialog(topic, own, others))
+        taken = {key.shown_key for key in own}
+        others = [key for key in self.global_keys if key.shown_key not in taken]
+        self.console.open_dialog(HelpDialog(topic, self.pane.step.value, own, others))
 
     def on_resize(self) -> None:
         self._apply_breakpoints()
@@ -258,7 +281,9 @@ class MainScreen(ConsolePart, Screen[None]):
         """Updates everything that depends on state, log or time."""
         if not self.is_attached or self.pane is not self._panes.get(self._wanted):
             return  # another pane comes at once
-        console, state, style_context = self.console, self.console.state, self.style_context
+        console = self.console
+        state = self.console.state
+        style_context = self.style_context
         self._header.show(
             render_header(state, style_context.render_context(self.app.size.width), readonly=console.readonly)
         )
@@ -273,32 +298,54 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def update_key_hints(self) -> None:
         """Updates the line of keys for the pane and the item under its cursor."""
-        self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else self._always_shown)
+        always_shown = [key for key in self.global_keys if key.key in ("question_mark", "colon")]
+        self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
 
     # Keys and mouse
 
+    @property
+    def _chosen_pane_keys(self) -> Mapping[str, str]:
+        return self.style_context.keymap.screen_keys.get(self.pane.step.value, {})
+
+    @property
+    def _chosen_global_keys(self) -> Mapping[str, str]:
+        return self.style_context.keymap.global_keys.get(self.pane.step.value, {})
+
+    @property
+    def global_keys(self) -> tuple[KeyBinding, ...]:
+        """The keys that work in every pane, in the order of the help."""
+        return with_own_keys(self._default_global_keys, self._chosen_global_keys)
+
     def _pane_keys(self) -> tuple[KeyBinding, ...]:
-        keys = self.pane.key_bindings(self.console.state)
-        return with_own_keys(keys, self.style_context.keymap, self.pane.step.value)
+        """Return the keys of the pane, starting with Enter if the pane has a main action now."""
+        state = self.console.state
+        keys = list(self.pane.key_bindings(state))
+        if not (self.pane.is_typing or state.busy):
+            enter = self.pane.enter_key()
+            if enter.label:
+                keys.insert(0, enter)
+        return with_own_keys(keys, self._chosen_pane_keys)
 
     def _available_keys(self) -> Sequence[KeyBinding]:
         """Returns the keys for the last line that do something now, Enter first."""
-        console, pane = self.console, self.pane
+        console = self.console
+        pane = self.pane
         if self.log_pane.has_focus:
-            return self._log_keys
+            return with_own_keys(self._log_keys, self._chosen_global_keys)
         keys = self._pane_keys()
-        if not (pane.is_typing or console.state.busy):
-            keys = (*(key for key in [pane.enter_key()] if key.label), *keys)
         if console.stoppable and not pane.is_typing and all(key.key != "escape" for key in keys):
-            keys = (KeyBinding("escape", "stop", self._go_back), *keys)
+            stop = KeyBinding("escape", "stop", self._go_back)
+            keys = with_own_keys([stop], self._chosen_global_keys) + keys
         usable = (key for key in keys if not key.disabled_reason)
         return sorted(usable, key=lambda key: (key.key != "enter", key.key != "escape"))
 
     def on_key(self, event: events.Key) -> None:
         if not self._command_input.has_focus_within:
             self.message_bar.message = ""
-            keymap = self.style_context.keymap
-            if self._press(keymap.meant(self.pane.step.value, event.key), keymap.meant(EVERYWHERE, event.key)):
+            self._keymap_notice.failure = ""
+            pane_key = default_key(event.key, self._chosen_pane_keys)
+            global_key = default_key(event.key, self._chosen_global_keys)
+            if self._press(pane_key, global_key):
                 event.stop()
                 event.prevent_default()
 
@@ -309,7 +356,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _press(self, pane_key: str, global_key: str) -> bool:
         """Runs a built-in key: what the pane does with it, else what it does everywhere. Returns False for nothing."""
-        pane, in_log = self.pane, self.log_pane.has_focus
+        pane = self.pane
+        in_log = self.log_pane.has_focus
         if pane.is_typing:
             return pane.press(pane_key)
         if in_log and pane_key == "enter":
@@ -333,7 +381,8 @@ class MainScreen(ConsolePart, Screen[None]):
 
         In a pane without its own, it stops running work, or goes to the previous step.
         """
-        console, focused = self.console, self._focused_list
+        console = self.console
+        focused = self._focused_list
         if focused.filter_text:
             focused.set_filter("")
         elif focused is self.log_pane:
@@ -355,12 +404,12 @@ class MainScreen(ConsolePart, Screen[None]):
     def _open_command_input(self, prefix: str) -> None:
         """Opens the input line for `:` or `/` instead of the line of keys."""
         self._key_hints.display = False
-        self._command_input.open(prefix, self._focused_list, commands(self.console) if prefix == ":" else ())
+        self._command_input.open(prefix, self._focused_list, commands(self) if prefix == ":" else ())
 
     def _command_closed(self, command: str) -> None:
         self._key_hints.display = True
         if command:
-            run_command(self.console, command)
+            run_command(self, command)
         self.render_all()
 
     def _next_match(self, direction: int) -> None:
@@ -371,13 +420,13 @@ class MainScreen(ConsolePart, Screen[None]):
             self.console.say("/ comes first: it shows the items with a text, and n goes from one to the next.")
 
     def _search(self) -> None:
-        self.console.app.open_dialog(PaletteDialog(all_entries(self.console)))
+        self.console.open_dialog(PaletteDialog(all_entries(self)))
 
     def _show_log_entry(self) -> None:
         """Enter in the log: opens the whole text of the selected entry."""
         if isinstance(entry := self.log_pane.selected, LogEntry):
             nodes = format_node_names(entry.nodes, len(self.console.state.cluster.nodes))
-            self.console.app.open_dialog(Sheet(f"On {nodes or 'this machine'}", partial(render_entry_text, entry)))
+            self.console.open_dialog(Sheet(f"On {nodes or 'this machine'}", partial(render_entry_text, entry)))
 
     def _copy(self) -> None:
         """`y`: copies the selected item of the pane, or the selected command of the log."""
