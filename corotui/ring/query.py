@@ -45,6 +45,8 @@ section quorumtool ask corosync-quorumtool -s -i
     name="ring",
 )
 
+_MAP_SCRIPT = FramedScript("corosync_map\n", name="map")
+
 
 async def query_ring(
     shells: Shells,
@@ -69,6 +71,11 @@ async def fetch_report(shell: Shell, purpose: Purpose = Purpose.WORK) -> NodeRep
     """
     sections = await SCRIPT.run(shell, purpose=purpose)
     return parse_report(shell.node, sections, time.time())
+
+
+async def fetch_map(shell: Shell) -> NodeReport:
+    """Returns a report with only the daemon's map, for about half the node's CPU time. Raises like `fetch_report`."""
+    return parse_report(shell.node, await _MAP_SCRIPT.run(shell), time.time())
 
 
 def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, str]) -> list[NodeView]:

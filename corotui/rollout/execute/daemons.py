@@ -153,7 +153,8 @@ def find_lacking(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
     be asked earlier is not waited for.
     """
     expected = tuple(dict.fromkeys((*before.members, *restarted)))
-    views, earlier_views = ({view.name: view for view in ring.nodes} for ring in (current, before))
+    views = {view.name: view for view in current.nodes}
+    earlier_views = {view.name: view for view in before.nodes}
     for name in sorted(expected, key=lambda name: name not in restarted):  # the restarted nodes first
         earlier = earlier_views.get(name)
         was_silent = earlier is not None and not earlier.answers
@@ -162,13 +163,16 @@ def find_lacking(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
         if problem := find_lack(views.get(name), expected, quorate=before.quorate, before=earlier):
             return f"{name} {problem}"
     # A quorum device votes again some seconds after the node is back.
-    counted, now = (
-        [view.total_votes for view in ring.nodes if view.name in ring.members and view.total_votes is not None]
-        for ring in (before, current)
-    )
+    counted = _total_votes(before)
+    now = _total_votes(current)
     if counted and now and min(now) < max(counted):
         return f"the ring counts {format_count(min(now), 'vote')}, before there were {max(counted)}"
     return ""
+
+
+def _total_votes(ring: Ring) -> list[int]:
+    """Returns the total votes that each member counts, if it reports them."""
+    return [view.total_votes for view in ring.nodes if view.name in ring.members and view.total_votes is not None]
 
 
 async def ask_ring(run: RolloutRun) -> Ring:
@@ -181,7 +185,9 @@ async def _ask_until(
     is_over: Callable[[Ring], bool], shells: Shells, expected: ExpectedRing, stop: StopRequest | None = None
 ) -> Ring:
     """Asks the nodes for the ring again and again until `is_over`, and returns the last answer."""
-    shells, stop, pause = shells.for_nodes(expected.nodes), stop or StopRequest(), _FIRST_PAUSE
+    shells = shells.for_nodes(expected.nodes)
+    stop = stop or StopRequest()
+    pause = _FIRST_PAUSE
     while not is_over(current := await ring_query.query_ring(shells, expected, purpose=Purpose.POLL)):
         await stop.wait_for(pause)
         pause = min(2 * pause, _LONGEST_PAUSE)
@@ -238,7 +244,12 @@ async def wait_for_ring(
                 report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
         is_whole = current.healthy or (is_part and not problems)
         is_end = is_whole or stop.requested or time.monotonic() >= deadline
-        state = ProgressState.DONE if is_whole else ProgressState.FAILED if is_end else ProgressState.WAITING
+        if is_whole:
+            state = ProgressState.DONE
+        elif is_end:
+            state = ProgressState.FAILED
+        else:
+            state = ProgressState.WAITING
         detail = f"{len(current.members)} of {len(expected.nodes)} members"
         report(StepChanged(step=RING, state=state, detail=detail, limit=None if is_end else limit))
         return is_end
@@ -283,14 +294,16 @@ async def start_daemons(run: RolloutRun) -> NodeResults[str]:
 
 
 async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    if reloads := [node for node in nodes if node.service_action is ServiceAction.RELOAD]:
+    reloads = [node for node in nodes if node.service_action is ServiceAction.RELOAD]
+    others = [node for node in nodes if node not in reloads]
+    if reloads:
         results = await _reload(run, START, [node.name for node in reloads], reloads, partial(_confirm_reload, run))
         if results.failed:
             return results
-    finished = await _still_finished(run)
-    left = [node for node in nodes if node.name not in finished or node.service_action is ServiceAction.STOP]
+    finished = await _still_finished(run, others)
+    left = [node for node in others if node.name not in finished or node.service_action is ServiceAction.STOP]
     rolling = [node for node in left if node in run.plan.rolling_nodes]
-    at_once = [node for node in left if node not in rolling and node not in reloads]
+    at_once = [node for node in left if node not in rolling]
     results = await _change_at_once(run, at_once)
     if results.failed or not rolling:
         return results
@@ -361,12 +374,12 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
     return done
 
 
-async def _still_finished(run: RolloutRun) -> frozenset[str]:
-    """Returns the nodes that an interrupted attempt finished, and whose corosync runs on the new values now.
+async def _still_finished(run: RolloutRun, nodes: Sequence[NodePlan]) -> frozenset[str]:
+    """Returns those of `nodes` that an interrupted attempt finished, and whose corosync runs on the new values now.
 
     They are not stopped again, since they may have formed a ring.
     """
-    finished = run.finished_nodes(START)
+    finished = run.finished_nodes(START) & {node.name for node in nodes}
     if not finished:
         return finished
     return finished & {view.name for view in (await ask_ring(run)).nodes if _runs_on_new_values(run, view)}
@@ -437,7 +450,7 @@ async def wait_until_applied(run: RolloutRun, node: NodePlan, shell: Shell, conf
     Raises WorkError with the settings that it has not taken over, or with its reason for refusing the file.
     """
     async for _ in attempts(service.RELOAD_LIMIT, _PAUSE):
-        report = await ring_query.fetch_report(shell)
+        report = await ring_query.fetch_map(shell)
         if reason := report.cmap.get("config.reload_error_message"):
             raise WorkError(f"corosync refuses its new configuration ({reason})", node=node.name, changed="")
         settings = unapplied_settings(conf, report.cmap, node.release or DEFAULT_RELEASE)

@@ -25,14 +25,13 @@ from corotui.ssh.shell import Shell
 _AGAIN = "corotui tests again"
 """The line on stderr between the output of the first test and that of the second."""
 
-PREPARE = RemoteScript(
-    f"""{file_scripts.PREAMBLE}\
-of_conf=${{1%/*}} of_key=
+_PREPARE_LINES = """\
+of_conf=${1%/*} of_key=
 while [ $# -gt 0 ] && [ "$1" != in ]; do
   for left in "$1".corotui-new* "$1".corotui-test*; do
     [ -e "$left" ] && rm -f "$left" && printf 'left %s\\n' "$left"
   done
-  of_key=${{1%/*}}
+  of_key=${1%/*}
   shift
 done
 [ $# -gt 0 ] && shift
@@ -43,10 +42,10 @@ for d; do
   if [ "$d" = "$of_key" ] && [ "$d" != "$of_conf" ]; then mode=0700; fi
   mkdir "$d" && chmod "$mode" "$d" || exit 1
 done
-exit 0
-""",
-    timeout=file_scripts.TIMEOUT,
-    name="prepare",
+"""
+
+PREPARE = RemoteScript(
+    f"{file_scripts.PREAMBLE}{_PREPARE_LINES}exit 0\n", timeout=file_scripts.TIMEOUT, name="prepare"
 )
 """`prepare ID CONF KEY in DIR …`: removes what other rollouts left beside the two files ("left PATH" for each), and
 creates the missing directories, upper ones first. A directory that has only the key is open to root alone.
@@ -55,12 +54,14 @@ Run this only while holding the node's lock: then no other rollout runs that sti
 
 _STAGE = RemoteScript(
     f"""{file_scripts.PREAMBLE}\
-conf=$1 owner=$2 mode=$3 new_key=$4 how=$5 program=$6 seconds=$7
+conf=$1 owner=$2 conf_mode=$3 new_key=$4 how=$5 program=$6 seconds=$7
+shift 7
+{_PREPARE_LINES}\
 tested=$conf
 if [ -n "$owner" ]; then
   tested=$conf$new
   base64 -d >"$tested" || exit 1
-  chmod "$mode" "$tested" && chown "$owner" "$tested" || exit 1
+  chmod "$conf_mode" "$tested" && chown "$owner" "$tested" || exit 1
   sync "$tested" 2>/dev/null || sync
 fi
 run_test() {{
@@ -89,8 +90,8 @@ rm -f "$conf$test"
     timeout=file_scripts.TIMEOUT,
     name="stage",
 )
-"""`stage ID CONF OWNER MODE NEW-KEY HOW PROGRAM SECONDS`: writes its stdin, in base64, as the staged file of CONF, and
-has corosync test the staged file.
+"""`stage ID CONF OWNER MODE NEW-KEY HOW PROGRAM SECONDS [CONF KEY in DIR …]`: writes its stdin, in base64, as the
+staged file of CONF, and has corosync test the staged file. With the optional arguments it first does what PREPARE does.
 
 OWNER "" writes nothing: CONF itself is tested. NEW-KEY is the staged key if there is one. HOW: "option" for `-c FILE`,
 "variable" for releases that take the file from the environment, "" for no test. The result is "test EXIT-CODE"; what
@@ -98,13 +99,26 @@ corosync prints is on stderr. A test that fails runs again with logging to stder
 hides the reason."""
 
 
-async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell) -> str | RefusedError:
+def _prepare_arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
+    directories = () if node.is_noop else node.missing_directories
+    return (CONF_PATH, run.plan.key_path, "in", *directories)
+
+
+def _report_leftovers(run: RolloutRun, node: NodePlan, output: str) -> None:
+    """Reports the files of earlier rollouts that a script removed."""
+    if left := ", ".join(re.findall(r"(?m)^left (.*)", output)):
+        run.note(f"Removed what an interrupted rollout left there: {left}.", node.name)
+
+
+async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare: bool) -> str | RefusedError:
     """Stages the configuration on a node if its plan says so, and has corosync test it, with the staged key if any.
 
+    `prepare`: whether the same command first does what PREPARE does.
     Returns a remark on the test, or the refusal with corosync's own messages. Raises what `Shell.run` raises, and
     CommandError if the file could not be written.
     """
-    owner, how = node.conf_owner, ""
+    owner = node.conf_owner
+    how = ""
     if node.release is not None and node.release.has_config_test:
         how = "variable" if node.release.major == 2 else "option"
     try:
@@ -118,6 +132,7 @@ async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell) -> str | Re
             how,
             node.program,
             str(_TEST_LIMIT),
+            *(_prepare_arguments(run, node) if prepare else ()),
             timeout=file_scripts.TIMEOUT + 2 * _TEST_LIMIT,
             data=base64.encodebytes(run.plan.conf) if node.gets_conf else b"",
         )
@@ -125,6 +140,7 @@ async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell) -> str | Re
         if error.command != node.program:
             raise
         raise CommandTimeoutError(node=shell.node, command=f"{node.program} -t", seconds=error.seconds) from None
+    _report_leftovers(run, node, result.text)
     code = re.search(r"^test ([0-9]{1,3})$", result.expect().text, re.MULTILINE)
     if code is None:
         return f"corosync {node.version} has no test"
@@ -148,13 +164,16 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
 
     A node tests its configuration in the same command: `run_config_test` judges the answer.
     """
-    plan, secret = run.plan, b""
+    plan = run.plan
+    secret = b""
+    tested = _tested_nodes(run)
+    stages_key = any(node.gets_key for node in plan.nodes)
+    # A key needs its directory before it is staged. Without a key, one command prepares and stages: a round trip less.
+    prepared_first = [node for node in plan.nodes if stages_key or node not in tested]
 
     async def prepare(node: NodePlan, shell: Shell) -> str:
-        directories = () if node.is_noop else node.missing_directories
-        result = await PREPARE.run(shell, run.file_id, CONF_PATH, plan.key_path, "in", *directories)
-        if left := ", ".join(re.findall(r"(?m)^left (.*)", result.expect().text)):
-            run.note(f"Removed what an interrupted rollout left there: {left}.", node.name)
+        result = await PREPARE.run(shell, run.file_id, *_prepare_arguments(run, node))
+        _report_leftovers(run, node, result.expect().text)
         return ""
 
     async def obtain_key(node: NodePlan, shell: Shell) -> str:
@@ -171,22 +190,23 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
     async def stage_node(node: NodePlan, shell: Shell) -> str:
         if node.key_action is KeyAction.COPY:
             await shell.put(run.staged_path(plan.key_path), secret, mode=0o400)
-        run.tests[node.name] = await _stage_conf(run, node, shell)
+        run.tests[node.name] = await _stage_conf(run, node, shell, prepare=not stages_key)
         return ""
 
-    results = await run.run_part_on_nodes(STAGE, plan.nodes, prepare)
-    if not results.failed and any(node.gets_key for node in plan.nodes):
+    results = await run.run_part_on_nodes(STAGE, prepared_first, prepare)
+    if stages_key and not results.failed:
         results = await run.run_part_on_nodes(STAGE, [plan.node(plan.key_source)], obtain_key)
     if results.failed:
         run.report_step(STAGE, ProgressState.FAILED)
         return results
     limit = file_scripts.TIMEOUT + _TEST_LIMIT
-    return await run.run_on_nodes(STAGE, _tested_nodes(run), stage_node, limit=limit)
+    return await run.run_on_nodes(STAGE, tested, stage_node, limit=limit)
 
 
 def _tested_nodes(run: RolloutRun) -> list[NodePlan]:
     """The nodes that get a file or start corosync."""
-    return [node for node in run.plan.nodes if node in run.changed_nodes or node.service_action in STARTS]
+    changed = run.changed_nodes
+    return [node for node in run.plan.nodes if node in changed or node.service_action in STARTS]
 
 
 async def unstage(run: RolloutRun) -> None:

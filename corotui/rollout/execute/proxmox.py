@@ -74,7 +74,8 @@ A file that has the sha256 AFTER already stays as it is: when this runs a second
 async def publish(run: RolloutRun) -> NodeResults[str]:
     """Replaces the file, and waits until every node has its own copy. Staged files are removed there."""
     publisher = run.plan.node(run.plan.publisher)
-    before, after = publisher.conf_sha256_before, run.plan.conf_sha256
+    before = publisher.conf_sha256_before
+    after = run.plan.conf_sha256
 
     async def put_new_file(node: NodePlan, shell: Shell) -> str:
         await _publish(run, shell, before, after, keep_beside=CONF_PATH)
@@ -143,7 +144,8 @@ async def _publish_anywhere(run: RolloutRun, restored: bytes, digest: str) -> No
 async def _earlier_file(run: RolloutRun) -> bytes:
     """Returns what /etc/pve/corosync.conf has to be again: the file itself if it was not replaced."""
     publisher = run.plan.node(run.plan.publisher)
-    before, shell = publisher.conf_sha256_before, await run.shell(publisher.name)
+    before = publisher.conf_sha256_before
+    shell = await run.shell(publisher.name)
     is_replaced = await read_sum(shell, PVE_CONF) != before
     path = f"{CONF_PATH}{file_scripts.PREVIOUS_SUFFIX}" if is_replaced else PVE_CONF
     earlier = (await shell.run(command("cat", path), privileged=True, limit=16 << 20)).expect().stdout

@@ -92,8 +92,10 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
 
     A run without new files is not undone: nodes that are done stay so.
     """
-    errors, change = results.errors, run.plan.service_change
-    names, logs = ", ".join(errors), await _failure_logs(run, errors)
+    errors = results.errors
+    change = run.plan.service_change
+    names = ", ".join(errors)
+    logs = await _failure_logs(run, errors)
     failed = Outcome(
         RolloutStatus.FAILED,
         f"corosync does not run on the new files on {names}.",
@@ -336,7 +338,8 @@ async def _failure_logs(run: RolloutRun, names: Iterable[str]) -> dict[str, tupl
 async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     """Ends a run without new files: waits until every node of the ring sees it as the plan says."""
     present = change.present
-    is_whole, problems = len(present) == len(run.plan.nodes), {}
+    is_whole = len(present) == len(run.plan.nodes)
+    problems: dict[str, str] = {}
     if change.quorate:
         others = tuple(set(run.plan.node_names.values()) - {*present})
         expected = run.plan.expected_ring if is_whole else ExpectedRing(present, run.plan.node_names, absent=others)
@@ -347,7 +350,8 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
         run.report_step(RING, ProgressState.DONE)
     await forget_packages(run, present)
     run.end(RunState.FAILED if problems else RunState.DONE)
-    count, quorum = format_count(len(present), "node"), "quorate" if ring.quorate else "without quorum"
+    count = format_count(len(present), "node")
+    quorum = "quorate" if ring.quorate else "without quorum"
     if problems:
         return Outcome(
             RolloutStatus.FAILED,
@@ -718,7 +722,8 @@ def describe_files(plan: Plan, node: NodePlan, snapshot: NodeSnapshot) -> str:
     """Returns in words whether each file that the rollout changes on a node is new, earlier or somebody else's."""
     words = []
     for file in plan.changed_files(node):
-        path, now = file.path, snapshot.sha256_of(file.path)
+        path = file.path
+        now = snapshot.sha256_of(path)
         if now == file.after:
             words.append(f"{path} is the new one")
         elif now == file.before:

@@ -104,7 +104,8 @@ class PacemakerState:
 
     def sentence(self, *, all_stop: bool = False) -> str:
         """What becomes of the resources there when corosync stops. `all_stop`: on all nodes together."""
-        names, is_one = joined(self.resources), len(self.resources) == 1
+        names = joined(self.resources)
+        is_one = len(self.resources) == 1
         if all_stop:
             down = f"{names} {'is' if is_one else 'are'} down until it runs again"
             return f"Pacemaker stops on all nodes together: {down}. A restart takes it {_DOWN}."
@@ -116,7 +117,8 @@ class PacemakerState:
 def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
     """Parses the answer of a node. Never raises: what is not understood counts as absent."""
     text = partial(text_of, sections)
-    own, status = text("pacemaker-name").strip(), parse_status(text("pacemaker-status"), time.time())
+    own = text("pacemaker-name").strip()
+    status = parse_status(text("pacemaker-status"), time.time())
     here = [each for each in status.services if own in each.nodes] if status else []
     return PacemakerState(
         running=bool(daemons.processes(text("processes"), "pacemakerd")),
@@ -191,7 +193,8 @@ async def change(node: NodePlan, shell: Shell) -> str:
     Where the node gets other packages, nothing runs while its files change. Returns the state of corosync afterwards,
     for people. Raises WorkError if corosync does not start or stop, and what `Shell.run` raises.
     """
-    action, manager = node.service_action, node.service_manager
+    action = node.service_action
+    manager = node.service_manager
     if action is ServiceAction.RESTART and (node.packages is not None or node.replaces_unmanaged):
         await _stop(node, shell)
         action = ServiceAction.START
@@ -271,7 +274,8 @@ async def seconds_without_quorum(shell: Shell, seconds: float) -> float | None:
         text = (await RECENT_LOG.run(shell, str(round(seconds * 1000)), "short-unix")).text
     except CorotuiError:
         return None
-    stops, returns = _STOPPING.findall(text), _QUORATE.findall(text)
+    stops = _STOPPING.findall(text)
+    returns = _QUORATE.findall(text)
     lost = float(returns[-1]) - float(stops[0]) if stops and returns else 0.0
     return lost if lost > 0 else None
 
