@@ -11,11 +11,13 @@ import random
 import socket
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 from typing import Any
 
 import asyncssh
+from asyncssh.encryption import get_encryption_algs
+from asyncssh.kex import get_kex_algs
+from asyncssh.mac import get_mac_algs
 
 from corotui.cluster.commands import command
 from corotui.cluster.events import EventSink
@@ -42,8 +44,9 @@ HOST_KEY_ALGORITHMS = (
     "ssh-rsa",  # the only one of an sshd as old as corosync 1.4
 )
 """Host key algorithms, best first."""
-_ALGORITHMS = {"kex_algs": "kexalgorithms", "encryption_algs": "ciphers", "mac_algs": "macs"}
-"""Arguments of asyncssh -> keywords of the ssh configuration."""
+_FAST_CIPHERS = ("aes256-gcm@openssh.com", "aes128-gcm@openssh.com")
+"""Ciphers that are offered first if the ssh configuration allows them. For OpenSSH's first choice, chacha20-poly1305,
+asyncssh sets up three cipher contexts for each packet (asyncssh/crypto/chacha.py), and for these only one."""
 _METHODS = {
     "public_key_auth": "pubkeyauthentication",
     "kbdint_auth": "kbdinteractiveauthentication",
@@ -339,7 +342,9 @@ def _arguments(target: SshTarget) -> dict[str, Any]:
     through = ["/bin/sh", "-c", '"$@" 2>/dev/null; exit $?', "sh", os.environ.get("SHELL") or "/bin/sh", "-c"]
     return {
         **_ALONE,
-        **{name: _known_algorithms(name, target.setting(keyword)) for name, keyword in _ALGORITHMS.items()},
+        "kex_algs": _offered_algorithms(target.setting("kexalgorithms"), get_kex_algs()),
+        "encryption_algs": _offered_algorithms(target.setting("ciphers"), get_encryption_algs()),
+        "mac_algs": _offered_algorithms(target.setting("macs"), get_mac_algs()),
         **{name: target.setting(keyword) != "no" for name, keyword in _METHODS.items()},
         **({"preferred_auth": preferred} if preferred else {}),
         "compression_algs": ["zlib@openssh.com", "none"] if target.setting("compression") == "yes" else ["none"],
@@ -355,18 +360,10 @@ def _arguments(target: SshTarget) -> dict[str, Any]:
     }
 
 
-@cache
-def _known_algorithms(argument: str, names: str) -> list[str]:
-    """Returns those of the algorithms that asyncssh has. It raises ValueError for any other."""
-
-    def is_known(name: str) -> bool:
-        try:
-            asyncssh.SSHClientConnectionOptions(**_ALONE, **{argument: [name]})
-        except ValueError:
-            return False
-        return True
-
-    return [name for name in names.split(",") if is_known(name)]
+def _offered_algorithms(allowed: str, supported: Sequence[bytes]) -> list[str]:
+    """Returns the allowed algorithms that asyncssh supports, _FAST_CIPHERS first. asyncssh refuses any other name."""
+    names = [name for name in allowed.split(",") if name.encode("utf-8", "replace") in supported]
+    return sorted(names, key=lambda name: name not in _FAST_CIPHERS)
 
 
 def _host_key_algorithms(known: HostKeys, *, certificates: bool) -> list[str]:

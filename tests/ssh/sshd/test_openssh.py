@@ -208,3 +208,20 @@ async def test_without_the_client_that_is_said(reach: ConnectionFactory, monkeyp
     with pytest.raises(NodeUnreachableError, match=r"`ssh` cannot be started .* Install openssh-client") as caught:
         await reach.shell(Node("a", "node1"))
     assert caught.value.node == "a"
+
+
+@pytest.mark.parametrize(
+    ("allowed", "used"),
+    [
+        ("chacha20-poly1305@openssh.com,aes256-gcm@openssh.com", "aes256-gcm@openssh.com"),
+        ("chacha20-poly1305@openssh.com,aes256-ctr", "chacha20-poly1305@openssh.com"),
+    ],
+)
+async def test_aes_gcm_is_preferred_only_if_configuration_allows_it(
+    reach: ConnectionFactory, servers: tuple[Sshd, Sshd], allowed: str, used: str
+) -> None:
+    node = servers[0]
+    reach.config.write_text((NODE + f"  Ciphers {allowed}\n" + KEY).format(port=node.port, key=node.key))
+    reach.know(f"[127.0.0.1]:{node.port} {public(node.host_keys[0])}")
+    shell = await reach.shell(Node("a", "node1"))
+    assert shell.connection.get_extra_info("send_cipher") == used
