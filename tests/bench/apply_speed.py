@@ -13,7 +13,8 @@ first round fills the caches and is not counted. Prints one JSON document with m
     until_commit       connect + plan + stage_to_commit
     whole              the whole process, with Python's start, the reloads and the verification of the cluster
 
-`cpu` (seconds of the corotui process and its children) depends less on the load of the machine than these times.
+CPU seconds depend less on the load of the machine: `local` is the client with its child processes, `nodes` is sshd with
+all that it ran on all nodes. The work of the corosync daemons and of systemd is in neither.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ import corotui
 from corotui import practice as practice_clusters
 from corotui.directory import Directory
 from corotui.practice import PracticeCluster, PracticeNode, Shape
-from tests.support.nodes.cli_runner import directory
+from tests.support.nodes.cli_runner import directory, on_all
 from tests.support.nodes.ring_setup import conf_text, form_ring
 
 CHECKOUT = Path(corotui.__file__).parent.parent
@@ -84,12 +85,13 @@ async def copy_to_node(practice: PracticeCluster, node: PracticeNode, files: Map
             await connection.run(WRITE.format(name=name), input=content, encoding=None, check=True)
 
 
-async def time_bare_copy(practice: PracticeCluster, conf: str) -> float:
-    """Returns the seconds that asyncssh alone needs to copy a corosync.conf and a key to all nodes."""
+async def time_bare_copy(practice: PracticeCluster, conf: str) -> Sample:
+    """Copies a corosync.conf and a key to all nodes with asyncssh alone and returns the measurements."""
     files = {"authkey": secrets.token_bytes(256), "corosync.conf": conf.encode()}
+    cpu_before = time.process_time()
     began = time.monotonic()
     await asyncio.gather(*(copy_to_node(practice, node, files) for node in practice.nodes))
-    return time.monotonic() - began
+    return {"whole": time.monotonic() - began, "local": time.process_time() - cpu_before}
 
 
 def with_other_token(conf: str) -> str:
@@ -125,6 +127,13 @@ def children_cpu() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
+def nodes_cpu(practice: PracticeCluster) -> float:
+    """Returns the CPU seconds of all ssh connections that have ended: cutime and cstime of sshd, see proc(5)."""
+    stats = on_all(practice, "read -r pid </run/sshd.pid; cat /proc/$pid/stat").values()
+    ticks = sum(int(field) for stat in stats for field in stat.split()[15:17])
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
 def time_apply(contender: Contender, conf: str, bytecode: Path) -> Sample:
     """Applies `conf` with one checkout and returns the measurements. Raises SystemExit if the rollout fails."""
     (contender.directory / "corosync.conf").write_text(conf)
@@ -141,16 +150,17 @@ def time_apply(contender: Contender, conf: str, bytecode: Path) -> Sample:
     return {
         **phases_of(events),
         "whole": whole,
-        "cpu": children_cpu() - cpu_before,
+        "local": children_cpu() - cpu_before,
     }
 
 
 def summarize(samples: Sequence[Sample], bare_copy: float) -> dict[str, object]:
     medians = {name: median(sample[name] for sample in samples) for name in samples[0]}
+    phases = [name for name in PHASES if name in medians]
     return {
-        "seconds": {name: round(medians[name], 3) for name in PHASES},
-        "times_bare_copy": {name: round(medians[name] / bare_copy, 2) for name in PHASES},
-        "cpu": round(medians["cpu"], 2),
+        "seconds": {name: round(medians[name], 3) for name in phases},
+        "times_bare_copy": {name: round(medians[name] / bare_copy, 2) for name in phases},
+        "cpu_seconds": {name: round(medians[name], 2) for name in ("local", "nodes")},
     }
 
 
@@ -159,19 +169,25 @@ def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, f
     conf = with_other_token(conf_text(practice)) + NO_REALTIME
     form_ring(practice, conf)
     contenders = [Contender(path, directory(practice, folder / f"db{at}")) for at, path in enumerate(checkouts)]
-    copies: list[float] = []
+    copies: list[Sample] = []
     samples: dict[Contender, list[Sample]] = {contender: [] for contender in contenders}
+    used = [nodes_cpu(practice)]
+
+    def with_nodes_cpu(sample: Sample) -> Sample:
+        used.append(nodes_cpu(practice))
+        return {**sample, "nodes": used[-1] - used[-2]}
+
     for _ in range(rounds + 1):
-        copies.append(asyncio.run(time_bare_copy(practice, conf)))
+        copies.append(with_nodes_cpu(asyncio.run(time_bare_copy(practice, conf))))
         for contender in contenders:
             conf = with_other_token(conf)
-            samples[contender].append(time_apply(contender, conf, folder / "bytecode"))
-    bare_copy = median(copies[1:])
+            samples[contender].append(with_nodes_cpu(time_apply(contender, conf, folder / "bytecode")))
+    bare_copy = median(copy["whole"] for copy in copies[1:])
     own, *others = contenders
     return {
         "nodes": len(practice.nodes),
         "rounds": rounds,
-        "bare_copy": round(bare_copy, 3),
+        "bare_copy": summarize(copies[1:], bare_copy),
         "apply": summarize(samples[own][1:], bare_copy),
         "against": {str(other.checkout): summarize(samples[other][1:], bare_copy) for other in others},
     }
