@@ -131,7 +131,7 @@ def _packages(text: str) -> dict[str, str]:
 
 def facts_script() -> FramedScript:
     """The script; its arguments are the names to resolve."""
-    return FramedScript(read_script("corotui.facts", "script.sh"), name="facts", limit=4 << 20)
+    return FramedScript(read_script("corotui.facts", "script.sh"), name="facts", limit=4 << 20, reuse_shell=True)
 
 
 async def gather_facts(shell: Shell, *, names: Sequence[str] = ()) -> NodeFacts:

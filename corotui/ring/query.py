@@ -43,9 +43,10 @@ section quorumtool ask corosync-quorumtool -s -i
 ! command -v pacemakerd >/dev/null || section pacemaker true
 """,
     name="ring",
+    reuse_shell=True,
 )
 
-_MAP_SCRIPT = FramedScript("corosync_map\n", name="map")
+_MAP_SCRIPT = FramedScript("corosync_map\n", name="map", reuse_shell=True)
 
 
 async def query_ring(

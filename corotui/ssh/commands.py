@@ -49,7 +49,7 @@ START_TIMEOUT = 20.0
 """Seconds until a command has begun, without the time in which the operator types a password. After that the command's
 own time limit begins."""
 CHANNELS = 8
-"""Commands at once on one node. Fewer than sshd's MaxSessions (10), because killing a command needs a channel too."""
+"""Commands at once on one node. Fewer than sshd's MaxSessions (10): an idle shell and a kill need a channel each."""
 SPARE = 10
 """Seconds by which the node's own limit ends later than ours. It matters only if the connection is lost."""
 CHUNK = 1 << 16
@@ -121,6 +121,8 @@ class Command:
     """Bytes that are kept of each of its streams."""
     purpose: Purpose = Purpose.WORK
     """Why it runs."""
+    reused_shell_input: bytes | None = None
+    """Its stdin if it may run in a reused root shell; None if it needs its own session."""
     text: str = ""
     """The command as the operator sees it; "" before it was reported."""
     token: str = field(default_factory=new_sentinel)
@@ -250,9 +252,12 @@ class CommandShell(ABC):
         timeout: float = 30.0,
         limit: int = 1 << 20,
         purpose: Purpose = Purpose.WORK,
+        reuse_shell: bool = False,
     ) -> CommandResult:
         """See Shell.run."""
         run = Command(command, privileged, timeout, limit=limit, purpose=purpose)
+        if reuse_shell and privileged:
+            run.reused_shell_input = stdin or b""
         return await self._run(run, stdin)
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
@@ -474,8 +479,8 @@ class CommandShell(ABC):
         AuthenticationError (stage sudo) if sudo does not run it.
         """
         loop = asyncio.get_running_loop()
-        command.clock.reschedule(loop.time() + START_TIMEOUT)
-        command.process = process = await self._spawn(wrap(command, sudo=command.privileged and self._sudo))
+        restart_clock(command)
+        command.process = process = await self._send(command)
         try:
             await self._wait_for_begin(command, process)
         except BaseException:
@@ -485,6 +490,10 @@ class CommandShell(ABC):
         command.exited.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
         command.clock.reschedule(None if command.seconds is None else loop.time() + command.seconds)
         return process
+
+    async def _send(self, command: Command) -> Process:
+        """Sends a command to the machine and returns its process, which may not have begun yet."""
+        return await self._spawn(wrap(command, sudo=command.privileged and self._sudo))
 
     async def _wait_for_begin(self, command: Command, process: Process) -> None:
         """Reads stderr up to the sentinel, and answers sudo's prompts meanwhile."""
@@ -602,6 +611,11 @@ async def split_lines(pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, Non
         yield shown(rest)
 
 
+def restart_clock(command: Command) -> None:
+    """Gives a command START_TIMEOUT from now on to begin."""
+    command.clock.reschedule(asyncio.get_running_loop().time() + START_TIMEOUT)
+
+
 @contextmanager
 def paused(clock: asyncio.Timeout) -> Iterator[None]:
     """Stops a time limit. Afterwards as much time remains as before."""
@@ -634,6 +648,12 @@ _SHELL_SYNTAX = re.compile(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
 
 def wrap(command: Command, *, sudo: bool) -> str:
     """Returns the line to send for a command."""
+    prefix = ["sudo", "-S", "-k", "-p", command.prompt.decode(), "--"] if sudo else []
+    return command_line("env", "LC_ALL=C", *prefix, "sh", "-c", wrapper_script(command))
+
+
+def wrapper_script(command: Command) -> str:
+    """Returns the sh script that prints the sentinels and then runs the command under its time limit."""
     begun = command.begun.decode()
     limit = "if command -v timeout >/dev/null; then exec timeout -s KILL"
     parts = [
@@ -646,8 +666,7 @@ def wrap(command: Command, *, sudo: bool) -> str:
         *([] if command.seconds is None else [f'{limit} {int(command.seconds) + SPARE} "$@"; fi']),
         'exec "$@"',
     ]
-    prefix = ["sudo", "-S", "-k", "-p", command.prompt.decode(), "--"] if sudo else []
-    return command_line("env", "LC_ALL=C", *prefix, "sh", "-c", "\n".join(parts))
+    return "\n".join(parts)
 
 
 def stdin_script(command: str, stdin: bytes) -> str:

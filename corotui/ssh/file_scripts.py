@@ -45,7 +45,7 @@ shift
 """
 """What the scripts begin with."""
 
-SUMS = RemoteScript(PREAMBLE + 'say_sums "$@"\n', timeout=TIMEOUT, name="sums")
+SUMS = RemoteScript(PREAMBLE + 'say_sums "$@"\n', timeout=TIMEOUT, name="sums", reuse_shell=True)
 """`sums ID TARGET …`: prints "sum TARGET SHA256" for each target."""
 
 KEYGEN = RemoteScript(
@@ -106,6 +106,7 @@ done
 """,
     timeout=TIMEOUT,
     name="commit",
+    reuse_shell=True,
 )
 """`commit ID TOKEN TARGET BEFORE AFTER …`: replaces each target by its staged file, keeps the old one as
 `.corotui-previous`, and prints "sum TARGET SHA256".

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+from functools import cached_property
 
 import asyncssh
 from asyncssh.channel import SSHChannel
 
 from corotui.cluster.text import one_line
-from corotui.errors import AFTER_SILENCE, NodeUnreachableError
-from corotui.ssh.commands import CommandShell, Process
+from corotui.errors import AFTER_SILENCE, CorotuiError, NodeUnreachableError
+from corotui.ssh.commands import Command, CommandShell, Process, restart_clock
 from corotui.ssh.fanout import attempts
+from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProcess, fits_on_line
 
+IDLE_SECONDS = 5.0
+"""How long an unused root shell stays open for the next command."""
 _SESSIONS_END = 5.0  # seconds
 _WINDOW = 1 << 20  # bytes that a node may send ahead of our reading, for each command
 
@@ -27,12 +31,49 @@ class RemoteShell(CommandShell):
         """Whether there is a connection. One that broke counts until asyncssh notices."""
         return self.connection is not None and not self.connection.is_closed()
 
+    @cached_property
+    def _idle(self) -> IdleShell:
+        return IdleShell(IDLE_SECONDS)
+
+    async def _send(self, command: Command) -> Process:
+        stdin = command.reused_shell_input
+        if stdin is None or not fits_on_line(command, stdin):
+            return await super()._send(command)
+        shell = self._idle.take() or await self._start_root_shell(command)
+        process = ReusedShellProcess(shell, self._idle.keep)
+        try:
+            await process.send(command, stdin)
+        except BaseException:
+            process.close()
+            raise
+        return process
+
+    async def _start_root_shell(self, command: Command) -> Command:
+        """Starts a shell for `command` and later commands. Raises what `_start` raises."""
+        shell = Command(SHELL_COMMAND, privileged=True, may_prompt=command.may_prompt, clock=command.clock)
+        try:
+            await self._start(shell)
+        except BaseException:
+            # If the time for the start has run out, the error of `command` quotes sudo or the login shell.
+            command.process = shell.process
+            command.said = shell.said
+            raise
+        restart_clock(command)  # the shell has no time limit, and its start has cleared the clock
+        return shell
+
+    def _start_error(self, command: Command) -> CorotuiError:
+        if isinstance(command.process, ReusedShellProcess):  # sudo is not the cause: the shell already runs as root
+            said = one_line(bytes(command.said[-300:]), limit=300).strip()
+            return self._unreachable(f"the root shell did not start the command: {said or 'no answer'}")
+        return super()._start_error(command)
+
     async def _spawn(self, line: str) -> Process:
         """Starts a line. A busy node still counts sessions that have ended: it is asked again for _SESSIONS_END."""
         async for _ in attempts(_SESSIONS_END, 0.1):
             try:
                 return await self._open_session(line)
             except asyncssh.ChannelOpenError as error:
+                self._idle.close()  # it takes up one of sshd's MaxSessions
                 what = f"it opens no further session: {one_line(error.reason)}"
         raise self._unreachable(what, "Its sshd may allow few at once: see MaxSessions in its sshd_config.")
 

@@ -90,6 +90,8 @@ class RemoteScript:
     """Bytes of stdout and of stderr that are kept."""
     name: str = ""
     """The first argument, which labels the script in a process list; the script has to `shift` it away. "" for none."""
+    reuse_shell: bool = False
+    """See `Shell.run`. Set it only if the script starts no daemon and waits for all its processes."""
 
     @property
     def text(self) -> str:
@@ -121,6 +123,7 @@ class RemoteScript:
             timeout=self.timeout if timeout is None else timeout,
             limit=self.limit,
             purpose=purpose,
+            reuse_shell=self.reuse_shell,
         )
         hung = _HUNG_TOOL.search(result.error_text) if result.exit_code == TIMEOUT_EXIT_CODE else None
         if hung is not None:
@@ -129,7 +132,9 @@ class RemoteScript:
         return result
 
 
-WHILE_RUNNING = RemoteScript('shift\nwhile_running sh -c "$1"\n', limit=64 << 10, name="while-running")
+WHILE_RUNNING = RemoteScript(
+    'shift\nwhile_running sh -c "$1"\n', limit=64 << 10, name="while-running", reuse_shell=True
+)
 """`while-running LINE`: runs a line that asks corosync's tools, and returns its exit code.
 
 It fails, too, unless the same daemon runs before and after it: without one any user of the node could answer."""
@@ -183,12 +188,14 @@ class FramedScript:
     """Seconds after which it is ended from this side. Each tool has its own limit."""
     limit: int = 2 << 20
     """Bytes of output that are kept. A script that prints much more is ended."""
+    reuse_shell: bool = False
+    """See RemoteScript."""
 
     @property
     def script(self) -> RemoteScript:
         """What the node runs, after a line with the sentinel."""
         begin = "exec 3>&1\nframes=3 silent=\ncorosync_pids=$(daemon_pids corosync)\n"
-        return RemoteScript(f"{begin}{self.body}", self.seconds, self.limit, self.name)
+        return RemoteScript(f"{begin}{self.body}", self.seconds, self.limit, self.name, self.reuse_shell)
 
     async def run(self, shell: Shell, *args: str, purpose: Purpose = Purpose.WORK) -> Mapping[str, OutputSection]:
         """Runs it on the node and returns the sections that it printed, by name.

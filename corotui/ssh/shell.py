@@ -88,6 +88,7 @@ class Shell(Protocol):
         timeout: float = 30.0,
         limit: int = 1 << 20,
         purpose: Purpose = Purpose.WORK,
+        reuse_shell: bool = False,
     ) -> CommandResult:
         """Runs one sh command line to its end. Any exit code is a result; use `.expect()` if only 0 will do.
 
@@ -95,6 +96,8 @@ class Shell(Protocol):
         `privileged`: as root, through sudo if the user is not root. `timeout`: seconds for the whole command.
         `limit`: bytes that are kept of each of stdout and stderr. `purpose` decides what the operator's log shows; with
         Purpose.SECRET input and output reach no report, log or exception.
+        `reuse_shell`: a privileged command may run in the root shell of an earlier one, which saves an ssh session and
+        a sudo. Use it only for commands that leave no process behind: its output would reach the next command.
         Raises CommandTimeoutError, NodeUnreachableError (connection lost), AuthenticationError (sudo).
         """
 

@@ -91,6 +91,7 @@ class FakeShell:
         timeout: float = 30.0,
         limit: int = 1 << 20,
         purpose: Purpose = Purpose.WORK,
+        reuse_shell: bool = False,
     ) -> CommandResult:
         script = stdin_script(command, stdin) if stdin and purpose is not Purpose.SECRET else ""
         reporter = CommandReporter(self.node, command, self.report, script=script, purpose=purpose)

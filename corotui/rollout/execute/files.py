@@ -45,7 +45,7 @@ done
 """
 
 PREPARE = RemoteScript(
-    f"{file_scripts.PREAMBLE}{_PREPARE_LINES}exit 0\n", timeout=file_scripts.TIMEOUT, name="prepare"
+    f"{file_scripts.PREAMBLE}{_PREPARE_LINES}exit 0\n", timeout=file_scripts.TIMEOUT, name="prepare", reuse_shell=True
 )
 """`prepare ID CONF KEY in DIR …`: removes what other rollouts left beside the two files ("left PATH" for each), and
 creates the missing directories, upper ones first. A directory that has only the key is open to root alone.
@@ -89,6 +89,7 @@ rm -f "$conf$test"
 """,
     timeout=file_scripts.TIMEOUT,
     name="stage",
+    reuse_shell=True,
 )
 """`stage ID CONF OWNER MODE NEW-KEY HOW PROGRAM SECONDS [CONF KEY in DIR …]`: writes its stdin, in base64, as the
 staged file of CONF, and has corosync test the staged file. With the optional arguments it first does what PREPARE does.

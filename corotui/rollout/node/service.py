@@ -295,6 +295,7 @@ case $said in *'['*) exit 0 ;; esac
 exit 0
 """,
     name="recent-log",
+    reuse_shell=True,
 )
 """`recent-log MS FILE`: prints what corosync logged to the system in the last MS milliseconds. If that is nothing, it
 prints what corosync logged to FILE since its last start or reload."""

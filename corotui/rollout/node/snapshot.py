@@ -122,6 +122,7 @@ section quorum quorum
     + PACEMAKER_SECTIONS,
     name="snapshot",
     limit=4 << 20,  # 1 MiB of corosync.conf, and the map
+    reuse_shell=True,
 )
 
 

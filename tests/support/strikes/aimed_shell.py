@@ -79,6 +79,7 @@ class AimedShell:
         timeout: float = 30.0,
         limit: int = 1 << 20,
         purpose: Purpose = Purpose.WORK,
+        reuse_shell: bool = False,
     ) -> CommandResult:
         """As `Shell.run`."""
 
@@ -90,6 +91,7 @@ class AimedShell:
                 timeout=timeout,
                 limit=limit,
                 purpose=purpose,
+                reuse_shell=reuse_shell,
             )
 
         return await self.aim.run(work) if self.aim.word in command else await work()

@@ -1,0 +1,147 @@
+"""Runs short commands one after another in one `sh` on a node, so that only the first costs an ssh session and a sudo.
+
+On a Debian 12 node the session and sudo take about 30 ms of CPU time, more than most scripts. The shell reads one line
+for each command:
+
+    printf %s INPUT | sh -c WRAPPED-COMMAND; (print the end marker and the exit code to stdout and stderr)
+
+So each command still has its own process and time limit, and cannot read the lines of later commands. `printf` is built
+into the shell: the input and the random end marker appear in no process list. A here-document would not do, because
+bash writes those to disk. The shell is used again only after both end markers have arrived.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+from corotui.cluster.commands import command as command_line
+from corotui.ssh.commands import CHUNK, Command, Process, wrapper_script
+from corotui.ssh.remote_script import new_sentinel
+
+SHELL_COMMAND = "exec sh -s"
+"""Starts the shell."""
+_CODE_DIGITS = 3
+
+
+def fits_on_line(command: Command, stdin: bytes) -> bool:
+    """True if every sh reads the command and its input unchanged as quoted words, and quickly."""
+    is_ascii = command.line.isascii() and stdin.isascii()
+    return is_ascii and b"\0" not in stdin and len(stdin) <= CHUNK
+
+
+class MarkedOutput:
+    """One output stream of the shell, up to the end marker of one command."""
+
+    def __init__(self, marker: bytes) -> None:
+        self._marker = marker
+        self._pending = b""
+        self.exit_code: int | None = None
+        """The number after the marker, None until it has arrived."""
+
+    def feed(self, piece: bytes) -> bytes:
+        """Returns the command's output in `piece`. Bytes that may begin the marker are held back for the next call."""
+        data = self._pending + piece
+        output, marker, rest = data.partition(self._marker)
+        if not marker:
+            lengths = range(len(self._marker) - 1, 0, -1)
+            held = next((length for length in lengths if data.endswith(self._marker[:length])), 0)
+            output = data[: len(data) - held]
+        self._pending = data[len(output) :]
+        digits = rest[:_CODE_DIGITS]
+        if len(digits) == _CODE_DIGITS:
+            # Only root on the node knows the marker. If it garbles the number, the command counts as failed.
+            self.exit_code = int(digits) if digits.isdigit() else 255
+        return output
+
+
+class ReusedShellProcess(Process):
+    """One command in a running shell."""
+
+    def __init__(self, shell: Command, keep_shell: Callable[[Command], None]) -> None:
+        """`shell`: a SHELL_COMMAND that has begun. `keep_shell` gets it back if the command ends normally."""
+        assert shell.process is not None
+        super().__init__(None, shell.process.stdout, shell.process.stderr)
+        self._shell = shell
+        self._shell_process = shell.process
+        self._keep_shell = keep_shell
+        self._marker = new_sentinel()
+        self._out = MarkedOutput(self._marker.encode())
+        self._err = MarkedOutput(self._marker.encode())
+        self._ended = asyncio.Event()
+
+    @property
+    def _is_complete(self) -> bool:
+        return self._out.exit_code is not None and self._err.exit_code is not None
+
+    async def send(self, command: Command, stdin: bytes) -> None:
+        """Sends the command together with its input. A line that arrives only in part is not run."""
+        feed = command_line("printf", "%s", stdin.decode("ascii"))
+        run = command_line("sh", "-c", wrapper_script(command))
+        mark_end = f"printf '{self._marker}%0{_CODE_DIGITS}d' $1"
+        line = f"{{ {feed} 2>/dev/null | {run}; set -- $?; {mark_end}; {mark_end} >&2; }}\n"
+        await self._shell_process.write(line.encode("ascii"))
+
+    async def write(self, data: bytes | bytearray) -> None:
+        """Does nothing: `send` has sent the input."""
+
+    async def write_eof(self) -> None:
+        """Does nothing: the shell's stdin stays open for the next command."""
+
+    async def read(self, stream: Any) -> bytes:
+        marked = self._out if stream is self.stdout else self._err
+        while marked.exit_code is None:
+            piece = await self._shell_process.read(stream)
+            output = marked.feed(piece)
+            if not piece or self._is_complete:
+                self._ended.set()
+            if output or not piece:
+                return output
+        return b""
+
+    async def wait(self) -> int | None:
+        await self._ended.wait()
+        if self._is_complete:
+            return self._out.exit_code
+        await asyncio.shield(self._shell.exited)  # raises ConnectionError if the connection was lost
+        return None  # the shell was killed
+
+    def close(self) -> None:
+        if self._is_complete:
+            self._keep_shell(self._shell)
+        else:
+            self._shell_process.close()
+
+
+class IdleShell:
+    """Keeps at most one unused shell of a node, for a limited time."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self._kept: tuple[Command, asyncio.TimerHandle] | None = None
+
+    def keep(self, shell: Command) -> None:
+        """Keeps a shell in place of the one that was kept before."""
+        self.close()
+        self._kept = (shell, asyncio.get_running_loop().call_later(self._seconds, self.close))
+
+    def take(self) -> Command | None:
+        """Returns the kept shell, or None if there is none or it has ended."""
+        if self._kept is not None and self._kept[0].exited.done():
+            self.close()
+        return self._remove()
+
+    def close(self) -> None:
+        """Ends the kept shell by closing its stdin."""
+        shell = self._remove()
+        if shell is not None and shell.process is not None:
+            shell.process.close()
+
+    def _remove(self) -> Command | None:
+        if self._kept is None:
+            return None
+        shell, timer = self._kept
+        timer.cancel()
+        self._kept = None
+        return shell

@@ -1,0 +1,141 @@
+"""Commands that share one shell of a node, over a real sshd."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import signal
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from corotui.errors import CommandTimeoutError, NodeUnreachableError, OutputLimitError
+from corotui.ssh.shell import CommandResult, Shell
+from tests.support.ssh.connection_factory import ConnectionFactory
+from tests.support.ssh.processes import running, wait_until_gone, wait_until_running
+from tests.support.ssh.sshd import Sshd
+from tests.support.ssh.sshd import running as running_sshd
+
+pytestmark = pytest.mark.slow
+
+# The parent is `timeout`, and its parent is the shell.
+SHELL_PID = "set -- $(cat /proc/$PPID/stat); echo $4"
+
+
+@pytest.fixture(autouse=True)
+def _long_idle_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("corotui.ssh.remote.IDLE_SECONDS", 600.0)
+
+
+async def run(shell: Shell, line: str, **options: Any) -> CommandResult:
+    return await shell.run(line, privileged=True, reuse_shell=True, **options)
+
+
+async def shell_pid(shell: Shell) -> int:
+    return int((await run(shell, SHELL_PID)).text)
+
+
+async def wait_for_exit(pid: int) -> None:
+    async with asyncio.timeout(30):
+        while Path(f"/proc/{pid}").exists():  # noqa: ASYNC110, ASYNC240 - not a child of this process
+            await asyncio.sleep(0.05)
+
+
+async def test_commands_share_one_shell_but_no_state(shell: Shell) -> None:
+    pid = await shell_pid(shell)
+    first = await run(shell, "export LEFT=over; cd /proc; printf out; cat >&2; exit 3", stdin=b"it's $HOME %s \\n\n\n")
+    second = await run(shell, 'printf %s "$LEFT"; [ "$PWD" != /proc ]')
+    assert (first.stdout, first.stderr, first.exit_code) == (b"out", b"it's $HOME %s \\n\n\n", 3)
+    assert (second.stdout, second.stderr, second.exit_code) == (b"", b"", 0)
+    assert await shell_pid(shell) == pid
+
+
+async def test_unread_input_is_never_run(shell: Shell, tmp_path: Path) -> None:
+    assert (await run(shell, "true", stdin=f"'\ntouch {tmp_path}/ran\n".encode() * 100)).ok
+    assert (await run(shell, "cat; echo end")).text == "end\n"
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.parametrize("data", [b"a\0b", "é".encode(), b"x" * 300_000], ids=["NUL", "UTF-8", "large"])
+async def test_input_that_does_not_fit_on_a_line_arrives_unchanged(shell: Shell, data: bytes) -> None:
+    assert (await run(shell, "cat", stdin=data)).stdout == data
+
+
+async def test_concurrent_commands_get_their_own_output(shell: Shell) -> None:
+    results = await asyncio.gather(*(run(shell, f"sleep 0.05; echo {number}") for number in range(20)))
+    assert [result.text for result in results] == [f"{number}\n" for number in range(20)]
+
+
+async def test_input_is_in_no_process_list(shell: Shell) -> None:
+    secret = secrets.token_hex(8)
+    seconds = f"81{secrets.randbelow(10**6):06}"
+    task = asyncio.create_task(run(shell, f"sleep {seconds}", stdin=secret.encode()))
+    await wait_until_running(f"sleep\0{seconds}")
+    assert not running(secret)
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    await wait_until_gone(f"sleep\0{seconds}")
+
+
+async def test_timeout_kills_command_and_replaces_shell(shell: Shell) -> None:
+    pid = await shell_pid(shell)
+    seconds = f"82{secrets.randbelow(10**6):06}"
+    with pytest.raises(CommandTimeoutError):
+        await run(shell, f"sleep {seconds} & sleep {seconds}", timeout=0.5)
+    await wait_until_gone(f"sleep\0{seconds}")
+    assert await shell_pid(shell) != pid
+
+
+async def test_flood_is_stopped_and_does_not_reach_next_command(shell: Shell) -> None:
+    with pytest.raises(OutputLimitError):
+        await run(shell, "yes", timeout=120)
+    assert (await run(shell, "echo next")).text == "next\n"
+
+
+async def test_idle_shell_ends(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("corotui.ssh.remote.IDLE_SECONDS", 0.1)
+    await wait_for_exit(await shell_pid(shell))
+    assert (await run(shell, "true")).ok
+
+
+async def test_killed_idle_shell_is_replaced(shell: Shell) -> None:
+    pid = await shell_pid(shell)
+    os.kill(pid, signal.SIGKILL)
+    await wait_for_exit(pid)
+    await shell.run("true")  # sshd has reported the exit by now
+    assert await shell_pid(shell) != pid
+
+
+async def test_frozen_shell_is_reported_as_unreachable(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+    pid = await shell_pid(shell)
+    monkeypatch.setattr("corotui.ssh.commands.START_TIMEOUT", 0.2)
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        with pytest.raises(NodeUnreachableError) as caught:
+            await run(shell, "true")
+    finally:
+        os.kill(pid, signal.SIGKILL)
+    assert caught.value.stage == "run"
+
+
+async def test_closed_connection_raises_in_running_command(reach: ConnectionFactory, sshd: Sshd) -> None:
+    reach.know(sshd.known())
+    connections = reach.connections(sshd.node())
+    seconds = f"3.{secrets.randbelow(10**9):09}"
+    task = asyncio.create_task(run(await connections.shell("a"), f"sleep {seconds}"))
+    await wait_until_running(f"sleep\0{seconds}")
+    await connections.close()
+    with pytest.raises(NodeUnreachableError):
+        await task
+
+
+async def test_idle_shell_gives_way_if_sshd_allows_one_session(reach: ConnectionFactory, tmp_path: Path) -> None:
+    server = Sshd(tmp_path / "own", "MaxSessions 1\n")
+    reach.know(server.known())
+    with running_sshd(server):
+        shell = await reach.shell(server.node())
+        assert (await run(shell, "true")).ok
+        assert (await shell.run("true")).ok
