@@ -8,6 +8,7 @@ import secrets
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -185,6 +186,34 @@ async def test_a_privileged_command_that_hangs_is_ended_on_the_node(guarded: Pra
     async with shell.stream(f"echo up; sleep {word}", privileged=True) as lines:
         assert await anext(aiter(lines)) == "up"
     inside(guarded, "node1", f"! pgrep -f '[s]leep {word}'")
+
+
+@pytest.mark.parametrize("sh", ["dash", "bash"])
+async def test_reused_root_shell_needs_one_sudo_and_survives_a_timeout(
+    guarded: PracticeCluster, connect: Connect, monkeypatch: pytest.MonkeyPatch, sh: str
+) -> None:
+    monkeypatch.setattr("corotui.ssh.remote.IDLE_SECONDS", 600.0)
+    shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
+    run = partial(shell.run, privileged=True, reuse_shell=True)
+    word = f"83{secrets.randbelow(10**6):06}"
+    inside(guarded, "node1", f"ln -sf {sh} /bin/sh")
+    try:
+        assert (await run("id -u; cat", stdin=b"it's input")).text == "0\nit's input"
+        with file_in(guarded, "node1", "/etc/sudoers.d/zz-test", "ec2-user ALL = (ALL) !ALL\n"):
+            assert (await run("exit 7")).exit_code == 7
+        with pytest.raises(CommandTimeoutError):
+            await run(f"sleep {word} & sleep {word}", timeout=1)
+        inside(guarded, "node1", f"while pgrep -f '[s]leep {word}'; do sleep 0.1; done")
+        assert (await run("id -u")).text == "0\n"
+    finally:
+        inside(guarded, "node1", "ln -sf dash /bin/sh")
+
+
+async def test_reused_root_shell_reports_refusal_of_sudo(connect: Connect) -> None:
+    shell = await connect(Operator()).shell("node1")
+    with pytest.raises(AuthenticationError) as caught:
+        await shell.run("true", privileged=True, reuse_shell=True)
+    assert caught.value.stage == "sudo"
 
 
 async def test_a_secret_file_is_put_as_root_through_sudo(

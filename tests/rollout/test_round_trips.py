@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -50,7 +51,8 @@ async def test_rollout_without_key_removes_and_reports_leftovers(formed: Machine
 async def test_rollout_without_key_creates_missing_directory_and_keeps_conf_mode(formed: Machines) -> None:
     node = formed["node2"]
     (node.etc / "corosync.conf").chmod(0o640)
-    (node.root / "var/lib/corosync").rmdir()
-    await formed.apply(RELOADED)
-    assert (node.root / "var/lib/corosync").stat().st_mode & 0o777 == 0o755
+    plan = await formed.plan(RELOADED)
+    nodes = tuple(replace(planned, missing_directories=("/var/lib/corosync/new",)) for planned in plan.nodes)
+    await formed.apply(replace(plan, nodes=nodes))
+    assert (node.root / "var/lib/corosync/new").stat().st_mode & 0o777 == 0o755
     assert (node.etc / "corosync.conf").stat().st_mode & 0o777 == 0o640
