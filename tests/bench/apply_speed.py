@@ -14,7 +14,7 @@ first round fills the caches and is not counted. Prints one JSON document with m
     whole              the whole process, with Python's start, the reloads and the verification of the cluster
 
 CPU seconds depend less on the load of the machine: `local` is the client with its child processes, `nodes` is sshd with
-all that it ran on all nodes. The work of the corosync daemons and of systemd is in neither.
+all that it ran on all nodes. The work of the corosync daemons is in neither.
 """
 
 from __future__ import annotations
@@ -128,9 +128,13 @@ def children_cpu() -> float:
 
 
 def nodes_cpu(practice: PracticeCluster) -> float:
-    """Returns the CPU seconds of all ssh connections that have ended: cutime and cstime of sshd, see proc(5)."""
-    stats = on_all(practice, "read -r pid </run/sshd.pid; cat /proc/$pid/stat").values()
-    ticks = sum(int(field) for stat in stats for field in stat.split()[15:17])
+    """Returns the CPU seconds of all ssh connections that have ended: cutime and cstime, see proc(5).
+
+    Processes that outlive their connection are reaped by init instead of sshd.
+    """
+    outputs = on_all(practice, "read -r pid </run/sshd.pid; cat /proc/$pid/stat /proc/1/stat").values()
+    stats = [line.split() for output in outputs for line in output.splitlines()]
+    ticks = sum(int(field) for stat in stats for field in stat[15:17])
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
