@@ -64,7 +64,13 @@ class RemoteShell(CommandShell):
     def _start_error(self, command: Command) -> CorotuiError:
         if isinstance(command.process, ReusedShellProcess):  # sudo is not the cause: the shell already runs as root
             said = one_line(bytes(command.said[-300:]), limit=300).strip()
-            return self._unreachable(f"the root shell did not start the command: {said or 'no answer'}")
+            return NodeUnreachableError(
+                f"the root shell did not confirm the start of a command: {said or 'no answer'}",
+                node=self.node,
+                stage="run",
+                changed="The command was sent and may still run there.",
+                next_step=AFTER_SILENCE,
+            )
         return super()._start_error(command)
 
     async def _spawn(self, line: str) -> Process:
