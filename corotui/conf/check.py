@@ -217,8 +217,10 @@ def older_release(document: Document) -> Version | None:
         return None
     if document.sections("nodelist"):
         return Version(2, 4, 6) if any(option.until and option.until.grammar <= 3 for option in known) else None
+    if not document.sections("totem.interface"):
+        return None
     has_quorum = option_value(document, "quorum.provider") is not None
-    return (Version(2, 4, 6) if has_quorum else Version(1, 4, 10)) if document.sections("totem.interface") else None
+    return Version(2, 4, 6) if has_quorum else Version(1, 4, 10)
 
 
 def find_line_for_3(document: Document) -> ConfLine | None:
@@ -260,10 +262,12 @@ def refusals(document: Document, release: Version, host: Host | None = None) -> 
 
 def to_diagnostic(document: Document, error: DaemonError, stage: Stage, release: Version) -> Diagnostic:
     """An error of the daemon as a diagnostic: `message` for people, `why` with the daemon's own words."""
-    code, words = error.code, _WORDING[error.code]
+    code = error.code
+    words = _WORDING[error.code]
     daemon_says = error.text.removeprefix(ERROR_PREFIX).removeprefix("configuration error: ").rstrip("!.")
     line = document.lines[error.line - 1] if 1 <= error.line <= len(document.lines) else document.root.head
-    says, fix = words.get("says", ""), _fix(document, line, code, release) if line.number else None
+    says = words.get("says", "")
+    fix = _fix(document, line, code, release) if line.number else None
     if "{value}" in says and not line.value:
         says = "{key} has no value." if line.kind == "item" else ""
     elif code in ("node-address", "bindnet-address") and parse_address(line.value):
@@ -278,7 +282,11 @@ def to_diagnostic(document: Document, error: DaemonError, stage: Stage, release:
         value=_short(line.value),
     )
     why = " ".join(filter(None, (words.get("why"), f"corosync says: {daemon_says}." if says else "")))
-    part: Part = "key" if code == "name-refused" else "value" if line.kind == "item" and line.value else "line"
+    part: Part = "line"
+    if code == "name-refused":
+        part = "key"
+    elif line.kind == "item" and line.value:
+        part = "value"
     return Place(document, line if line.number else 0, part).error(
         code, message or f"{daemon_says}.", why, stage=stage, fix=fix
     )
@@ -342,7 +350,8 @@ def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | No
     near += [value for group in _SAME_MEANING if word in group for value in group if value in values]
     if is_number and (quantity := _QUANTITY(line.value)):
         # A number in the unit of the option, or in seconds where that takes milliseconds.
-        units, given = {option.unit for option in known}, quantity[2].lower()
+        units = {option.unit for option in known}
+        given = quantity[2].lower()
         near += [quantity[1]] if units == {given} or (not given and len(units) == 1) else []
         near += [f"{quantity[1]}000"] if (given, units) == ("s", {"ms"}) else []
     return write_value(line, near[0]) if near else None

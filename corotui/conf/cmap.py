@@ -242,7 +242,8 @@ class _Loader:
 
     def add_option(self, line: ConfLine) -> None:
         """An option: it is stored at once, or kept until its section closes."""
-        name, number = line.key, line.number
+        name = line.key
+        number = line.number
         if len(self.path) + len(name) + 1 >= MAX_CMAP_KEY and self.release.grammar > 1:
             self.refuse("path-too-long", "New key makes total cmap path too long", number)
             return
@@ -289,7 +290,8 @@ class _Loader:
 
     def _typed(self, key: str, line: ConfLine) -> str | int | None:
         """The value as corosync keeps it; None, with an error noted, for one that the parser refuses."""
-        text, option = line.value, options.find(key)
+        text = line.value
+        option = options.find(key)
         if option is None or not option.strict or (option.kind != "number" and key not in _CHOICES):
             return text
         if "." in line.key or not self._is_parsed(option):
@@ -333,17 +335,24 @@ class _Loader:
     def _store_logger(self, number: int) -> None:
         """If an option stands twice, its first line holds; of `subsys` and `name` the last one does."""
         names = {name: str(value) for name, value, _ in self.kept}
-        subsys, daemon = names.get("subsys"), "corosync" if self.rules == _SUBSYS else names.get("name")
+        subsys = names.get("subsys")
+        daemon = "corosync" if self.rules == _SUBSYS else names.get("name")
         if self.rules == _SUBSYS and subsys is None:
             self.refuse("subsys-missing", "No subsys key in logger_subsys directive", number)
         elif daemon is None:
             self.refuse("daemon-name-missing", "No name key in logging_daemon directive", number)
         else:
-            base = f"{_DAEMON}.{daemon}" if daemon != "corosync" else "logging" if subsys is None else _SUBSYS
+            if daemon != "corosync":
+                base = f"{_DAEMON}.{daemon}"
+            elif subsys is None:
+                base = "logging"
+            else:
+                base = _SUBSYS
             base += "" if subsys is None else f".{subsys}"
             for name, value, line in reversed(self.kept):
                 if name in ("subsys", "name"):
-                    value, line = names[name], number
+                    value = names[name]
+                    line = number
                 if (name, daemon) != ("name", "corosync"):
                     self._put(f"{base}.{name}", value, line)
         self.kept = []

@@ -159,7 +159,8 @@ def convert(
 def _old_options(document: Document, out: Conversion, release: Version) -> Iterator[TextEdit]:
     """Drops or renames what corosync 3 does not read."""
     for section in document.root.walk():
-        path, head = section.path, section.head
+        path = section.path
+        head = section.head
         if path in _SECTIONS:
             out.note("dropped", head, _SECTIONS[path])
             yield _replace_by_comments(document, section)
@@ -194,7 +195,8 @@ def _option(line: ConfLine, key: str, out: Conversion, release: Version) -> Iter
 
 def _interface(document: Document, section: Section, out: Conversion) -> Iterator[TextEdit]:
     """An interface section keeps only its port; without one it is removed."""
-    port, ring = section.option("mcastport"), section.option("linknumber") or section.option("ringnumber")
+    port = section.option("mcastport")
+    ring = section.option("linknumber") or section.option("ringnumber")
     for line in section.options:
         if line.key in _DROPPED:
             out.note("dropped", line, _DROPPED[line.key])
@@ -214,7 +216,8 @@ def _interface(document: Document, section: Section, out: Conversion) -> Iterato
 
 def _replace_by_comments(document: Document, section: Section) -> TextEdit:
     """Removes a section; the comments in it stay in its place."""
-    (start, end), indent = section_span(section), indent_of(document, section.head)
+    (start, end) = section_span(section)
+    indent = indent_of(document, section.head)
     inside = (line for line in document.lines if start <= line.start < end and line.kind == "comment")
     comments = (document.text[line.start : line.next_start].lstrip(" \t") for line in inside)
     return TextEdit(start, end, "".join(f"{indent}{to_utf8(comment)}" for comment in comments))
@@ -234,7 +237,8 @@ def _new_nodelist(
         known = pacemaker_name(ConfNode("", number, dict(enumerate(addresses)), number - 1))
         nodes = (*nodes, NodeSpec(names.get(addresses[0]) or known, number, addresses))
     out.note("added", "nodelist", "corosync 3 needs it: all nodes, with numbers.")
-    size, end = len(document.text), line_ending(document)
+    size = len(document.text)
+    end = line_ending(document)
     text = f"\n{nodelist_text(nodes)}".replace("    ", indent_unit(document)).replace("\n", end)
     yield TextEdit(size, size, (end if document.text[-1:] not in ("\n", "") else "") + text)
 
@@ -255,7 +259,8 @@ def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str
             out.note("added", f"name: {name}", why)
             yield TextEdit(first.start, first.start, format_line(document, indent, "name", name))
         if node.nodeid is None or not 0 < node.nodeid < 65536:
-            number, old = str(next(free)), section.option("nodeid")
+            number = str(next(free))
+            old = section.option("nodeid")
             why = "knet needs a number from 1 to 65535 for each node."
             out.report.append(ConversionEntry("added", f"nodeid: {number}", why, old.number if old else 0))
             if old is not None:

@@ -45,7 +45,9 @@ def find_damage(document: Document, release: Version, *, is_refused: bool) -> Da
     A repair is kept if corosync then refuses less of the file. Repairs in `_NEVER_MEANT` are also kept if it refuses as
     much as before.
     """
-    text, codes, is_cause = document.text, [], False
+    text = document.text
+    codes = []
+    is_cause = False
     refusals = _count_refusals(text, release) if is_refused else 0
     for code, mend in _DAMAGES.items():
         may_be_meant = code not in _NEVER_MEANT
@@ -54,7 +56,9 @@ def find_damage(document: Document, release: Version, *, is_refused: bool) -> Da
         refusals_after = _count_refusals(mended, release)
         is_better = refusals_after < refusals or code in _ENCODINGS
         if is_better or (refusals_after == refusals and not may_be_meant):
-            text, refusals, is_cause = mended, refusals_after, is_cause or is_better
+            text = mended
+            refusals = refusals_after
+            is_cause = is_cause or is_better
             codes.append(code)
     if not codes and all(line.kind in ("blank", "comment") for line in document.lines):
         return Damage(("empty-file",), text, is_refused=True)
@@ -106,7 +110,9 @@ def _unfolded(text: str) -> str:
 def _statements(text: str) -> tuple[list[str], int]:
     """The statements of a text (options and braces), each as a line, and how many of them are options."""
     lines: list[str] = []
-    depth, option_count, words = 0, 0, _FOLDED_WORD.findall(text)
+    depth = 0
+    option_count = 0
+    words = _FOLDED_WORD.findall(text)
     for word, after in zip(words, [*words, ""][1:], strict=True):
         name = word.removesuffix(":")
         is_option = name != word and bool(options.find_by_name(name) or RING_ADDRESS(name))
@@ -124,7 +130,9 @@ def _with_braces(text: str) -> str:
     """Sections that only their indent marks, as in YAML."""
     if "{" in text or "}" in text or not text.strip():
         return text
-    lines, out, open_at = [line for line in text.split("\n") if line.strip()], "", [-1]
+    lines = [line for line in text.split("\n") if line.strip()]
+    out = ""
+    open_at = [-1]
     indents = [len(line) - len(line.lstrip()) for line in lines]
     for line, indent, after in zip(lines, indents, [*indents, 0][1:], strict=True):
         while indent <= open_at[-1]:
@@ -142,6 +150,7 @@ def _replace(pattern: str, new: str) -> Callable[[str], str]:
     return partial(find.sub, lambda match: match[0] if match[0].lstrip()[:1] == "#" else match.expand(new))
 
 
+_CAPITALIZED_NAME = re.compile(r"(?m)^[ \t]*(?=\w*[A-Z])\w+(?=[ \t]*[:{])")
 _QUOTE = "(?:[\"'`]|\xe2\x80[\x98-\x9f]|\xc2[\xab\xbb])"  # and the curly ones of a word processor, in UTF-8
 _SHELL = re.compile(
     r"(?m)^[ \t]*(?:"
@@ -156,7 +165,7 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "byte-order-mark": lambda text: re.sub(r"\A\s*\xef\xbb\xbf", "", text),
     "line-ends": lambda text: re.sub("\r+\n?|\xe2\x80[\xa8\xa9]", "\n", text),
     "mail-encoding": _from_mail,
-    "html": lambda text: to_latin1(html.unescape(re.sub(r"</?(?:pre|code|p|br|div|span)\b[^>]*>", "", to_utf8(text)))),
+    "html": lambda text: to_latin1(html.unescape(re.sub(r"</?(?:pre|code|p|br|div|span)\b[^<>]*>", "", to_utf8(text)))),
     "shell-line": lambda text: _SHELL.sub("", text),
     "line-marks": _without_line_marks,
     # In UTF-8, or in latin-1. The byte A0 is also the end of letters.
@@ -164,20 +173,20 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "invisible": _replace("\xe2\x80[\x8b-\x8f]|\xc2\xad|\xef\xbb\xbf", ""),
     "quotes": _replace(rf"^([ \t]*(?!exec_)\w+:[ \t]*){_QUOTE}(.*?){_QUOTE}(?=[ \t\r;,]*$)", r"\1\2"),
     "semicolons": _replace(r"(?<=[^\s;])[;,](?=[ \t\r]*$)", ""),
-    "capitals": lambda text: re.sub(r"(?m)^[ \t]*\w*[A-Z]\w*(?=[ \t]*[:{])", lambda match: match[0].lower(), text),
+    "capitals": partial(_CAPITALIZED_NAME.sub, lambda match: match[0].lower()),
     "no-braces": _with_braces,
     "double-braces": lambda text: re.sub(r"(?m)([{}])\1[ \t\r]*$", r"\1", text),
     "lonely-brace": _replace(r"^([ \t]*[\w.]+)[ \t\r]*\n\s*\{", r"\1 {"),
     "equals-signs": _replace(r"^([ \t]*\w+)[ \t]*=[ \t]*(?=\S)", r"\1: "),
     "one-line": _unfolded,
-    "trailing-comment": _replace(r"^([ \t]*)(\S.*?)[ \t]+((?:#|//).*)$", r"\1\3\n\1\2"),
+    "trailing-comment": _replace(r"^([ \t]*)(\S.*?)(?<![ \t])[ \t]+((?:#|//).*)$", r"\1\3\n\1\2"),
 }
 """Code of the diagnostic -> the repair, which returns a text without this damage unchanged. They are tried in this
 order."""
 _FOREIGN = {
     "merge-conflict": re.compile(r"(?m)^(?:<{7}|={7}|>{7})(?= |$)"),
     "template-variable": re.compile(
-        r"(?mi)\{\{.{1,500}?\}\}|\{%.{1,500}?%\}|<%.{1,500}?%>"  # Jinja, ERB
+        r"(?mi)\{\{.{1,200}?\}\}|\{%.{1,200}?%\}|<%.{1,200}?%>"  # Jinja, ERB
         r"|(?<![^\s:])(?:\$[({]?[a-z_]|<[a-z][\w -]*>|@[a-z_]{2,}@|%\w+%)"  # shell, howtos, autoconf, Windows
         # Words and an x that stand for an address.
         r"|addr:[ \t]*(?:\S*(?:_ip\b|ip_?addr|your)|[\d.]*x+\.[\dx.]+[ \t\r]*$|[\d.]+\.x+[ \t\r]*$)"

@@ -143,8 +143,10 @@ class Place:
         fix: Fix | None = None,
     ) -> Diagnostic:
         """Returns a diagnostic; characters of the file that a terminal would obey become U+FFFD in its sentences."""
-        message, why = _printable(message), _printable(why)
-        lines, line = self.document.lines, self.line
+        message = _printable(message)
+        why = _printable(why)
+        lines = self.document.lines
+        line = self.line
         if isinstance(line, int):
             if not 1 <= line <= len(lines):
                 return Diagnostic(code, severity, max(min(line, len(lines)), 1), 1, 0, message, why, stage, fix)
@@ -156,7 +158,9 @@ class Place:
 
 
 def _printable(text: str) -> str:
-    return text if text.isprintable() else "".join(ch if ch.isprintable() else "\ufffd" for ch in text.expandtabs(1))
+    if text.isprintable():
+        return text
+    return "".join(character if character.isprintable() else "\ufffd" for character in text.expandtabs(1))
 
 
 def _span(document: Document, line: ConfLine, part: Part) -> tuple[int, int]:

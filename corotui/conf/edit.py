@@ -119,7 +119,8 @@ def set_option(document: Document, key: str, value: str) -> EditResult:
 
     A missing section is added.
     """
-    line, value = document.options_by_key.get(key), _checked(value)
+    line = document.options_by_key.get(key)
+    value = _checked(value)
     path, _, name = key.rpartition(".")
     sections = document.sections(path)
     if line is not None and line.value:
@@ -154,15 +155,19 @@ def _new_section(document: Document, path: str, values: Mapping[str, str]) -> Te
     while outer and not document.sections(outer):
         outer, _, last = outer.rpartition(".")
         names.insert(0, last)
-    unit, end = indent_unit(document), line_ending(document)
+    unit = indent_unit(document)
+    end = line_ending(document)
     if outer:
         parent = document.sections(outer)[-1]
         section_span(parent)  # raises UsageError if the section is not closed
-        offset, indent, text = (parent.end or parent.head).start, indent_of(document, parent.head) + unit, ""
+        offset = (parent.end or parent.head).start
+        indent = indent_of(document, parent.head) + unit
+        text = ""
     else:
         for other in document.root.sections:
             section_span(other)  # the same: the new section would end up inside it
-        offset, indent = len(document.text), ""
+        offset = len(document.text)
+        indent = ""
         text = _newline_before(document, offset) + (end if offset else "")
     for depth, section in enumerate(names):
         text += f"{indent}{unit * depth}{section} {{{end}"
@@ -195,7 +200,8 @@ def set_key(document: Document, key: str, value: str, release: Version = DEFAULT
 
     The line whose value is in effect changes. Without such a line one is added, if need be with its section.
     """
-    entry, match = document.cmap(release).entries.get(key), _MAP_KEY(key)
+    entry = document.cmap(release).entries.get(key)
+    match = _MAP_KEY(key)
     if entry is not None:
         line = document.lines[entry.line - 1]
         if line.key != key.rpartition(".")[2]:
@@ -209,7 +215,8 @@ def set_key(document: Document, key: str, value: str, release: Version = DEFAULT
         if not which.isdecimal() or int(which) >= len(sections):
             raise edit_error(f"The nodelist has no node {which}", "Nodes are counted from 0.")
         return splice(document, [_new_options(document, sections[int(which)], {name: value})])
-    label = "subsys" if path != "totem.interface" else "linknumber" if release.grammar >= 3 else "ringnumber"
+    link_label = "linknumber" if release.grammar >= 3 else "ringnumber"
+    label = link_label if path == "totem.interface" else "subsys"
     for section in sections:
         line_of_label = section.option(label)
         if which == (line_of_label.value if line_of_label else "0"):
@@ -311,7 +318,9 @@ def add_listed_node(
         return _with_other_nodes(document, [*edits, *([_new_options(document, section, new)] if new else ())])
     last = document.sections("nodelist.node")[-1]
     _, offset = section_span(last)
-    indent, unit, end = indent_of(document, last.head), indent_unit(document), line_ending(document)
+    indent = indent_of(document, last.head)
+    unit = indent_unit(document)
+    end = line_ending(document)
     text = "".join(format_line(document, indent + unit, key, _checked(value)) for key, value in options.items())
     edit = TextEdit(offset, offset, f"{indent}node {{{end}{text}{indent}}}{end}")
     return _with_other_nodes(document, [edit])
@@ -352,14 +361,16 @@ def _with_other_nodes(before: Document, edits: Iterable[TextEdit]) -> EditResult
 def adapted_to_nodes(before: Document, after: Document) -> tuple[str, ...]:
     """Says what changes of two_node and expected_votes came with a change of the nodes, a sentence each."""
     notes = []
-    was, now = (option_value(each, "quorum.two_node") for each in (before, after))
+    was = option_value(before, "quorum.two_node")
+    now = option_value(after, "quorum.two_node")
     if now == "1" != was:
         notes.append(
             "two_node is set: of two nodes either goes on alone if the other fails, and fencing must decide a split."
         )
     elif was != now:
         notes.append(f"two_node is removed: it is for two nodes, not {len(conf_nodes(after))}.")
-    was, now = (option_value(each, "quorum.expected_votes") for each in (before, after))
+    was = option_value(before, "quorum.expected_votes")
+    now = option_value(after, "quorum.expected_votes")
     if was != now:
         notes.append(f"expected_votes becomes {now}, it was {was}.")
     return tuple(notes)
@@ -372,7 +383,8 @@ def _with_two_node(document: Document) -> Document:
     """
     if option_value(document, "quorum.provider") != "corosync_votequorum":
         return document
-    nodes, line = conf_nodes(document), document.options_by_key.get("quorum.two_node")
+    nodes = conf_nodes(document)
+    line = document.options_by_key.get("quorum.two_node")
     decided = option_value(document, "quorum.device.model") or option_value(document, "quorum.auto_tie_breaker") == "1"
     if len(nodes) == 2:
         if decided or any(node.votes != 1 for node in nodes) or (line is not None and line.value == "1"):
@@ -407,7 +419,10 @@ def format_document(document: Document) -> EditResult:
     """
     mended = mend_document(document)
     document = mended.document
-    text, depth, previous, after_blank_line = "", 0, "open", False
+    text = ""
+    depth = 0
+    previous = "open"
+    after_blank_line = False
     for line in document.lines:
         if line.kind == "blank" and "\0" not in document.text[line.start : line.end]:
             after_blank_line = True
@@ -420,7 +435,8 @@ def format_document(document: Document) -> EditResult:
         text += f"{_formatted(document, line, depth)}\n"
         if line.kind == "open" and not (line.problem and line.value.endswith("}")):
             depth += 1
-        previous, after_blank_line = line.kind, False
+        previous = line.kind
+        after_blank_line = False
     new = parse(to_latin1(text).encode("latin-1"))
     if _meaning(new) != _meaning(document):
         note = "The file was left as it is: formatted, corosync would read it differently."
@@ -437,10 +453,12 @@ def _begins_section(document: Document, line: ConfLine, depth: int, previous: st
 
 
 def _formatted(document: Document, line: ConfLine, depth: int) -> str:
-    raw, indent = to_utf8(document.text[line.start : line.end]), _INDENT * depth
+    raw = to_utf8(document.text[line.start : line.end])
+    indent = _INDENT * depth
     if line.problem or "\0" in raw or (line.kind == "item" and line.key in ("", ":")):
         return raw
-    key, value = to_utf8(line.key), to_utf8(line.value)
+    key = to_utf8(line.key)
+    value = to_utf8(line.value)
     new = {"comment": raw.strip(" \t\r"), "open": f"{key} {{", "close": "}", "item": f"{key}: {value}".rstrip()}
     text = indent + new.get(line.kind, "")
     return text if len(to_latin1(text)) <= MAX_LINE_LENGTH else raw

@@ -50,12 +50,15 @@ def effective_ip_version(cmap: Cmap, release: Version) -> str:
 def effective_crypto(cmap: Cmap, release: Version) -> tuple[str, str]:
     """The cipher and hash in effect: the release's defaults, then secauth, then the options themselves."""
     secauth = cmap.text("totem.secauth")
-    cipher, digest = "none", "none"
+    cipher = "none"
+    digest = "none"
     if release.grammar < 3:
         if secauth != "off":
-            cipher, digest = "aes256", "sha1"
+            cipher = "aes256"
+            digest = "sha1"
     elif (secauth == "on" and release >= _SECAUTH_READ_SINCE) or (secauth is None and release.enforces_encryption):
-        cipher, digest = "aes256", "sha256"
+        cipher = "aes256"
+        digest = "sha256"
     if release.grammar == 1:
         return cipher, digest
     return cmap.text("totem.crypto_cipher") or cipher, cmap.text("totem.crypto_hash") or digest
@@ -121,7 +124,7 @@ def effective_timers(cmap: Cmap, release: Version, members: int) -> Timers:
 
     token = number("token", 3000 if release >= LONGER_TOKEN_SINCE else 1000)
     coefficient = cmap.number("totem.token_coefficient", 650) if release.grammar > 1 else 0
-    token += max(members - 2, 0) * coefficient
+    token = (token + max(members - 2, 0) * coefficient) & 0xFFFFFFFF  # the daemon adds in 32 bits
     retransmits = number("token_retransmits_before_loss_const", 4)
     retransmit = number("token_retransmit", int(token / (retransmits + 0.2)))
     return Timers(
@@ -264,9 +267,9 @@ def compute_quorum(cmap: Cmap, release: Version, node_count: int) -> QuorumConfi
         device = cmap.number("quorum.device.votes") if given else max(len(votes) - 1, 0)
     counted = DEFAULT_EXPECTED_VOTES_V1 if release.grammar == 1 else sum(votes) + device
     expected = cmap.number("quorum.expected_votes") or counted
-    two_node, last_man, asks_tie = (
-        bool(cmap.number(f"quorum.{name}")) for name in ("two_node", "last_man_standing", "auto_tie_breaker")
-    )
+    two_node = bool(cmap.number("quorum.two_node"))
+    last_man = bool(cmap.number("quorum.last_man_standing"))
+    asks_tie = bool(cmap.number("quorum.auto_tie_breaker"))
     wait = bool(cmap.number("quorum.wait_for_all", two_node))
     tie = asks_tie and is_valid_tie_breaker(cmap.text("quorum.auto_tie_breaker_node"))
     two_node = two_node and len(votes) <= 2 and not tie
@@ -401,5 +404,6 @@ def _may_fail_text(votes: QuorumConfig | None, count: int) -> str:
         return "no quorum is asked for: every part of a split ring goes on"
     if count == 0:
         return "no nodes"
-    count_text = "no node" if votes.may_fail == 0 else f"{votes.may_fail} node" + ("s" if votes.may_fail > 1 else "")
+    noun = "nodes" if votes.may_fail > 1 else "node"
+    count_text = f"{votes.may_fail or 'no'} {noun}"
     return f"{count_text}{votes.note}"

@@ -76,7 +76,8 @@ _LOGGING = """logging {
 
 def _totem(ring: RingSpec) -> str:
     """The beginning of the file, up to the end of the section totem."""
-    grammar, links = ring.release.grammar, range(len(ring.nodes[0].addresses))
+    grammar = ring.release.grammar
+    links = range(len(ring.nodes[0].addresses))
     text = "# The same file on every node; a comment has a line of its own.\n"
     if grammar == 1:
         text += "compatibility: whitetank\n\ntotem {\n    version: 2\n    token: 10000\n    transport: udpu\n"

@@ -145,7 +145,9 @@ def _octet(text: str) -> int | None:
     """A part of an IPv4 address as strtoul reads it."""
     if not _OCTET(text):
         return None
-    return int(text, 16 if text[1:2] in ("x", "X") else 8 if text[0] == "0" else 10)
+    if text[1:2] in ("x", "X"):
+        return int(text, 16)
+    return int(text, 8 if text[0] == "0" else 10)
 
 
 _HOST_NAME = re.compile(r"(?:[\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?", re.ASCII).fullmatch

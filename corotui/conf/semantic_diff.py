@@ -122,9 +122,8 @@ def diff_running(running: Mapping[str, str], new: Document, *, release: Version 
 
 def diff_maps(before: Mapping[str, str], after: Mapping[str, str]) -> ConfDiff:
     """What changed for a daemon whose map held `before` and holds `after`."""
-    old, new = (
-        _Settings(_running_options(each, Cmap(), DEFAULT_RELEASE), nodes_in_map(each)) for each in (before, after)
-    )
+    old = _Settings(_running_options(before, Cmap(), DEFAULT_RELEASE), nodes_in_map(before))
+    new = _Settings(_running_options(after, Cmap(), DEFAULT_RELEASE), nodes_in_map(after))
     return _diff(old, new, DEFAULT_RELEASE)
 
 
@@ -163,7 +162,8 @@ def _nodes(old: _Settings, new: _Settings, release: Version) -> Iterator[Setting
     knet = _is_knet(old, new, release)
     old_nodes = {_identity(node): node for node in old.nodes}
     new_nodes = {_identity(node): node for node in new.nodes}
-    old_links, new_links = _links(old.nodes), _links(new.nodes)
+    old_links = _links(old.nodes)
+    new_links = _links(new.nodes)
     added = [node for key, node in new_nodes.items() if key not in old_nodes]
     for key, node in new_nodes.items():
         before = old_nodes.get(key) or next((other for other in old.nodes if node.is_same_machine(other)), None)
@@ -187,7 +187,8 @@ def _nodes(old: _Settings, new: _Settings, release: Version) -> Iterator[Setting
 
 def _renumbered(before: ConfNode, node: ConfNode) -> SettingChange:
     why = "For corosync it is another node. Remove it, wait until it has left the ring, add it; or stop all nodes."
-    old, new = (None if each.nodeid is None else str(each.nodeid) for each in (before, node))
+    old = None if before.nodeid is None else str(before.nodeid)
+    new = None if node.nodeid is None else str(node.nodeid)
     return SettingChange(f"nodeid of {node.label}", old, new, "stop", why)
 
 
@@ -209,7 +210,8 @@ def _node(old: ConfNode, new: ConfNode, links: set[int], *, moves: bool) -> Iter
     if old.votes != new.votes:
         yield SettingChange(f"votes of {new.label}", str(old.votes), str(new.votes), "reload")
     for link in sorted(links):
-        before, after = old.addresses.get(link), new.addresses.get(link)
+        before = old.addresses.get(link)
+        after = new.addresses.get(link)
         if before != after:
             why = "A reload refuses it: remove the link and add it again, or stop all nodes."
             moved_link = link if moves else None
@@ -228,13 +230,16 @@ def _identity(node: ConfNode) -> object:
 
 
 def _options(old: _Settings, new: _Settings, release: Version) -> Iterator[SettingChange]:
-    before, after, knet = old.cmap, new.cmap, _is_knet(old, new, release)
+    before = old.cmap
+    after = new.cmap
+    knet = _is_knet(old, new, release)
     # The address of the nodelist replaces a bindnetaddr, in the daemon's map too (exec/totemconfig.c, 2.4 and 3.1).
     replaced = {f"totem.interface.{link}.bindnetaddr" for link in _links(old.nodes) & _links(new.nodes)}
     for key in sorted(before.entries.keys() | after.entries.keys()):
         if key.startswith("nodelist.") or key in replaced:
             continue
-        was, becomes = (None if key not in cmap.entries else cmap.entries[key].value for cmap in (before, after))
+        was = None if key not in before.entries else before.entries[key].value
+        becomes = None if key not in after.entries else after.entries[key].value
         if was == becomes:
             continue
         option = options.find_by_map_key(key)
@@ -243,12 +248,15 @@ def _options(old: _Settings, new: _Settings, release: Version) -> Iterator[Setti
                 continue
         elif option is not None:
             # A value that is written out may be the default that applied before, or the other way round.
-            held, wanted = (value_in_effect(key, option, cmap, release) for cmap in (before, after))
+            held = value_in_effect(key, option, before, release)
+            wanted = value_in_effect(key, option, after, release)
             if held and held == wanted:
                 continue
-        shown_old, shown_new = (None if value is None else to_display(str(value)) for value in (was, becomes))
+        shown_old = None if was is None else to_display(str(was))
+        shown_new = None if becomes is None else to_display(str(becomes))
         if key == "totem.key":
-            shown_old, shown_new = shown_old and "(a key)", shown_new and "(a key)"
+            shown_old = shown_old and "(a key)"
+            shown_new = shown_new and "(a key)"
         needs, why = _needs(key, option, release, effective_transport(after, release))
         match = _INTERFACE(key)
         moves = match is not None and knet and needs == "stop" and _moves(option, release)
@@ -262,7 +270,8 @@ def _shown(key: str) -> str:
 
 def _is_same_crypto(key: str, before: Cmap, after: Cmap, release: Version) -> bool:
     """Whether one of `_CIPHERS` changes nothing: secauth decides what holds where a cipher or hash is not set."""
-    old, new = effective_crypto(before, release), effective_crypto(after, release)
+    old = effective_crypto(before, release)
+    new = effective_crypto(after, release)
     if key == "totem.secauth":
         return old == new
     part = _CIPHERS.index(key) - 1

@@ -11,6 +11,8 @@ MAX_CONF_SIZE: Final = 256 << 10
 """Bytes: 384 nodes with 8 addresses each take 120 KiB."""
 MAX_CONF_STATEMENTS: Final = 6_000
 """Lines other than comments and blank lines: 384 nodes with 8 links take 5,000."""
+MAX_CONF_LINES: Final = 20_000
+"""All lines."""
 MAX_CONF_SECTIONS: Final = 1_000
 """Opening braces. This also limits the nesting."""
 
@@ -38,7 +40,9 @@ def find_excess(data: bytes) -> Excess | None:
         if sections > MAX_CONF_SECTIONS:
             return Excess(offset, number, f"{MAX_CONF_SECTIONS:,} sections")
         if statements > MAX_CONF_STATEMENTS:
-            return Excess(offset, number, f"{MAX_CONF_STATEMENTS:,} lines")
+            return Excess(offset, number, f"{MAX_CONF_STATEMENTS:,} statements")
+        if number > MAX_CONF_LINES:
+            return Excess(offset, number, f"{MAX_CONF_LINES:,} lines")
         offset += len(line)
     if len(data) > MAX_CONF_SIZE:
         return Excess(MAX_CONF_SIZE, number, f"{MAX_CONF_SIZE >> 10} KiB")

@@ -118,7 +118,11 @@ def _parse(body: str, number: int, start: int, end: int, after: int, blanks: str
     if brace >= 0:
         rest = stripped[brace + 1 :].lstrip(blanks)
         name = stripped[:brace].rstrip(blanks + ":{")
-        problem = MISSING_SECTION_NAME if not name else TEXT_AFTER_OPEN_BRACE if rest else ""
+        problem = ""
+        if not name:
+            problem = MISSING_SECTION_NAME
+        elif rest:
+            problem = TEXT_AFTER_OPEN_BRACE
         value_start = start + len(body) - len(rest)
         return ConfLine(number, start, end, after, "open", name, key_start, rest, value_start, problem)
     colon = stripped.find(":")

@@ -100,12 +100,19 @@ def predict_verdict(
     test: int | None = 0 if refused is None else refused.exit_code
     message = NORMAL_EXIT_MESSAGE if refused is None else refused.text
     if predicted.parse_errors and refused is not None and not refused.is_crash:
-        message = f"parser error: {f'{path}:{refused.line}: ' if release.grammar >= 3 else ''}{message}"
-    first = refused or next(iter(predicted.startup_errors), None)
-    why = "" if first is None else first.text if refused is None else message
+        place = f"{path}:{refused.line}: " if release.grammar >= 3 else ""
+        message = f"parser error: {place}{message}"
+    start: int | Literal["runs"] = "runs"
+    start_message = ""
+    if refused is not None:
+        start = refused.exit_code
+        start_message = message
+    elif predicted.startup_errors:
+        start = predicted.startup_errors[0].exit_code
+        start_message = predicted.startup_errors[0].text
     if not release.has_config_test:
-        test, message = None, ""
-    return Verdict(test, message, "runs" if first is None else first.exit_code, why, predicted.assumed)
+        return Verdict(None, "", start, start_message, predicted.assumed)
+    return Verdict(test, message, start, start_message, predicted.assumed)
 
 
 def predict_errors(document: Document, release: Version, host: Host | None = None) -> PredictedErrors:
@@ -123,7 +130,8 @@ def predict_errors(document: Document, release: Version, host: Host | None = Non
         other = _Judge(document, release, host, position)
         other.test()
         judge = other if other.errors else judge
-    tested, judge.errors = judge.errors, []
+    tested = judge.errors
+    judge.errors = []
     judge.start()
     assumed = tuple(dict.fromkeys(judge.resolver.assumed))
     return PredictedErrors(tuple(judge.cmap.errors), tuple(tested), tuple(judge.errors), assumed)
@@ -312,7 +320,8 @@ class _Judge:
     def _words(self) -> None:
         """Choices that the parser takes as they are, and models that the host's kronosnet does not have."""
         for key, (code, what) in _WORDS.items():
-            option, given = options.find(key), self.cmap.text(key)
+            option = options.find(key)
+            given = self.cmap.text(key)
             if option is None or given is None or not option.is_known(self.release):
                 continue
             values = option.values_in(self.release)
@@ -348,7 +357,8 @@ class _Judge:
             self._key(cause)
 
     def _key(self, cause: tuple[str, ...]) -> None:
-        key, file = self.cmap.text("totem.key"), self.cmap.text("totem.keyfile")
+        key = self.cmap.text("totem.key")
+        file = self.cmap.text("totem.keyfile")
         if key is not None and file is None:
             least, most = (MIN_KEY_SIZE, _MAX_INLINE_KEY_SIZE) if self.release.grammar >= 3 else (0, MIN_KEY_SIZE)
             if not least <= len(key) + 1 <= most:
@@ -371,7 +381,8 @@ class _Judge:
 
         An unknown host is taken for the first node.
         """
-        host, nodes = self.host, [node for node in self.nodes if node.name or 0 in node.addresses]
+        host = self.host
+        nodes = [node for node in self.nodes if node.name or 0 in node.addresses]
         if host.hostname is None and host.addresses is None:
             local = next((node for node in nodes if node.position >= self.position), None)
             if local is not None:
@@ -403,7 +414,8 @@ class _Judge:
 
     def _read_links(self, local: ConfNode | None) -> None:
         """The links that the file configures: by options or by addresses of the host, in 3.x by those of any node."""
-        cmap, is_v3 = self.cmap, self.release.grammar >= 3
+        cmap = self.cmap
+        is_v3 = self.release.grammar >= 3
         lines: dict[int, int] = {}
         for key, entry in cmap.entries.items():
             match = _INTERFACE(key)
@@ -413,7 +425,8 @@ class _Judge:
         for node in [*([local] if local else []), *(self.nodes if is_v3 else [])]:
             for number in node.addresses:
                 lines.setdefault(number, cmap.line(f"nodelist.node.{node.position}.ring{number}_addr"))
-        own, limit = local.addresses if local else {}, MAX_LINKS if is_v3 else _MAX_RINGS
+        own = local.addresses if local else {}
+        limit = MAX_LINKS if is_v3 else _MAX_RINGS
         broadcast = False
         for number, line in sorted(lines.items()):
             if number >= limit:
@@ -484,7 +497,8 @@ class _Judge:
 
     def _link(self, link: _Link) -> None:
         """What is wrong with one link."""
-        cmap, base = self.cmap, f"totem.interface.{link.number}."
+        cmap = self.cmap
+        base = f"totem.interface.{link.number}."
         if self.transport == "udp" and not self._broadcasts():
             named = self.release.grammar > 1 and cmap.text("totem.cluster_name") is not None
             if f"{base}mcastaddr" not in cmap.entries and not named:

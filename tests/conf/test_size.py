@@ -19,7 +19,13 @@ from corotui.errors import FileError
 from tests.support.conf_examples import WELL, conf
 
 DEEP = b"a {\n" * 30_000 + b"}\n" * 30_000
-TOO_LARGE = {"deep": DEEP, "folded": b"a { " * 30_000, "lines": b"x\n" * 100_000, "bytes": b"#" * 300_000}
+TOO_LARGE = {
+    "deep": DEEP,
+    "folded": b"a { " * 30_000,
+    "statements": b"x\n" * 7_000,
+    "lines": b"\n" * 30_000,
+    "bytes": b"#" * 300_000,
+}
 
 
 def nodes(count: int, links: int = 1) -> bytes:

@@ -185,7 +185,8 @@ def _get(args: argparse.Namespace, out: Output) -> int:
 def _set(args: argparse.Namespace, out: Output) -> int:
     """Sets or removes an option. A change that brings a further error into the file is not written."""
     _require_files([args.file])
-    directory, release = Directory.open(args.file) if Path(args.file).is_dir() else None, _release(args)
+    directory = Directory.open(args.file) if Path(args.file).is_dir() else None
+    release = _release(args)
     with nullcontext() if directory is None else directory.lock("conf"):
         old = read_conf(_conf_path(args.file))
         if args.what == "unset":

@@ -113,7 +113,8 @@ def _document(explained: ExplainedMessage) -> dict[str, object]:
 
 
 def _lines(explanation: ExplainedMessage, out: Output, *, count: int = 1) -> list[str]:
-    message, times = explanation.message, f"  ({count} times)" if count > 1 else ""
+    message = explanation.message
+    times = f"  ({count} times)" if count > 1 else ""
     head = f"{out.mark(message.severity)} {message.spoken_by}: {explanation.title}{times}"
     return [head, *(f"    {line}" for line in message.describe())]
 

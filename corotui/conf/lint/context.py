@@ -90,7 +90,8 @@ class LintContext:
 
 def build_context(document: Document, release: Version, environment: Environment) -> LintContext:
     """Computes the context of a file."""
-    cmap, nodes = document.cmap(release), conf_nodes(document)
+    cmap = document.cmap(release)
+    nodes = conf_nodes(document)
     links = conf_links(cmap, release)
     return LintContext(
         document=document,

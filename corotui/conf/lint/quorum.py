@@ -46,7 +46,8 @@ def lint_quorum(context: LintContext) -> Iterator[Diagnostic]:
 
 
 def _without_provider(context: LintContext) -> Diagnostic:
-    sections, text = context.sections_at("quorum"), context.document.text
+    sections = context.sections_at("quorum")
+    text = context.document.text
     if sections:
         fix = add_below(context.document, sections[0].head, "provider: corosync_votequorum")
     else:
@@ -61,7 +62,8 @@ def _without_provider(context: LintContext) -> Diagnostic:
 
 
 def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterator[Diagnostic]:
-    line, provider = context.option("quorum.two_node"), context.option("quorum.provider")
+    line = context.option("quorum.two_node")
+    provider = context.option("quorum.provider")
     is_on = line is not None and context.cmap.number("quorum.two_node") != 0
     has_device = bool(context.cmap.text("quorum.device.model"))
     needs_both = max(quorum.node_votes, default=0) < quorum.quorum
@@ -96,12 +98,14 @@ def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterato
 
 
 def _tie_breaker(context: LintContext, quorum: QuorumConfig) -> Iterator[Diagnostic]:
-    line, chosen = context.option("quorum.auto_tie_breaker"), context.option("quorum.auto_tie_breaker_node")
+    line = context.option("quorum.auto_tie_breaker")
+    chosen = context.option("quorum.auto_tie_breaker_node")
     if not quorum.auto_tie_breaker:
         if chosen is not None:
             why = "Set auto_tie_breaker: 1, or take the line out."
             yield context.at(chosen).warning("tie-breaker-off", "auto_tie_breaker is not on.", why)
-        votes, has_device = len(quorum.node_votes), bool(context.cmap.text("quorum.device.model"))
+        votes = len(quorum.node_votes)
+        has_device = bool(context.cmap.text("quorum.device.model"))
         if votes > 2 and votes % 2 == 0 and not has_device and len(set(quorum.node_votes)) == 1:
             why = f"Quorum is {quorum.quorum} of {votes}. A quorum device, auto_tie_breaker or one more node helps."
             place = context.at(context.option("quorum.provider"), "value")
@@ -124,7 +128,8 @@ def _votes(context: LintContext, quorum: QuorumConfig) -> Iterator[Diagnostic]:
     written = context.cmap.number("quorum.expected_votes")
     if line is not None and written and context.nodes and quorum.expected != quorum.votes and not quorum.two_node:
         owners = "the nodes and the quorum device" if quorum.device_votes else "the nodes"
-        usual, needed = quorum.votes // 2 + 1, quorum.expected // 2 + 1
+        usual = quorum.votes // 2 + 1
+        needed = quorum.expected // 2 + 1
         severity = Severity.ERROR
         if needed > quorum.votes:
             why = f"Quorum is {needed}, and {owners} together have {quorum.votes}: it is never reached."
@@ -191,7 +196,8 @@ def lint_device(context: LintContext) -> Iterator[Diagnostic]:
     why = "corosync-qdevice does not start otherwise, and the device has no vote."
     votes = context.option("quorum.device.votes")
     if votes is None:
-        message, fix = "The algorithm ffsplit needs votes: 1 in device.", add_below(context.document, model, "votes: 1")
+        message = "The algorithm ffsplit needs votes: 1 in device."
+        fix = add_below(context.document, model, "votes: 1")
         yield place.error("device-ffsplit", message, why, fix=fix)
     elif parse_integer(votes.value) != 1:
         message = f"The algorithm ffsplit needs votes: 1, not {to_display(votes.value)}."

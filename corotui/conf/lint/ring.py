@@ -71,8 +71,10 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
     seen: dict[Address | str, int] = {}
     networks: dict[object, PlacedAddress] = {}
     for placed in context.addresses:
-        line, address = placed.line, placed.address
-        place, shown = context.at(line, "value"), to_display(line.value)
+        line = placed.line
+        address = placed.address
+        place = context.at(line, "value")
+        shown = to_display(line.value)
         if not line.value:
             continue
         if placed.link >= limit:
@@ -83,7 +85,8 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
             why = f"Line {before} has it too. corosync accepts that, and the ring breaks."
             yield place.error("address-twice", f"{shown} is also the address of another node or link.", why)
         if address is not None and (fault := address_fault(line.value)):
-            is_short, meant = line.value.count(".") < 3, meant_address(line.value)
+            is_short = line.value.count(".") < 3
+            meant = meant_address(line.value)
             why = "An IPv4 address has four numbers." if is_short else "A number that begins with 0 is octal."
             fix = write_value(line, meant) if meant else None
             yield place.error("address-short" if is_short else "address-octal", f"{shown} {fault}.", why, fix=fix)
@@ -127,12 +130,14 @@ def _swapped(context: LintContext) -> Iterator[Diagnostic]:
 
 def _name(context: LintContext, placed: PlacedAddress) -> Diagnostic:
     """What is to say of a name in the place of an address: what it means on each node that is known."""
-    name, place = to_display(placed.line.value), context.at(placed.line, "value")
+    name = to_display(placed.line.value)
+    place = context.at(placed.line, "value")
     answers = dict(context.environment.resolved_names)
     host = context.environment.host
     if host is not None and host.hosts is not None:
         answers[host.hostname or "this host"] = {name: host.hosts[name]} if name in host.hosts else {}
-    loopback, failing = [], []
+    loopback = []
+    failing = []
     for node, by_name in answers.items():
         loopback += [f"{node} ({text})" for text in by_name.get(name, ()) if _is_loopback(text)][:1]
         failing += [node] if name in by_name and not by_name[name] else []
@@ -157,7 +162,8 @@ def _missing_addresses(context: LintContext) -> Iterator[Diagnostic]:
     links = {placed.link for placed in context.addresses}
     for node in context.nodes:
         missing = ", ".join(f"ring{link}_addr" for link in sorted(links - node.addresses.keys()))
-        place, message = context.at(node.line, "key"), f"This node has no {missing}."
+        place = context.at(node.line, "key")
+        message = f"This node has no {missing}."
         if missing and context.release.grammar >= 3:
             why = "Other nodes have one. corosync does not start where the links differ."
             yield place.error("link-count", message, why, stage="start")
@@ -272,7 +278,8 @@ _SHORT_TOKEN = 1000  # ms: below, a busy host is too slow
 def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
     """Timers that corosync accepts and that do not fit each other or the network."""
     times = context.timers
-    consensus, wanted = context.option("totem.consensus"), times.token * 12 // 10
+    consensus = context.option("totem.consensus")
+    wanted = times.token * 12 // 10
     if consensus is not None and context.cmap.number("totem.consensus") and times.consensus < wanted:
         why = f"With a token of {times.token} ms it should be at least {wanted} ms: otherwise a slow node leaves the "
         why += "ring, joins and leaves again. Without the line corosync computes it."
@@ -282,7 +289,8 @@ def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
         yield place.diagnostic(severity, "consensus-short", message, why, fix=take_out(consensus))
     yield from _token(context)
     for link in context.links if context.transport == "knet" else ():
-        timeout, interval = link.ping_timeout_ms(times), link.ping_interval_ms(times)
+        timeout = link.ping_timeout_ms(times)
+        interval = link.ping_interval_ms(times)
         base = f"totem.interface.{link.number}.knet_ping_"
         if link.timeout and len(context.links) > 1 and timeout >= times.token:
             why = f"The token is lost after {times.token} ms, before the other link takes over."
@@ -297,7 +305,9 @@ def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
 
 
 def _token(context: LintContext) -> Iterator[Diagnostic]:
-    times, line, version = context.timers, context.option("totem.token"), context.option("totem.version")
+    times = context.timers
+    line = context.option("totem.token")
+    version = context.option("totem.version")
     members = max((link.member_count for link in context.links), default=0)
     base = times.token - times.coefficient * max(members - 2, 0)
     part: Part = "key" if line is None else "value"
@@ -330,9 +340,12 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
     totem = context.sections_at("totem")
     if not totem:
         return
-    head, release = totem[0].head, context.release
-    cipher, digest = context.option("totem.crypto_cipher"), context.option("totem.crypto_hash")
-    secauth, key = context.option("totem.secauth"), context.option("totem.key")
+    head = totem[0].head
+    release = context.release
+    cipher = context.option("totem.crypto_cipher")
+    digest = context.option("totem.crypto_hash")
+    secauth = context.option("totem.secauth")
+    key = context.option("totem.key")
     if release.grammar >= 2 and effective_crypto(context.cmap, release) == ("none", "none"):
         is_knet = context.transport == "knet"
         why = "Anyone in the network can read the ring's traffic and join it; corosync 3.2 does not talk to it."
@@ -349,7 +362,8 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
             why = "It still works. To change it, reload with the new value on all nodes."
             if release < CRYPTO_RELOADS_SINCE:
                 why = "It still works. To change it, stop corosync on all nodes, write the new value, and start them."
-            place, fix = context.at(line, "value"), write_value(line, better)
+            place = context.at(line, "value")
+            fix = write_value(line, better)
             yield place.info("weak-hash", f"{line.value} is too weak.", why, fix=fix)
     if secauth is not None and cipher is not None and digest is not None:
         why = "crypto_cipher and crypto_hash override it. Remove secauth."

@@ -24,7 +24,8 @@ _FREE = ("logging.logging_daemon", "resources", "uidgid", "totem.interface.membe
 
 def lint_names(context: LintContext) -> Iterator[Diagnostic]:
     """Options and sections that no release reads, or only other releases, and options that are set twice."""
-    release, sections = context.release, list(context.document.root.walk())
+    release = context.release
+    sections = list(context.document.root.walk())
     ignored = {section.path for section in sections if not options.is_section_known(section.path, release)}
     for section in sections:
         is_top = section.path.rpartition(".")[0] not in ignored
@@ -42,7 +43,9 @@ def lint_names(context: LintContext) -> Iterator[Diagnostic]:
 
 
 def _section(context: LintContext, section: Section) -> Diagnostic:
-    path, release, place = section.path, context.release, context.at(section.head, "key")
+    path = section.path
+    release = context.release
+    place = context.at(section.head, "key")
     name = to_display(section.name)
     if path in options.SECTIONS:
         since = min(option.since for option in options.ALL if option.section.startswith(path))
@@ -59,7 +62,8 @@ def _section(context: LintContext, section: Section) -> Diagnostic:
         if option.section.startswith(outer) and option.is_known(release)
     )
     near = _near(section.name, tuple(dict.fromkeys(filter(None, known))))
-    message, why = f"There is no section {name}{f'; {near}?' if near else ' here.'}", "It has no effect."
+    message = f"There is no section {name}{f'; {near}?' if near else ' here.'}"
+    why = "It has no effect."
     fix = write_key(section.head, near) if near else close_above(context.document, section)
     if fix and not near:
         why = "It belongs outside of the section around it: a closing brace is missing above."
@@ -68,7 +72,8 @@ def _section(context: LintContext, section: Section) -> Diagnostic:
 
 def close_above(document: Document, section: Section) -> Fix | None:
     """The fix for a section that belongs further out; None for one that is where it belongs."""
-    outer, braces = section.path.removesuffix(section.name).removesuffix("."), 0
+    outer = section.path.removesuffix(section.name).removesuffix(".")
+    braces = 0
     while outer in options.SECTIONS and child_path(outer, section.name) not in options.SECTIONS:
         outer = outer.rpartition(".")[0]
         braces += 1
@@ -80,10 +85,13 @@ def close_above(document: Document, section: Section) -> Fix | None:
 
 
 def _other_release(context: LintContext, placed: PlacedOption, option: Option) -> Diagnostic:
-    release, line = context.release, placed.line
-    message, fix = f"corosync {release} does not read {to_display(line.key)}.", None
+    release = context.release
+    line = placed.line
+    message = f"corosync {release} does not read {to_display(line.key)}."
+    fix = None
     if option.until is not None and release >= option.until:
-        why, fix = f"Only releases before {option.until} read it. Take it out.", take_out(line)
+        why = f"Only releases before {option.until} read it. Take it out."
+        fix = take_out(line)
     else:
         since = option.gap[1] if option.gap is not None and release >= option.gap[0] else option.since
         why = f"It is read from {since} on."
@@ -91,8 +99,11 @@ def _other_release(context: LintContext, placed: PlacedOption, option: Option) -
 
 
 def _unknown_option(context: LintContext, placed: PlacedOption) -> Diagnostic:
-    line, section, release = placed.line, placed.section.path, context.release
-    hint, why = f" in {to_display(section)}." if section else " here.", "It has no effect."
+    line = placed.line
+    section = placed.section.path
+    release = context.release
+    hint = f" in {to_display(section)}." if section else " here."
+    why = "It has no effect."
     known = [option.name for option in options.options_in_section(section, release) if option.name != "ringX_addr"]
     known += [f"ring{link}_addr" for link in range(MAX_LINKS)] if section == "nodelist.node" else []
     near = _near(line.key, tuple(known))
@@ -134,7 +145,8 @@ def _duplicates(context: LintContext, ignored: Collection[str]) -> Iterator[Diag
     misread = context.release.grammar >= 3 and context.option("totem.interface.ringnumber") is not None
     nodes = Counter(key.rpartition(".")[0] for key, _, _ in context.cmap.duplicates if key.startswith("nodelist."))
     for key, earlier, later in context.cmap.duplicates:
-        line, node = context.document.lines[earlier - 1], key.rpartition(".")[0]
+        line = context.document.lines[earlier - 1]
+        node = key.rpartition(".")[0]
         # The name of a subsystem or daemon is stored at the closing brace of its section.
         if node in {"uidgid", *ignored} or earlier == later or line.kind != "item":
             continue
@@ -144,7 +156,8 @@ def _duplicates(context: LintContext, ignored: Collection[str]) -> Iterator[Diag
             yield _second_node(context, node, later)
             nodes[node] = -1  # the other options of this second node are not reported one by one
         elif nodes[node] >= 0:
-            why, fix = f"Line {later} sets it, too, and that value holds.", take_out(line)
+            why = f"Line {later} sets it, too, and that value holds."
+            fix = take_out(line)
             yield context.at(line, "key").warning("set-twice", f"{to_display(line.key)} is set twice.", why, fix=fix)
 
 
@@ -166,7 +179,8 @@ def lint_values(context: LintContext) -> Iterator[Diagnostic]:
             continue
         if not line.value:
             if key != "quorum.device.model":  # empty, it means no device
-                message, why = f"{to_display(line.key)} has no value.", "Give it a value, or take the line out."
+                message = f"{to_display(line.key)} has no value."
+                why = "Give it a value, or take the line out."
                 yield context.at(line, "key").warning("empty-value", message, why)
         elif option.is_known(context.release):
             # A wrong value in a section of the device keeps corosync-qdevice from starting: `lint_device` reports it.
@@ -192,18 +206,22 @@ def _has_meaning(option: Option, value: str) -> bool:
 
 
 def _without_meaning(context: LintContext, line: ConfLine, option: Option) -> Diagnostic:
-    place, name, value = context.at(line, "value"), to_display(line.key), to_display(line.value)
+    place = context.at(line, "value")
+    name = to_display(line.key)
+    value = to_display(line.value)
     why = f"It takes {option.describe_values()} {option.unit}".rstrip() + "."
     if option.kind == "number":
         return place.warning("out-of-range", f"{name}: {value} has no meaning.", why)
-    default, lower = option.default_in(context.release), value.lower()
+    default = option.default_in(context.release)
+    lower = value.lower()
     why += f" corosync uses {default}." if default else ""
     fix = write_value(line, lower) if lower in option.values else None
     return place.warning("value-ignored", f"{name} does not take {value}.", why, fix=fix)
 
 
 def _other_transport(context: LintContext, line: ConfLine, option: Option) -> Diagnostic:
-    place, name = context.at(line, "key"), to_display(line.key)
+    place = context.at(line, "key")
+    name = to_display(line.key)
     if line.key in ("bindnetaddr", "memberaddr") and context.nodes:
         fix = take_out(line) if line.key == "bindnetaddr" else None  # a member may be a node that the nodelist lacks
         message = f"{name} is not used with a nodelist."
