@@ -1,4 +1,4 @@
-"""Findings: what was noticed about a node or the cluster, with its evidence and its remedies."""
+"""Findings: the results of checks on a node or the cluster, with their evidence and proposed fixes."""
 
 from __future__ import annotations
 
@@ -12,151 +12,151 @@ from corotui.conf.diagnostic import Severity as Severity
 
 @dataclass(frozen=True, slots=True)
 class CopyAuthkey:
-    """Copies the authkey of another node onto the remedy's node; it passes through memory only."""
+    """Copy the authkey from another node to the remedy's node. The key passes through memory only."""
 
     source: str
-    """Name of the node that has the right key."""
+    """Name of the node that has the correct key."""
 
     def to_json(self) -> str:
-        """The action as a string."""
+        """Return the action as it appears in JSON output."""
         return f"copy-authkey:{self.source}"
 
 
 @dataclass(frozen=True, slots=True)
 class CopyConf:
-    """Copies a corosync.conf onto the remedy's node."""
+    """Copy a corosync.conf to the remedy's node."""
 
     source: str | None
-    """Name of the node that has the right file, None for the file in the cluster directory."""
+    """Name of the node that has the correct file, or None for the file in the cluster directory."""
 
     def to_json(self) -> str:
-        """The action as a string."""
+        """Return the action as it appears in JSON output."""
         return f"copy-conf:{self.source or ''}"
 
 
 @dataclass(frozen=True, slots=True)
 class RollOut:
-    """Rolls the corosync.conf of the cluster directory out to all nodes."""
+    """Roll out the cluster directory's corosync.conf to all nodes."""
 
     def to_json(self) -> str:
-        """The action as a string."""
+        """Return the action as it appears in JSON output."""
         return "apply"
 
 
 RemedyAction = CopyAuthkey | CopyConf | RollOut
-"""What a remedy does that no command on one node can do. It is carried out before the remedy's commands."""
+"""A step of a remedy that cannot be expressed as a command on one node. It runs before the remedy's commands."""
 
 NODE_UNREACHABLE = "node-unreachable"
-"""Code of the finding that a node cannot be reached: `corotui doctor` returns 3 for it."""
+"""Code of the finding that a node is unreachable. `corotui doctor` exits with status 3 for this finding."""
 COROSYNC_MISSING = "corosync-missing"
-"""Code of the finding that a node has no corosync."""
+"""Code of the finding that corosync is not installed on a node."""
 NOT_ANSWERED_YET = "not-answered-yet"
-"""Code of the note that the doctor waits for a node or for packets, beside what it knows so far."""
+"""Code of the note in an early result that the doctor is still waiting for a node or a network probe."""
 UNEXPLAINED = "unknown"
-"""Code of the finding that something is wrong and no known cause explains it."""
+"""Code of the finding for a fault that matches no known cause."""
 SETTLING = "settling"
-"""Code of the finding that the ring is about to form."""
+"""Code of the finding that the cluster membership is still forming."""
 PACKET_LOSS = "packet-loss"
-"""Code of the finding that some packets between two nodes arrive and others do not."""
+"""Code of the finding that some, but not all, packets between two nodes are lost."""
 BEYOND_LIMITS = "answer-too-large"
-"""Code of the finding that a node says more than any corosync can."""
+"""Code of the finding that a node returned more data than corosync can legitimately produce."""
 TOOL_HUNG = "tool-hung"
-"""Code of the finding that a tool on a node did not end in time, so that its answer is missing."""
+"""Code of the finding that a command on a node timed out, so its output is missing."""
 NAMES_ALIKE = "names-alike"
-"""Code of the finding that two names can be taken for each other."""
-ALIKE_WHY = "Who reads one of them may take it for the other, and change the wrong node or cluster."
-"""Why it matters that two names look alike."""
+"""Code of the finding that two names are easily confused."""
+ALIKE_WHY = "An operator could confuse the two names and change the wrong node or cluster."
+"""The explanation shared by all `names-alike` findings."""
 ANSWER_UNUSABLE = "answer-unusable"
-"""Code of the finding that a member's own tools do not say what all other members say."""
+"""Code of the finding that the corosync tools on one member contradict all other members."""
 VIEWS_DISAGREE = "views-disagree"
-"""Code of the finding that the nodes name different rings, as they do while the membership changes."""
+"""Code of the finding that nodes report different ring IDs, which is normal during a membership change."""
 TRANSIENT_CODES = frozenset({UNEXPLAINED, SETTLING, ANSWER_UNUSABLE, VIEWS_DISAGREE})
-"""Codes of findings that often go away by themselves within seconds, so that it is worth looking again."""
+"""Codes of findings that often clear within seconds, so the check is worth repeating."""
 
 
 class Risk(StrEnum):
-    """What a remedy puts at risk, in rising order; the remedy's `consequence` says it in a sentence."""
+    """The worst effect that a remedy can have, in ascending order. `Remedy.consequence` describes it for the user."""
 
-    NONE = "none"  # reads only, or adds what nothing uses yet
-    NODE = "node"  # this node may leave the ring for a while
-    RING = "ring"  # quorum may be lost
+    NONE = "none"  # read-only, or does not affect anything that is in use
+    NODE = "node"  # the node may leave the cluster temporarily
+    RING = "ring"  # the cluster may lose quorum
 
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """What fixes a finding: an action, then commands; or a text, where the operator has to do it."""
+    """A fix for a finding: either an action and commands that corotui runs, or instructions for the operator."""
 
     title: str
-    """A verb phrase: "open UDP 5405 on node3"."""
+    """An imperative phrase, such as "open UDP 5405 on node3"."""
     node: str | None = None
-    """Name of the node that the remedy changes, None where any node will do or all are concerned."""
+    """Name of the node that the remedy changes. None if it can run on any node or affects all nodes."""
     commands: tuple[str, ...] = ()
-    """Complete sh command lines, run in this order on `node`."""
+    """Complete sh command lines, which run on `node` in this order."""
     privileged: bool = True
-    """Whether the commands run as root."""
+    """True if the commands run as root."""
     risk: Risk = Risk.NONE
-    """What may happen while it runs."""
+    """The worst effect that running the remedy can have."""
     consequence: str = ""
-    """What the remedy does to the ring, as a clause with numbers; "" for nothing."""
+    """Description of the impact on the cluster. Empty if there is no impact."""
     manual: str = ""
-    """What the operator has to do, where corotui cannot (a security group); `commands` is empty then."""
+    """Instructions for a fix that corotui cannot apply, such as editing a security group. `commands` is then empty."""
     verify: str = ""
-    """A command that returns 0 once the fault is gone, "" where there is none."""
+    """A command that exits with status 0 once the fault is fixed. Empty if the fix cannot be verified."""
     action: RemedyAction | None = None
-    """What no command on one node can do; done before `commands`."""
+    """A step that runs before `commands`, such as copying a file between nodes."""
 
     @property
     def is_automatic(self) -> bool:
-        """Whether corotui can carry the remedy out."""
+        """True if corotui can apply the remedy."""
         return bool(self.commands) or self.action is not None
 
     def to_json(self) -> dict[str, object]:
-        """The remedy as a JSON object."""
+        """Return the remedy as a JSON object."""
         return {**encode(self), "action": "" if self.action is None else self.action.to_json()}
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """One observation that supports a finding."""
+    """An observation that supports a finding."""
 
     text: str
-    """The observation as a sentence, or the line that was read."""
+    """A description of the observation, or a quoted line of output."""
     node: str | None = None
-    """Name of the node it was made on, None for the whole cluster."""
+    """Name of the node where it was observed, or None for the whole cluster."""
     source: str = ""
-    """How it was made: a command, a file with its line ("corosync.conf:12")."""
+    """The command, or the file and line ("corosync.conf:12"), that the observation comes from."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Something that the operator should know about a node or the cluster, with its evidence and its remedies."""
+    """A problem or note about a node or the cluster, with its evidence and proposed fixes."""
 
     severity: Severity
-    """How bad it is."""
+    """How serious the finding is."""
     code: str
-    """Stable kebab-case name of the kind of finding: "host-firewall"."""
+    """Stable kebab-case identifier of the kind of finding, such as "host-firewall"."""
     what: str
-    """A short sentence, without the code and without "Error:"."""
+    """A short summary, without the code and without an "Error:" prefix."""
     node: str | None = None
-    """Name of the node concerned, None for the whole cluster."""
+    """Name of the affected node, or None for the whole cluster."""
     place: str = ""
-    """Where on the node or in which file: "corosync.conf:12", "eth0"."""
+    """Location on the node or in a file, such as "eth0" or "corosync.conf:12"."""
     why: str = ""
-    """Why it matters, or how it comes about."""
+    """An explanation of the cause or the consequences."""
     evidence: tuple[Evidence, ...] = ()
-    """What it is concluded from."""
+    """The observations that support the finding."""
     remedies: tuple[Remedy, ...] = ()
-    """Best first. One of them is enough for each node, unless their titles say otherwise."""
+    """Possible fixes, best first. One per node is sufficient, unless their titles state otherwise."""
     certain: bool = True
-    """False where only one piece of evidence points to it."""
+    """False if only one piece of evidence supports the finding."""
     ruled_out: tuple[str, ...] = ()
-    """Other causes that were looked for, and why it is none of them."""
+    """Other causes that were checked and excluded, with the reason for each."""
 
     @property
     def chosen_remedies(self) -> tuple[Remedy, ...]:
-        """What corotui runs to fix it: the first automatic remedy, for each node where it concerns several.
+        """The remedies that corotui applies: the first automatic remedy for each affected node.
 
-        A rollout has no node, as it changes all of them.
+        The remedy for a rollout has no node, because a rollout changes all nodes.
         """
         chosen: dict[str | None, Remedy] = {}
         for remedy in self.remedies:
@@ -167,15 +167,15 @@ class Finding:
         return tuple(chosen.values())
 
     def to_json(self) -> dict[str, object]:
-        """The finding as a JSON object."""
+        """Return the finding as a JSON object."""
         return {**encode(self), "remedies": [remedy.to_json() for remedy in self.remedies]}
 
 
 def by_severity(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Errors first, then by node, code and place, so that the same findings always come in the same order."""
+    """Sort findings by severity (errors first), then by node, code and place, so that the order is stable."""
     return tuple(sorted(findings, key=lambda f: (f.severity.rank, f.node or "", f.code, f.place)))
 
 
 def worst_severity(findings: Iterable[Finding]) -> Severity:
-    """The gravest severity among findings, OK for none."""
+    """Return the highest severity among the findings, or OK if there are no findings."""
     return min((f.severity for f in findings), key=lambda severity: severity.rank, default=Severity.OK)

@@ -1,4 +1,4 @@
-"""The doctor: evidence from all nodes, the causes that it shows, ranked, and their remedies."""
+"""The doctor collects evidence from all nodes, identifies and ranks the causes of faults, and proposes fixes."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What the checks of causes get: the evidence of all nodes, and what a comparison of the nodes shows. Pure.
+"""The input of all checks: the evidence from all nodes and the results of comparing them. This module does no I/O.
 
-Two corosync.conf files count as equal if corosync does the same with them. Comments, order, logging, options that are
-set to their defaults and options that corosync does not read make no difference.
+Two corosync.conf files are equivalent if corosync behaves identically with both. Comments, order, logging options,
+options set to their defaults and options that corosync does not read are ignored.
 """
 
 from __future__ import annotations
@@ -30,96 +30,102 @@ from corotui.rollout.plan.inputs import has_whole_map
 from corotui.source.releases import release_for
 
 
-def concerned(finding: Finding) -> set[str]:
-    """Names of the nodes that a finding is about; without a node of its own, those of its evidence."""
+def affected_nodes(finding: Finding) -> set[str]:
+    """Return the names of the nodes that a finding affects: its own node, or else the nodes in its evidence."""
     return {finding.node} if finding.node else {item.node for item in finding.evidence if item.node}
 
 
 @dataclass(frozen=True, slots=True)
 class DiagnosisContext:
-    """The evidence of all nodes, and what a comparison of the nodes shows.
+    """The evidence from all nodes and the results of comparing them.
 
-    The reference configuration is the one that every node should have (`choose_reference`).
+    The reference configuration is the corosync.conf that every node should have (see `choose_reference`).
     """
 
     cluster: Cluster
-    """The cluster as cluster.toml describes it."""
+    """The cluster as defined in cluster.toml."""
     nodes: tuple[NodeEvidence, ...]
-    """The evidence of each node, in the order of cluster.toml."""
+    """The evidence from each node, in the order of cluster.toml."""
     ring: Ring
-    """The ring as all nodes together see it."""
+    """The state of the cluster, merged from the views of all nodes."""
     conf: bytes | None = None
-    """corosync.conf of the cluster directory, None if there is none."""
+    """The cluster directory's corosync.conf, or None if it does not exist."""
     reference_conf: bytes | None = None
-    """The reference configuration; None if no node has one."""
+    """The reference configuration, or None if no usable corosync.conf exists."""
     reference_nodes: tuple[str, ...] = ()
     """Names of the nodes that have the reference configuration."""
     reference_summary: ConfSummary = field(default_factory=ConfSummary)
-    """The values of the reference configuration."""
+    """The settings of the reference configuration."""
     effects: ConfEffects = field(default_factory=lambda: compute_effects(parse(b"")))
-    """How a ring with the reference configuration behaves: its transport, its timeouts."""
+    """The effective transport, timeouts and votes of the reference configuration."""
     summaries: Mapping[str, ConfSummary] = field(default_factory=dict)
-    """Node name -> summary of its own corosync.conf."""
+    """The settings of each node's own corosync.conf, by node name."""
     differences: Mapping[str, tuple[SettingChange, ...]] = field(default_factory=dict)
-    """Node name -> what would change for the ring if the node got the reference configuration. Nodes without a
-    corosync.conf are left out."""
+    """The changes that the reference configuration would make on each node that has a corosync.conf."""
     node_ids: Mapping[str, int] = field(default_factory=dict)
-    """Node name -> node id in the reference configuration."""
+    """The node ID of each node in the reference configuration, by node name."""
     release: Version = DEFAULT_RELEASE
-    """The corosync that the configurations are compared for."""
+    """The corosync release used to interpret the configurations."""
     checked: tuple[Finding, ...] = ()
-    """What `corotui check` finds on these nodes. Several rows in the table of causes choose from it."""
+    """The results of the checks shared with `corotui check`. Several entries in the table of causes select from them.
+    """
     found: tuple[Finding, ...] = ()
-    """The findings of the earlier rows in the table of causes."""
+    """The findings of earlier entries in the table of causes."""
 
     def node(self, name: str) -> NodeEvidence | None:
-        """The evidence of a node, None for an unknown name."""
+        """Return the evidence from the named node, or None if the name is unknown."""
         return next((node for node in self.nodes if node.name == name), None)
 
     @property
     def explained(self) -> frozenset[str]:
-        """Names of the nodes for which an error was found, which explains why they are not in the ring."""
-        return frozenset(name for each in self.found if each.severity is Severity.ERROR for name in concerned(each))
+        """Names of the nodes that already have an error, which explains their absence from the cluster."""
+        return frozenset(
+            name for finding in self.found if finding.severity is Severity.ERROR for name in affected_nodes(finding)
+        )
 
     @property
     def has_error(self) -> bool:
-        """Whether an error has been found."""
+        """True if an earlier check has found an error."""
         return any(finding.severity is Severity.ERROR for finding in self.found)
 
     @property
     def has_directory_reference(self) -> bool:
-        """Whether the cluster directory has the reference configuration, so that a rollout brings it to the nodes."""
+        """True if the reference configuration is the cluster directory's file and can be rolled out."""
         return self.conf is not None and self.conf == self.reference_conf and not self.is_proxmox
 
     @property
     def is_proxmox(self) -> bool:
-        """Whether Proxmox VE manages the cluster: it would overwrite any corosync.conf."""
+        """True if Proxmox VE manages the cluster. Proxmox VE overwrites any corosync.conf that corotui writes."""
         return any("proxmox" in node.facts.managers for node in self.nodes)
 
     def is_outside_ring(self, name: str) -> bool:
-        """Whether a node is no member of the quorate ring; without quorum every node is outside."""
+        """True if the node is not in the quorate partition. Without quorum this is true for every node."""
         return name not in self.ring.members
 
-    def unread_changes(self, node: NodeEvidence, conf: bytes) -> tuple[SettingChange, ...] | None:
-        """What changes for the ring when a node's daemon reads this file; None if that is not known, as with 1.x."""
+    def unloaded_changes(self, node: NodeEvidence, conf: bytes) -> tuple[SettingChange, ...] | None:
+        """Return the changes that loading `conf` would make to the running daemon, or None if unknown (as on 1.x)."""
         if node.report is None or not has_whole_map(node.report.cmap, self.release):
             return None
         changes = _running_differences(node.report.cmap, conf, self.release)
-        return None if changes is None else tuple(each for each in changes if not self.is_same_address(node.name, each))
+        return (
+            None
+            if changes is None
+            else tuple(change for change in changes if not self.is_same_address(node.name, change))
+        )
 
     def is_same_address(self, node: str, change: SettingChange) -> bool:
-        """Whether both values of a change are the same address on a node: one may be a name of the other."""
+        """True if the old and the new value of a change resolve to the same IP address on the node."""
         return bool({*self.resolve(change.old or "", node)} & {*self.resolve(change.new or "", node)})
 
     @property
     def has_mixed_releases(self) -> bool:
-        """Whether nodes run different releases of corosync, as in the middle of an upgrade."""
+        """True if the nodes run different corosync releases, for example during an upgrade."""
         return len({node.view.corosync_version for node in self.nodes if node.view.running} - {""}) > 1
 
     def can_reload(self) -> bool:
-        """Whether a reload, which makes each node read its own files, gives all of them the same values.
+        """True if a reload is supported and would leave all nodes with the same settings and key.
 
-        1.x has no reload, and nodes with different releases do not support one (corosync-cfgtool(8)).
+        corosync 1.x has no reload, and a cluster with mixed releases must not be reloaded (corosync-cfgtool(8)).
         """
         if self.release.grammar == 1 or self.has_mixed_releases:
             return False
@@ -129,47 +135,49 @@ class DiagnosisContext:
         return same_keys and all(self.differences.get(node.name) == () for node in running)
 
     def reference_addresses(self, name: str) -> Mapping[int, str]:
-        """Link number -> address as written, of a node in the reference configuration."""
+        """Return the node's unresolved address on each link, according to the reference configuration."""
         return self.reference_summary.addresses.get(self.node_ids.get(name, -1), {})
 
     def own_addresses(self, name: str) -> Mapping[int, str]:
-        """Link number -> address as written, of a node in its own file, which its daemon reads."""
-        own, node = self.summaries.get(name), self.node(name)
+        """Return the node's unresolved address on each link, according to its own corosync.conf."""
+        own = self.summaries.get(name)
+        node = self.node(name)
         node_id = find_own_node_id(node, own) if own and node else None
         return own.addresses.get(node_id, {}) if own and node_id is not None else {}
 
     def own_ips(self, name: str) -> dict[int, tuple[IpAddress, ...]]:
-        """Link number -> the IP addresses that a node's own file gives it there."""
+        """Return the node's IP addresses on each link, according to its own corosync.conf."""
         return {link: self.resolve(text, name) for link, text in self.own_addresses(name).items()}
 
     def reads_authkey(self, name: str) -> bool:
-        """Whether the node reads its key from the usual path, as its facts do: its file has no totem.keyfile."""
+        """True if the node uses the default authkey path, which is the only key file that the facts include."""
         own = self.summaries.get(name)
         return own is None or own.key_path == AUTHKEY_PATH
 
     def needs_authkey(self, name: str) -> bool:
-        """Whether a node needs a key at the usual path.
+        """True if the node needs an authkey at the default path.
 
-        Its own file says so; the reference does if the node has no file, or only the sample of its package.
+        The node's own corosync.conf decides. If it is missing or is the package default, the reference configuration
+        decides.
         """
         own = self.summaries.get(name)
         wanted = self.reference_summary if own is None or own.is_package_sample else own
         return wanted.needs_key and wanted.key_path == AUTHKEY_PATH
 
     def authkey(self, node: NodeEvidence) -> File | None:
-        """The key that a node's corosync reads; None if it has no key, or if the key is not in the node's facts."""
+        """Return the key file that corosync uses on the node, or None if it is missing or not at the default path."""
         return node.facts.corosync.authkey if self.reads_authkey(node.name) else None
 
     def resolve(self, address: str, node_name: str) -> tuple[IpAddress, ...]:
-        """The IP addresses that a written address means on the node of that name."""
+        """Return the IP addresses that an address from corosync.conf resolves to on the named node."""
         node = self.node(node_name)
         return resolved(node.facts, address) if node else ()
 
     def expected_address(self, name: str, link: int = 0) -> IpAddress | None:
-        """The IP address that a node should have on a link; None if it cannot be told.
+        """Return the IP address that a node should have on a link, or None if it cannot be determined.
 
-        It is taken from the reference configuration, else from the node's own file. A name is resolved by the node
-        itself first, then by the others; loopback answers are skipped.
+        The reference configuration takes precedence over the node's own file. A host name is resolved on the node
+        itself first, then on the other nodes. Loopback addresses are ignored.
         """
         written = self.reference_addresses(name).get(link) or self.own_addresses(name).get(link, "")
         names = sorted((node.name for node in self.nodes), key=lambda other: other != name)
@@ -177,18 +185,23 @@ class DiagnosisContext:
 
 
 def build_context(cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes | None) -> DiagnosisContext:
-    """Compares the evidence of all nodes, once for all causes. `conf` is the cluster directory's corosync.conf."""
+    """Compare the evidence from all nodes, once for all checks. `conf` is the cluster directory's corosync.conf."""
     files = {node.name: node.conf for node in nodes if node.conf is not None}
     release = release_for({node.name: node.facts for node in nodes if node.facts.taken_at}, cluster.install)
     views = [node.view for node in nodes]
     ring = merge_views(views, expected_ring(cluster.nodes, conf, release))
     reference, reference_nodes = choose_reference(conf or None, files, ring.members, release)
-    if conf and reference and reference != conf:  # no daemon has the directory's votes and links
+    if conf and reference and reference != conf:  # the daemons do not use the directory's votes and links
         ring = merge_views(views, expected_ring(cluster.nodes, reference, release))
     changes = {data: differences(data, reference, release) for data in set(files.values())} if reference else {}
     reference_summary = summarise(reference, release) if reference is not None else ConfSummary()
-    own = ((node, find_own_node_id(node, reference_summary)) for node in nodes)
-    ids = ((node.name, node.view.node_id if number is None else number) for node, number in own)
+    node_ids: dict[str, int] = {}
+    for node in nodes:
+        node_id = find_own_node_id(node, reference_summary)
+        if node_id is None:
+            node_id = node.view.node_id
+        if node_id is not None:
+            node_ids[node.name] = node_id
     return DiagnosisContext(
         cluster=cluster,
         nodes=tuple(nodes),
@@ -200,21 +213,21 @@ def build_context(cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes |
         effects=compute_effects(parse(reference or b""), release=release),
         summaries={node.name: summarise_conf_of(node.conf, node) for node in nodes if node.conf is not None},
         differences={name: changes[data] for name, data in files.items() if data in changes},
-        node_ids={name: number for name, number in ids if number is not None},
+        node_ids=node_ids,
         release=release,
     )
 
 
 def summarise_conf_of(data: bytes, node: NodeEvidence) -> ConfSummary:
-    """Summarises a corosync.conf as the corosync of that node reads it."""
+    """Return the settings of a corosync.conf as the corosync release on `node` interprets them."""
     return summarise(data, version_or_none(node.view.corosync_version) or DEFAULT_RELEASE)
 
 
 def find_own_node_id(node: NodeEvidence, conf: ConfSummary) -> int | None:
-    """The node id of a node's entry in the nodelist, None if it has no entry.
+    """Return the node ID of the node's entry in the nodelist, or None if there is no entry.
 
-    The entry is found as corosync does it: by host name, short host name, then by an address of the node
-    (exec/totemconfig.c find_local_node, 3.1.7). Before addresses, the node's name in cluster.toml is tried, too.
+    Like corosync, this matches the host name, the short host name and then the node's addresses (exec/totemconfig.c
+    find_local_node, 3.1.7). It also tries the name from cluster.toml, before the addresses.
     """
     hostname = node.facts.hostname
     for wanted in filter(None, (hostname, hostname.split(".")[0], node.name)):
@@ -229,17 +242,17 @@ def find_own_node_id(node: NodeEvidence, conf: ConfSummary) -> int | None:
 
 
 def addresses_of(node: NodeEvidence) -> dict[IpAddress | None, Interface]:
-    """The addresses that a node has, with their interfaces."""
+    """Return the node's IP addresses, each with the interface that it is assigned to."""
     return {address.ip: interface for interface, address in node.facts.addresses()}
 
 
 def link_port(context: DiagnosisContext, link: int) -> int:
-    """UDP port of a link in the reference configuration."""
+    """Return the UDP port of a link in the reference configuration."""
     return context.reference_summary.ports.get(link, BASE_PORT + link)
 
 
 def logged_at(line: str) -> float:
-    """Unix seconds of a line of the journal, 0.0 where it has no time."""
+    """Return the Unix time of a journal line, or 0.0 if the line has no timestamp."""
     try:
         return datetime.fromisoformat(line.partition(" ")[0]).timestamp()
     except ValueError:
@@ -249,67 +262,73 @@ def logged_at(line: str) -> float:
 def choose_reference(
     conf: bytes | None, files: Mapping[str, bytes], members: Sequence[str], release: Version
 ) -> tuple[bytes | None, tuple[str, ...]]:
-    """The reference configuration and the nodes that have it; (None, ()) where no node has a usable file.
+    """Return the reference configuration and the nodes that have it, or (None, ()) if there is no usable file.
 
-    It is the file of the cluster directory (`conf`) as soon as one node has it, unless the others have a file with a
-    higher config_version. Otherwise it is the file that most nodes have. `members`: the nodes of the ring.
+    The cluster directory's file (`conf`) is the reference if at least one node has it, unless most nodes have a file
+    with a higher config_version. Otherwise the most common file is the reference. `members` are the names of the
+    current cluster members.
     """
     usable = {name: data for name, data in files.items() if not summarise(data, release).is_package_sample}
-    kinds = _kinds([*([conf] if conf is not None else []), *usable.values()], release)
-    by_node = {name: kinds[data] for name, data in usable.items()}
+    equivalent = _equivalent_files([*([conf] if conf is not None else []), *usable.values()], release)
+    by_node = {name: equivalent[data] for name, data in usable.items()}
     common = majority_value(by_node, members)
     if conf is not None:
-        holders = tuple(name for name, kind in by_node.items() if kind == kinds[conf])
+        holders = tuple(name for name, kind in by_node.items() if kind == equivalent[conf])
         if not usable or (holders and not (common is not None and is_older(conf, common, release))):
             return conf, holders
     holders = tuple(name for name, kind in by_node.items() if kind == common)
     return (files[holders[0]], holders) if holders else (None, ())
 
 
-def _kinds(files: Iterable[bytes], release: Version) -> dict[bytes, bytes]:
-    """File -> the first file with which corosync does the same."""
-    kinds: dict[bytes, bytes] = {}
+def _equivalent_files(files: Iterable[bytes], release: Version) -> dict[bytes, bytes]:
+    """Map each file to the first file that is equivalent to it."""
+    equivalent: dict[bytes, bytes] = {}
     for data in dict.fromkeys(files):
-        same = (kind for kind in dict.fromkeys(kinds.values()) if not differences(data, kind, release))
-        kinds[data] = next(same, data)
-    return kinds
+        same = (kind for kind in dict.fromkeys(equivalent.values()) if not differences(data, kind, release))
+        equivalent[data] = next(same, data)
+    return equivalent
 
 
 def is_older(first: bytes, second: bytes, release: Version) -> bool:
-    """Whether the config_version of the first file is lower."""
+    """True if `first` has a lower config_version than `second`."""
     versions = [summarise(data, release).cmap.get("totem.config_version", "0") for data in (first, second)]
     numbers = [int(text) if text.isascii() and text.isdigit() else 0 for text in versions]
     return numbers[0] < numbers[1]
 
 
 def differences(own: bytes, wanted: bytes, release: Version) -> tuple[SettingChange, ...]:
-    """What changes for the ring when `wanted` replaces `own`. Changes that need a stop of the ring come first."""
+    """Return the effective changes from `own` to `wanted`. Changes that require a full cluster stop come first."""
     if own == wanted:
         return ()
-    old, new = parse(own), parse(wanted)
-    before, after = (_computed(compute_effects(each, release=release)) for each in (old, new))
-    return _effective(diff_documents(old, new, release=release), before, after)
+    old = parse(own)
+    new = parse(wanted)
+    before = _effective_values(compute_effects(old, release=release))
+    after = _effective_values(compute_effects(new, release=release))
+    return _effective_changes(diff_documents(old, new, release=release), before, after)
 
 
-def _running_differences(held: Mapping[str, str], conf: bytes, release: Version) -> tuple[SettingChange, ...] | None:
-    """What changes for the ring when a daemon reads the file `conf`. `held`: the values in the daemon's map.
+def _running_differences(
+    running_cmap: Mapping[str, str], conf: bytes, release: Version
+) -> tuple[SettingChange, ...] | None:
+    """Return the effective changes if a daemon with the cmap values `running_cmap` loaded `conf`.
 
-    None if both cannot be compared, such as when only one of them has a nodelist.
+    Returns None if the two cannot be compared, for example if only one of them has a nodelist.
     """
     document = parse(conf)
-    if (diff := diff_running(held, document, release=release)) is None:
+    if (diff := diff_running(running_cmap, document, release=release)) is None:
         return None
     effects = compute_effects(document, release=release)
-    after = _computed(effects)
-    token, consensus = (held.get(f"runtime.config.totem.{name}", "") for name in ("token", "consensus"))
+    after = _effective_values(effects)
+    token = running_cmap.get("runtime.config.totem.token", "")
+    consensus = running_cmap.get("runtime.config.totem.consensus", "")
     running = {"totem.token": token, "totem.token_coefficient": token, "totem.consensus": consensus}
-    before = {key: running.get(key) or held.get(key) or value for key, value in after.items()}
-    changes = _effective(diff, before, after)
-    return tuple(each for each in changes if each.what != "totem.cluster_name" or effects.transport != "knet")
+    before = {key: running.get(key) or running_cmap.get(key) or value for key, value in after.items()}
+    changes = _effective_changes(diff, before, after)
+    return tuple(change for change in changes if change.what != "totem.cluster_name" or effects.transport != "knet")
 
 
-def _computed(effects: ConfEffects) -> dict[str, str]:
-    """The effective values of options that the daemon computes from other options, or has a default for."""
+def _effective_values(effects: ConfEffects) -> dict[str, str]:
+    """Return the effective values of the options that corosync derives from other options or from defaults."""
     return {
         "totem.version": "2",
         "totem.token": str(effects.token_ms),
@@ -320,8 +339,10 @@ def _computed(effects: ConfEffects) -> dict[str, str]:
     }
 
 
-def _effective(diff: ConfDiff, before: Mapping[str, str], after: Mapping[str, str]) -> tuple[SettingChange, ...]:
-    """The changes that make a difference for the ring. `before`, `after`: values that `_computed` returned."""
+def _effective_changes(
+    diff: ConfDiff, before: Mapping[str, str], after: Mapping[str, str]
+) -> tuple[SettingChange, ...]:
+    """Return the changes that affect corosync's behavior. `before` and `after` are results of `_effective_values`."""
     return tuple(
         change
         for change in diff.changes
@@ -334,7 +355,7 @@ _Value = TypeVar("_Value", str, bytes)
 
 
 def majority_value(values: Mapping[str, _Value], members: Iterable[str]) -> _Value | None:
-    """The value that most nodes have. If two are equally frequent, more members of the ring decide, then the order."""
+    """Return the most common value. A tie is decided by the number of cluster members, then by order."""
     count = Counter(values.values())
     inside = Counter(values[name] for name in members if name in values)
     return max(count, key=lambda value: (count[value], inside[value]), default=None)

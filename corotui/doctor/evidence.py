@@ -1,4 +1,7 @@
-"""The evidence of one node: its facts, its view of the ring, and the traces of its daemon."""
+"""The evidence collected from one node: its facts, its view of the cluster, and corosync's logs and counters.
+
+Reports store these dataclasses by field name, so the fields must not be renamed.
+"""
 
 from __future__ import annotations
 
@@ -16,161 +19,159 @@ from corotui.ring.qdevice import QdeviceReport
 
 @dataclass(frozen=True, slots=True)
 class ConfTest:
-    """Result of `corosync -t` on the node's own files; it runs only where no corosync does."""
+    """The result of `corosync -t` on the node's own files. The test runs only if corosync is stopped."""
 
     code: int
-    """Exit code: 0 accepted, 8 refused."""
+    """Exit code: 0 if the configuration is valid, 8 if corosync rejects it."""
     text: str
-    """What it printed."""
+    """The messages that corosync printed."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeEvidence:
-    """All that the doctor knows of one node."""
+    """All data that the doctor has collected from one node."""
 
     name: str
     """Name of the node."""
     view: NodeView
-    """The ring as the node sees it."""
+    """The state of the cluster as reported by this node."""
     error: str = ""
-    """Why the node could not be reached; then all other fields are empty."""
+    """The reason why the node is unreachable. If set, no other data was collected."""
     next_step: str = ""
-    """What to do about `error`, as the connection says; "" where it knows nothing."""
+    """The connection layer's advice for resolving `error`, if it has any."""
     is_pending: bool = False
     """True in an early result if the node has neither responded nor failed yet. `error` is set too."""
     facts: NodeFacts = field(default_factory=lambda: NodeFacts("", 0.0))
-    """What its facts script reports; empty where that script failed."""
+    """The output of the facts script. Empty if the script failed."""
     report: NodeReport | None = None
-    """The report from which `view` was made."""
+    """The output of corosync's tools, from which `view` was built."""
     unit: Service = field(default_factory=Service)
-    """corosync's service."""
+    """The state of the corosync service."""
     processes: tuple[DaemonProcess, ...] = ()
-    """Corosync's processes that are daemons of this node."""
+    """The corosync daemon processes on the node."""
     journal: tuple[str, ...] = ()
-    """The last lines without control characters, oldest first; of 30 minutes where corosync runs."""
+    """The most recent journal lines about corosync, oldest first. Limited to 30 minutes if corosync is running."""
     log: tuple[str, ...] = ()
-    """The last lines of corosync's own log file, without control characters, oldest first."""
+    """The last lines of corosync's log file, oldest first."""
     refused_logs: tuple[str, ...] = ()
-    """Log files that were not read, as "PATH: why"."""
+    """Log files that were skipped as untrusted, in the form "PATH: REASON"."""
     drop_ins: tuple[str, ...] = ()
-    """Files of the operator that change corosync's unit, as "PATH: SETTINGS"."""
+    """systemd drop-in files that modify corosync.service, in the form "PATH: SETTINGS"."""
     conf_test: ConfTest | None = None
-    """None where `corosync -t` did not run."""
+    """The result of `corosync -t`, or None if the test did not run."""
     directories: Mapping[str, str] = field(default_factory=dict)
-    """Path -> "ok", "missing", "read-only" or "full"."""
+    """The state of each directory that corosync uses, by path: "ok", "missing", "read-only" or "full"."""
     counters: KnetCounters = field(default_factory=dict)
-    """knet's counters at the first look."""
+    """knet's counters in the first sample."""
     counters_later: KnetCounters | None = None
-    """knet's counters at the last look, None where the node was asked only once."""
+    """knet's counters in the last sample, or None if the node was queried only once."""
     is_forming: bool = False
-    """Whether the daemon looked for members between the last two looks, and was in no ring at the last one."""
+    """True if corosync started a membership change between the last two samples and has not completed it."""
     sent_again: int = 0
-    """Messages of the ring that the daemon had to send again between the last two looks."""
+    """Number of messages that corosync retransmitted between the last two samples."""
     seconds_between: float = 0.0
-    """Seconds from the first look to the last."""
+    """Seconds between the first and the last sample."""
     large_packets: Mapping[str, bool] | None = None
-    """IP address of another node -> whether packets of full size get there, where small ones do; None where that was
-    not tried."""
+    """For each peer address that receives small packets, whether full-size packets arrive too. None if not tested."""
     routes: Mapping[str, str] = field(default_factory=dict)
-    """Address in its corosync.conf -> why the kernel sends nothing there; addresses with a route are left out."""
+    """The kernel's error message for each address in corosync.conf that the node has no route to."""
     ways: Mapping[str, str] = field(default_factory=dict)
-    """Address in its corosync.conf with a route -> the interface by which the kernel sends, "lo" for its own."""
+    """The outgoing interface for each routable address in corosync.conf ("lo" for the node's own addresses)."""
     neighbours: Mapping[str, str] = field(default_factory=dict)
-    """Address in its corosync.conf -> the hardware address that answers for it."""
+    """The MAC address in the neighbor table for each address in corosync.conf."""
     queues: Mapping[str, tuple[int, int]] = field(default_factory=dict)
-    """Interface -> how many packets its queue has sent, and how many it has dropped."""
+    """The numbers of packets sent and dropped by the transmit queue of each interface."""
     filtered: tuple[str, ...] = ()
-    """Interfaces with a place for filters of tc, which may drop any packet."""
+    """Interfaces with an ingress or clsact qdisc, whose tc filters can drop any packet."""
     has_ipsec: bool = False
-    """Whether IPsec has a say in what the node sends."""
+    """True if the node has an outbound IPsec policy."""
     scheduling_policy: int | None = None
-    """How the kernel schedules the daemon, as in sched(7): 0 as any program, 2 realtime; None where unknown."""
+    """The daemon's scheduling policy as in sched(7): 0 is normal, 2 is real-time. None if unknown."""
     qdevice: QdeviceReport | None = None
-    """What the node says of its quorum device, None if it did not answer."""
+    """The state of the quorum device on this node, or None if it was not reported."""
     pacemaker: Pacemaker | None = None
-    """The state of Pacemaker as this node tells it; None if another node was asked, or if none answered."""
+    """The state of Pacemaker. Set only for the one node that it was read from."""
     hung: tuple[str, ...] = ()
-    """Tools that did not end in time, a sentence for each."""
+    """A message for each command that timed out."""
     left_out: tuple[str, ...] = ()
-    """Answers that were longer than a node's can be, a sentence for each."""
+    """A message for each output that was truncated because it exceeded the size limits."""
 
     @property
     def reachable(self) -> bool:
-        """Whether the node answered."""
+        """True if the node responded over SSH."""
         return not self.error
 
     @property
-    def answers(self) -> bool:
-        """Whether the node answers, and so does its corosync if it runs."""
+    def is_responsive(self) -> bool:
+        """True if the node is reachable and corosync is not hung."""
         return self.reachable and not self.view.hung
 
     @property
     def is_down(self) -> bool:
-        """Whether no corosync runs there, and none is starting now."""
+        """True if corosync is neither running, starting nor stopping."""
         return self.reachable and not self.view.running and not self.processes and not self.is_changing
 
     @property
     def clock_offset(self) -> float:
-        """Seconds by which the node's clock, that of its log, is ahead of the operator's; 0.0 where that is unknown."""
+        """Seconds by which the node's clock is ahead of the local clock, or 0.0 if unknown."""
         return 0.0 if self.facts.clock is None else self.facts.clock.offset / 1000
 
     @property
     def now(self) -> float:
-        """What the node's clock said when it was asked, in Unix seconds."""
+        """The Unix time on the node's clock when the node was queried."""
         return self.view.taken_at + self.clock_offset
 
     @property
-    def runs(self) -> bool:
-        """Whether its corosync runs and answers."""
+    def is_running(self) -> bool:
+        """True if corosync is running and responds to queries."""
         return self.view.running and not self.view.hung
 
     @property
     def is_changing(self) -> bool:
-        """Whether its service is starting or stopping now.
+        """True if the corosync service is starting or stopping.
 
-        If the service runs and no daemon was found, the daemon has started after the search for it.
+        This includes an active service without a process: the daemon started after the process list was read.
         """
         has_started = self.unit.active == "active" and self.unit.main_pid > 0 and not self.processes
         return (self.unit.is_changing or has_started) and not self.view.running
 
     @property
     def is_waiting(self) -> bool:
-        """Whether systemd holds the service back until others have started, as while the machine boots."""
+        """True if systemd has queued the service behind other units, for example during boot."""
         return self.is_changing and self.unit.is_queued
 
     @property
     def is_slow(self) -> bool:
-        """Whether other tools than corosync's did not end in time either. Then corosync's silence proves nothing."""
+        """True if commands unrelated to corosync also timed out, so a timeout does not prove that corosync is hung."""
         return bool(self.facts.hung) and not self.is_frozen
 
     @property
     def is_frozen(self) -> bool:
-        """Whether a signal or a control group keeps its daemon from running on."""
+        """True if the daemon is suspended by a signal or by the cgroup freezer."""
         return any(process.state in ("T", "F") for process in self.processes)
 
     @property
-    def has_whole_facts(self) -> bool:
-        """Whether its facts are whole, so that a file that they do not have is really missing on the node.
+    def has_complete_facts(self) -> bool:
+        """True if the facts script ran to completion, so a file that it did not report is really missing.
 
-        If a tool hung, the facts script may have been ended early. It had come to its end if there are interfaces,
-        which every node has.
+        A timeout can end the script early. A list of network interfaces shows that it did not.
         """
         return bool(self.facts.interfaces) or (bool(self.facts.taken_at) and not self.facts.hung)
 
     @property
     def has_no_authkey(self) -> bool:
-        """Whether the node certainly has no key. Only root can see that."""
-        return self.has_whole_facts and self.facts.root and self.facts.corosync.authkey is None
+        """True if the authkey is known to be missing. This can only be determined with root access."""
+        return self.has_complete_facts and self.facts.root and self.facts.corosync.authkey is None
 
     @property
     def conf(self) -> bytes | None:
-        """The node's corosync.conf, byte for byte; None where there is none."""
+        """The exact contents of the node's corosync.conf, or None if the file does not exist."""
         text = self.facts.corosync.conf
         return None if text is None else text.encode("latin-1")
 
 
 def resolved(facts: NodeFacts, address: str) -> tuple[IpAddress, ...]:
-    """The IP addresses that a written address means on a node: itself, or what the node's resolver returned."""
+    """Return the IP addresses for an address in corosync.conf: the literal itself, or the node's resolver result."""
     if (literal := parse_address(address)) is not None:
         return (literal,)
     own = facts.own_name if address and address in (facts.hostname, facts.fqdn) else ()

@@ -1,4 +1,4 @@
-"""Gathers the evidence, judges it, and asks the nodes again if the first answers do not decide."""
+"""Runs an examination: collects evidence, diagnoses it, and samples the nodes again if the result is inconclusive."""
 
 from __future__ import annotations
 
@@ -13,33 +13,33 @@ from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes.packets import size_trials
 from corotui.doctor.causes.quorum import is_settling
 from corotui.doctor.context import DiagnosisContext, build_context
-from corotui.doctor.diagnose import diagnose, needs_second_look
+from corotui.doctor.diagnose import diagnose, needs_second_sample
 from corotui.doctor.evidence import NodeEvidence
-from corotui.doctor.gather import INTERVAL, Sleep, gather, look_again, try_large_packets
-from corotui.doctor.traffic import may_lose
+from corotui.doctor.gather import INTERVAL, Sleep, gather, sample_again, try_large_packets
+from corotui.doctor.traffic import suspects_packet_loss
 from corotui.ring.expected import names_from_conf
 from corotui.ring.query import query_pacemaker
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 
-_PAUSE = 2.0  # seconds between two looks at a ring that forms
-_LONGER = 7.0  # further seconds, after which lost packets can be told from chance
-_MAX_LOOKS = 8  # at a ring that forms: with usual timeouts it has formed, and agrees after a merge, within 15 s
-_MAX_SECONDS = 30.0  # for all these looks together, if nodes take long to answer
+_SETTLING_INTERVAL = 2.0  # seconds between samples while the membership is forming
+_LOSS_INTERVAL = 7.0  # additional seconds needed to distinguish packet loss from delays
+_MAX_SAMPLES = 8  # with typical timeouts, all nodes agree on a new membership within 15 s
+_MAX_SECONDS = 30.0  # limit for all of these samples together, in case nodes respond slowly
 
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """What a look at all nodes brought."""
+    """The result of examining all nodes."""
 
     findings: tuple[Finding, ...]
-    """What is wrong with the ring and why, best first; empty if nothing is."""
+    """The findings, most important first. Empty if the cluster is healthy."""
     nodes: tuple[NodeEvidence, ...] = ()
-    """The evidence of each node from which the findings were concluded."""
+    """The evidence that the findings are based on."""
 
 
 def _ignore(_: Examination) -> None:
-    """Does nothing with an early result."""
+    """Discard an early result."""
 
 
 async def examine(
@@ -50,41 +50,42 @@ async def examine(
     early: Callable[[Examination], None] = _ignore,
     sleep: Sleep = asyncio.sleep,
 ) -> Examination:
-    """Asks all nodes what is wrong with the ring and why.
+    """Query all nodes and diagnose the cluster.
 
-    That takes one round trip of about two seconds, and four seconds more if only a second look can show which node
-    hears which. While a ring forms and nothing else is wrong, the nodes are asked again, for at most 30 s.
+    One round of queries takes about two seconds. A second sample, if needed to find out which nodes reach each other,
+    takes four more seconds. While the membership is forming and there is no other error, sampling continues for up to
+    30 seconds.
 
-    A node that cannot be reached is a finding, not an error. `conf` is the cluster directory's corosync.conf; `sleep`
-    waits between two looks. `early` gets what is known before a further look, and what the other nodes show while one
-    hangs.
+    An unreachable node produces a finding and does not raise an exception. `conf` is the cluster directory's
+    corosync.conf. `sleep` waits between samples. `early` receives preliminary results: before the second sample, and
+    while a slow node has not responded.
     """
     names = names_from_conf(conf, cluster.nodes)
 
     async def shell(name: str) -> Shell:
         return shells.shell(name)
 
-    async def judge(nodes: Sequence[NodeEvidence]) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
-        """In a thread, since the evidence of large clusters takes long to judge."""
+    async def evaluate(nodes: Sequence[NodeEvidence]) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
+        """Diagnose in a worker thread, because a large cluster would block the event loop."""
         context = await asyncio.to_thread(build_context, cluster, nodes, conf)
         return context, await asyncio.to_thread(diagnose, context)
 
-    async def judge_later(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
-        return await judge(await look_again(shells, context.nodes, names, after=after, sleep=sleep))
+    async def resample(context: DiagnosisContext, after: float) -> tuple[DiagnosisContext, tuple[Finding, ...]]:
+        return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))
 
     async def conclude(nodes: tuple[NodeEvidence, ...]) -> Examination:
-        """Judges the evidence, and looks again where that decides more."""
-        context, findings = await judge(nodes)
-        if needs_second_look(context, findings):
-            early(Examination(_first_words(context, findings), nodes))
-            context, findings = await judge_later(context, INTERVAL)
-            if may_lose(context) and not any(finding.code == PACKET_LOSS for finding in findings):
-                context, findings = await judge_later(context, _LONGER)
+        """Diagnose the evidence, and take more samples if they can improve the result."""
+        context, findings = await evaluate(nodes)
+        if needs_second_sample(context, findings):
+            early(Examination(_early_findings(context, findings), nodes))
+            context, findings = await resample(context, INTERVAL)
+            if suspects_packet_loss(context) and not any(finding.code == PACKET_LOSS for finding in findings):
+                context, findings = await resample(context, _LOSS_INTERVAL)
             until = time.monotonic() + _MAX_SECONDS
-            for _ in range(_MAX_LOOKS):
+            for _ in range(_MAX_SAMPLES):
                 if time.monotonic() > until or not is_settling(findings, Severity.ERROR, Severity.WARNING):
                     break
-                context, findings = await judge_later(context, _PAUSE)
+                context, findings = await resample(context, _SETTLING_INTERVAL)
         nodes = context.nodes
         if trials := size_trials(context):
             nodes = await try_large_packets(shells, nodes, trials)
@@ -93,36 +94,36 @@ async def examine(
                 replace(node, pacemaker=pacemaker if node.name == pacemaker.asked else None) for node in nodes
             )
         if nodes is not context.nodes:
-            context, findings = await judge(nodes)
+            context, findings = await evaluate(nodes)
         return Examination(findings, context.nodes)
 
-    async def show_others(nodes: tuple[NodeEvidence, ...]) -> None:
+    async def report_partial(nodes: tuple[NodeEvidence, ...]) -> None:
         found = await conclude(nodes)
-        early(replace(found, findings=_without_late(found.findings, nodes)))
+        early(replace(found, findings=_summarize_pending(found.findings, nodes)))
 
-    return await conclude(await gather(shells, cluster=cluster, conf=conf, meanwhile=show_others))
-
-
-def _first_words(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """What is certain at the first look: errors with their cause, or else how the ring is."""
-    known = [finding for finding in findings if finding.certain and finding.severity is Severity.ERROR]
-    return _without_late(known or context.ring.findings, context.nodes)
+    return await conclude(await gather(shells, cluster=cluster, conf=conf, on_partial=report_partial))
 
 
-def _without_late(findings: Sequence[Finding], nodes: Sequence[NodeEvidence]) -> tuple[Finding, ...]:
-    """The findings, with one note instead of all findings that only say that a node has not answered yet."""
-    late = [node.name for node in nodes if node.is_pending]
-    if not late:
+def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> tuple[Finding, ...]:
+    """Return the errors that are certain after the first sample, or else the findings of `corotui status`."""
+    errors = [finding for finding in findings if finding.certain and finding.severity is Severity.ERROR]
+    return _summarize_pending(errors or context.ring.findings, context.nodes)
+
+
+def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence]) -> tuple[Finding, ...]:
+    """Replace the `node-unreachable` findings of nodes that are still pending with a single note."""
+    pending = [node.name for node in nodes if node.is_pending]
+    if not pending:
         return tuple(findings)
-    has = "has" if len(late) == 1 else "have"
-    return (
-        *(finding for finding in findings if finding.code != NODE_UNREACHABLE or not _is_only_late(finding, late)),
-        Finding(Severity.INFO, NOT_ANSWERED_YET, f"{format_list(late, most=8)} {has} not answered yet."),
-    )
+    has = "has" if len(pending) == 1 else "have"
+    note = Finding(Severity.INFO, NOT_ANSWERED_YET, f"{format_list(pending, most=8)} {has} not responded yet.")
+    return (*(finding for finding in findings if not _is_only_pending(finding, pending)), note)
 
 
-def _is_only_late(finding: Finding, late: Sequence[str]) -> bool:
-    """Whether none of the nodes that a finding calls unreachable has failed."""
+def _is_only_pending(finding: Finding, pending: Sequence[str]) -> bool:
+    """True for a `node-unreachable` finding that is only about nodes that are still pending."""
+    if finding.code != NODE_UNREACHABLE:
+        return False
     if finding.node is not None:
-        return finding.node in late
-    return any(item.node in late for item in finding.evidence)  # a merged finding: its nodes have the same error
+        return finding.node in pending
+    return any(item.node in pending for item in finding.evidence)  # a merged finding: its nodes have the same error

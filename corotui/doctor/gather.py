@@ -1,7 +1,7 @@
-"""Collects the evidence: facts, ring view and the doctor's own questions, all nodes at once.
+"""Collects evidence from all nodes concurrently: facts, cluster state and the output of the doctor's own script.
 
-The doctor's script only reads. It runs `corosync -t` only if corosync is stopped, and keeps it out of the node's logs.
-The parsers of its answers never raise: what is not understood is left out.
+The script is read-only. It runs `corosync -t` only if corosync is stopped, and keeps the test out of the node's logs.
+The parsers in this module ignore output that they do not understand and never raise an exception.
 """
 
 from __future__ import annotations
@@ -35,64 +35,65 @@ from corotui.ssh.remote_script import MISSING_SECTION, RECENT_LOG, FramedScript,
 from corotui.ssh.shell import Shell
 
 Sleep = Callable[[float], Awaitable[object]]
-"""Waits for some seconds, as asyncio.sleep does."""
-Meanwhile = Callable[[tuple[NodeEvidence, ...]], Coroutine[object, object, None]]
-"""Does something with the evidence of some nodes while others have not answered."""
+"""A function that waits for a number of seconds, like asyncio.sleep."""
+PartialCallback = Callable[[tuple[NodeEvidence, ...]], Coroutine[object, object, None]]
+"""A callback that receives partial evidence while some nodes have not responded yet."""
 INTERVAL = 4.0
-"""Seconds between the first two looks. knet sends a ping on each link about once a second."""
-_MAX_WAYS = 64  # nodes to which the way is asked
-_PATIENCE = 6.0
-"""Seconds that a node has to answer at a further look. The query of a corosync that hangs takes 5."""
+"""Seconds between the first two samples. knet sends about one ping per second on each link."""
+_MAX_ROUTE_LOOKUPS = 64  # maximum number of nodes whose routes are looked up
+_SAMPLE_TIMEOUT = 6.0
+"""Timeout in seconds for each additional sample. Querying a hung corosync takes 5 seconds."""
 
 
 async def gather(
-    shells: Shells, *, cluster: Cluster, conf: bytes | None, meanwhile: Meanwhile | None = None
+    shells: Shells, *, cluster: Cluster, conf: bytes | None, on_partial: PartialCallback | None = None
 ) -> tuple[NodeEvidence, ...]:
-    """Returns the evidence of all nodes of the cluster, in its order; a node that fails has its error.
+    """Return the evidence from all nodes, in cluster order. A failure is recorded in the node's `error` field.
 
-    If some nodes take long, `meanwhile` gets the evidence so far, with these nodes marked as pending. It is
-    cancelled as soon as they have answered.
+    If some nodes are slow, `on_partial` receives the evidence collected so far, with the slow nodes marked as pending.
+    The callback is cancelled as soon as all nodes have responded.
     """
-    to_resolve, names = _names_to_resolve(cluster, conf), names_from_conf(conf, cluster.nodes)
+    to_resolve = _names_to_resolve(cluster, conf)
+    names = names_from_conf(conf, cluster.nodes)
 
-    async def ask(name: str) -> NodeEvidence | CorotuiError:
+    async def collect(name: str) -> NodeEvidence | CorotuiError:
         try:
-            return await _ask(shells.shell(name), to_resolve)
+            return await _collect_node(shells.shell(name), to_resolve)
         except CorotuiError as error:
             return error
 
     async with asyncio.TaskGroup() as group:
-        tasks = {node.name: group.create_task(ask(node.name)) for node in cluster.nodes}
-        if meanwhile is not None and await some_are_late(tasks.values()):
+        tasks = {node.name: group.create_task(collect(node.name)) for node in cluster.nodes}
+        if on_partial is not None and await some_are_late(tasks.values()):
             found = (_evidence(name, task.result()) if task.done() else _pending(name) for name, task in tasks.items())
-            early = group.create_task(meanwhile(_with_views(found, names)))
+            early = group.create_task(on_partial(_with_views(found, names)))
             await asyncio.wait(tasks.values())
             early.cancel()
     return _with_views((_evidence(name, task.result()) for name, task in tasks.items()), names)
 
 
-def _evidence(name: str, answer: NodeEvidence | CorotuiError) -> NodeEvidence:
-    if isinstance(answer, NodeEvidence):
-        return answer
-    return NodeEvidence(name, unreachable_view(name, answer), error=answer.what, next_step=answer.next_step)
+def _evidence(name: str, result: NodeEvidence | CorotuiError) -> NodeEvidence:
+    if isinstance(result, NodeEvidence):
+        return result
+    return NodeEvidence(name, unreachable_view(name, result), error=result.what, next_step=result.next_step)
 
 
 def _pending(name: str) -> NodeEvidence:
-    error = NodeUnreachableError("It has not answered yet.", node="", stage="connect")
+    error = NodeUnreachableError("The node has not responded yet.", node="", stage="connect")
     return replace(_evidence(name, error), is_pending=True)
 
 
 def _with_views(nodes: Iterable[NodeEvidence], names: Mapping[int, str]) -> tuple[NodeEvidence, ...]:
-    """The same evidence with the ring as the last reports of the nodes show it. `names`: node id -> name."""
-    known = tuple(nodes)
-    views = named_views([node.report or node.view for node in known], names)
-    return tuple(replace(node, view=view) for node, view in zip(known, views, strict=True))
+    """Rebuild the view of each node from its latest report. `names` maps node IDs to node names."""
+    evidence = tuple(nodes)
+    views = named_views([node.report or node.view for node in evidence], names)
+    return tuple(replace(node, view=view) for node, view in zip(evidence, views, strict=True))
 
 
 async def past_logs(shells: Shells, since: float, until: float) -> Mapping[str, tuple[str, ...]]:
-    """What corosync and systemd logged about it between two times, Unix seconds, by node.
+    """Return each node's journal lines about corosync between two Unix times.
 
-    Nodes without a journal or without a connection are left out.
+    Nodes that are unreachable or have no journal are omitted.
     """
     now = time.time()
     ages = [str(max(0, round((now - moment) * 1000))) for moment in (since, until)]
@@ -100,57 +101,59 @@ async def past_logs(shells: Shells, since: float, until: float) -> Mapping[str, 
     return {node: lines for node, done in results.ok.items() if (lines := daemon_log(OutputSection(done.text, 0)))}
 
 
-async def look_again(
+async def sample_again(
     shells: Shells, nodes: Sequence[NodeEvidence], names: Mapping[int, str], *, after: float, sleep: Sleep
 ) -> tuple[NodeEvidence, ...]:
-    """Asks the nodes for the ring again, `after` seconds after the last look. Returns the evidence with the new views.
+    """Take another sample of the cluster state, `after` seconds after the last one, and return the updated evidence.
 
-    `names`: node id -> name. The evidence of a node whose tools hang, or that does not answer in time, does not change.
+    `names` maps node IDs to node names. The evidence is left unchanged for a node that is hung or times out.
     """
-    asked = {node.name: node.view.taken_at for node in nodes if node.reachable and not node.view.hung}
-    await sleep(max(0.0, max(asked.values(), default=0.0) + after - time.time()))
-    reports = (await on_nodes(shells.for_nodes(asked), _report_in_time)).ok
+    sampled_at = {node.name: node.view.taken_at for node in nodes if node.reachable and not node.view.hung}
+    await sleep(max(0.0, max(sampled_at.values(), default=0.0) + after - time.time()))
+    reports = (await on_nodes(shells.for_nodes(sampled_at), _fetch_with_timeout)).ok
     return _with_views((_with_report(node, reports.get(node.name)) for node in nodes), names)
 
 
-async def _report_in_time(shell: Shell) -> NodeReport | None:
+async def _fetch_with_timeout(shell: Shell) -> NodeReport | None:
     try:
-        async with asyncio.timeout(_PATIENCE):
+        async with asyncio.timeout(_SAMPLE_TIMEOUT):
             return await fetch_report(shell)
     except TimeoutError:
         return None
 
 
 def _with_report(node: NodeEvidence, report: NodeReport | None) -> NodeEvidence:
-    """The evidence of a node with its report from a further look, None for no answer."""
+    """Add another sample to a node's evidence. `report` is None if the node did not respond."""
     if report is None or node.report is None:
         return node
     later = knet_counters(report.stats)
-    if _have_restarted(node.counters, later):
+    if _counters_were_reset(node.counters, later):
         return replace(node, report=report, counters=later, counters_later=None, seconds_between=0.0)
     return replace(
         node,
         report=report,
         counters_later=later,
         is_forming=is_forming(node.report, report),
-        sent_again=(counter(report, "mcast_retx") or 0) - (counter(node.report, "mcast_retx") or 0),
+        sent_again=_increase(node.report, report, "mcast_retx"),
         seconds_between=node.seconds_between + report.taken_at - node.report.taken_at,
     )
 
 
 def is_forming(before: NodeReport, after: NodeReport) -> bool:
-    """Whether a node looked for members between two reports, and was not in a new ring at the second one.
+    """True if the node started a membership change between two reports and has not completed it.
 
-    Its tools still name the members of the last ring then. The counters are those of totem's states (totemsrp.c, 3.1).
+    corosync's tools still list the previous members during that time. The counters track totem's state transitions
+    (totemsrp.c, 3.1).
     """
-    gathered, entered = (
-        (counter(after, name) or 0) - (counter(before, name) or 0) for name in ("gather_entered", "operational_entered")
-    )
-    return gathered > 0 and entered == 0
+    return _increase(before, after, "gather_entered") > 0 and _increase(before, after, "operational_entered") == 0
 
 
-def _have_restarted(before: KnetCounters, after: KnetCounters) -> bool:
-    """Whether the counters began anew since the first look, or have a link that was not there then."""
+def _increase(before: NodeReport, after: NodeReport, name: str) -> int:
+    return (counter(after, name) or 0) - (counter(before, name) or 0)
+
+
+def _counters_were_reset(before: KnetCounters, after: KnetCounters) -> bool:
+    """True if the counters were reset since the first sample, or if a new link has appeared."""
     return any(
         key not in before or links.get("tx_ping_packets", 0) < before[key].get("tx_ping_packets", 0)
         for key, links in after.items()
@@ -160,21 +163,22 @@ def _have_restarted(before: KnetCounters, after: KnetCounters) -> bool:
 async def try_large_packets(
     shells: Shells, nodes: Sequence[NodeEvidence], trials: Mapping[str, Sequence[SizeTrial]]
 ) -> tuple[NodeEvidence, ...]:
-    """Sends packets of full size. Returns the evidence with the results. `trials`: sending node -> its packets."""
-    seen = (await on_nodes(shells.for_nodes(trials), lambda shell: try_full_size(shell, trials[shell.node]))).ok
-    return tuple(replace(node, large_packets=seen.get(node.name, {})) for node in nodes)
+    """Send full-size test packets and add the results to the evidence. `trials` lists the packets by sending node."""
+    results = (await on_nodes(shells.for_nodes(trials), lambda shell: try_full_size(shell, trials[shell.node]))).ok
+    return tuple(replace(node, large_packets=results.get(node.name, {})) for node in nodes)
 
 
-async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
-    """The evidence of one node. In its view members have the names that it knows itself."""
+async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
+    """Collect the evidence from one node. Its view lists members under the names that this node uses."""
     async with all_or_first_error() as group:
-        asked = group.create_task(fetch_report(shell))
-        answered = group.create_task(SCRIPT.run(shell))
+        report_task = group.create_task(fetch_report(shell))
+        script_task = group.create_task(SCRIPT.run(shell))
         facts = await _facts(shell, names)
         links = _links(facts)
-        routes, unasked = await _routes(shell, links)
-    ring = [address for link in links for address in link]
-    report, sections = asked.result(), answered.result()
+        routes, route_failures = await _routes(shell, links)
+    addresses = [address for link in links for address in link]
+    report = report_task.result()
+    sections = script_task.result()
 
     def section(name: str) -> OutputSection:
         return sections.get(name, MISSING_SECTION)
@@ -195,21 +199,21 @@ async def _ask(shell: Shell, names: Sequence[str]) -> NodeEvidence:
         conf_test=conf_test(section("test")),
         directories=directories(section("directories")),
         counters=knet_counters(report.stats),
-        routes=refused_routes(routes, ring),
-        ways=match_lines(_WAY, routes),
-        neighbours={ip: mac for ip, mac in match_lines(_NEIGHBOUR, routes).items() if ip in ring},
+        routes=refused_routes(routes, addresses),
+        ways=match_lines(_ROUTE, routes),
+        neighbours={ip: mac for ip, mac in match_lines(_NEIGHBOUR, routes).items() if ip in addresses},
         queues=queues(section("queues")),
         filtered=tuple(_FILTERED.findall(section("queues").text)),
         has_ipsec="\tdir out " in section("ipsec").text,
         scheduling_policy=next((process.scheduling_policy for process in processes), None),
         qdevice=parse_qdevice(shell.node, sections),
-        hung=tuple(dict.fromkeys((*facts.hung, *hung, *unasked))),
+        hung=tuple(dict.fromkeys((*facts.hung, *hung, *route_failures))),
         left_out=(*facts.left_out, *left_out),
     )
 
 
 async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
-    """The facts of a node; empty if they cannot be gathered: what the daemon says can still be judged."""
+    """Return the node's facts, or empty facts on failure, so that the remaining evidence can still be used."""
     try:
         return await gather_facts(shell, names=names)
     except CorotuiError:
@@ -217,9 +221,9 @@ async def _facts(shell: Shell, names: Sequence[str]) -> NodeFacts:
 
 
 def _links(facts: NodeFacts) -> list[list[str]]:
-    """The addresses in a node's corosync.conf as it resolves them, by link and version of IP."""
+    """Return the resolved addresses from the node's corosync.conf, grouped by link and IP version."""
     links: dict[tuple[int, int], list[str]] = {}
-    for node in conf_nodes(parse_conf((facts.corosync.conf or "").encode("latin-1")))[:_MAX_WAYS]:
+    for node in conf_nodes(parse_conf((facts.corosync.conf or "").encode("latin-1")))[:_MAX_ROUTE_LOOKUPS]:
         for link, text in node.addresses.items():
             for ip in resolved(facts, text):
                 links.setdefault((link, ip.version), []).append(str(ip))
@@ -227,16 +231,16 @@ def _links(facts: NodeFacts) -> list[list[str]]:
 
 
 async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tuple[str, ...]]:
-    """What _ROUTES prints, or a sentence that it gave no answer: all other evidence can still be judged."""
+    """Return the output of _ROUTES and any failure message. A failure does not affect the remaining evidence."""
     try:
         done = await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)
     except CorotuiError:
-        return "", ("`ip route get` gave no answer",)
+        return "", ("`ip route get` did not respond",)
     return done.text, ()
 
 
 def _names_to_resolve(cluster: Cluster, conf: bytes | None) -> tuple[str, ...]:
-    """The names that every node resolves: those of the nodes, and the addresses in the file, which may be names."""
+    """Return the names that every node must resolve: the node names and all addresses in corosync.conf."""
     names = [node.name for node in cluster.nodes]
     for node in conf_nodes(parse_conf(conf)) if conf is not None else ():
         names += node.addresses.values()
@@ -244,21 +248,21 @@ def _names_to_resolve(cluster: Cluster, conf: bytes | None) -> tuple[str, ...]:
 
 
 LOG_FUNCTIONS = r"""
-# beginning FILE: the first MiB of a file; of a FIFO, which nobody may ever write to, nothing.
+# beginning FILE: prints the first MiB of a regular file. Other files are skipped, because a FIFO could block forever.
 beginning() { [ -f "$1" ] && head -c 1048576 "$1"; }
 configured() {
     beginning /etc/corosync/corosync.conf | sed -n "s/^[[:space:]]*$1[[:space:]]*:[[:space:]]*//p" | tail -n 1
 }
-# log_of FILE...: the end of the first of these logs that only root can write: any other says what its writer wants, and
-# root would read any file through a link. `refused` gets those before it, with the reason.
+# log_of FILE...: prints the end of the first log file that only root can write. Another user could forge a log, or use
+# a symbolic link to make root read any file. Skipped files are listed in `refused`, with the reason.
 log_of() {
     refused=
     for file; do
         case $file in /*) [ -f "$file" ] || continue ;; *) continue ;; esac
         open=$(stat -L -c '%u %g %A %n' "${file%/*}/" "$file" |
             grep -vE '^0 (0 .{8}|[0-9]+ .{5}[^w]..)[^w]. ' | head -n 1)
-        if [ -L "$file" ]; then why="it is a symbolic link"
-        elif [ -n "$open" ]; then why="others than root can write /${open#*/}"
+        if [ -L "$file" ]; then why="the file is a symbolic link"
+        elif [ -n "$open" ]; then why="users other than root can write to /${open#*/}"
         else
             tail -n 100 "$file" | cut -c 1-600
             return
@@ -275,14 +279,14 @@ logs() { log_of "$logfile" /var/log/corosync/corosync.log /var/log/cluster/coros
 SCRIPT = FramedScript(
     LOG_FUNCTIONS
     + r"""
-# Half an hour of a daemon that runs. Why one does not run stands at its last start, which may be a month ago.
+# Read 30 minutes if corosync is running. Otherwise read 30 days, to include the last start attempt.
 journal() {
     most_lines=150 age=2592000000
     [ -z "$corosync_pids" ] || age=1800000
     recent_log $age short-iso | tail -n 150
 }
 directories() {
-    # corosync opens the file whatever to_logfile says.
+    # corosync opens the log file even if to_logfile is off.
     log_directory= written=
     case $logfile in /*) log_directory=${logfile%/*} ;; esac
     [ -z "$log_directory" ] || case $(configured to_logfile) in yes | on) written=$log_directory ;; esac
@@ -295,7 +299,7 @@ directories() {
         fi
     done
 }
-# Only as root: who is not can read neither the key nor the log, and the test would say that they are missing.
+# The test needs root. Other users cannot open the key or the log file, so the test would report a false error.
 test_conf() {
     [ -z "$corosync_pids" ] || return 125
     [ "$(id -u)" = 0 ] || return 125
@@ -307,7 +311,7 @@ test_conf() {
     esac
     test_config 10 /etc/corosync/corosync.conf "$how" corosync
 }
-# What an operator has added to the unit. Only limits and conditions keep their values: others may hold a secret.
+# List the settings in drop-in files. Print values only for limits and conditions, as others may contain secrets.
 drop_ins() {
     limits='Assert|Binds|Capab|Cond|Inacc|IPAddr|Limit|Memory|Network|Private|Protect|ReadO|Requi|Restrict|Tasks|User'
     own='corosync.service.d/*.conf'
@@ -339,35 +343,37 @@ own=$(ip -o addr)
     done
 } | ip -force -batch - 2>&1
 """
-"""`routes LINK…`: the neighbours, then the way to each address. An answer names its address, a refusal its line.
+"""`routes LINK…` prints the neighbor table and then the route to each address.
 
-corosync sends from the node's own address on the link, and `ip rule` may choose another table for that source. The
-script runs as any user: sudo would cost the node more than the answer."""
+A successful lookup prints the address, and a failed lookup prints its line number in the batch. The lookup uses the
+node's own address on the link as the source, as corosync does, because `ip rule` may select another table for that
+source. The script runs without sudo, which would take longer than the lookups.
+"""
 
 
-_LINE = 400  # characters kept of a log line
+_MAX_LINE_LENGTH = 400  # characters
 _LOGGED_BY = re.compile(r"\bcorosync\[(\d{1,10})\]:|\[(\d{1,10})\] \S+ corosync\b")
-_AT_START = ("starting-up", "migrate-to-nodelist")
-"""Keys of the messages that `corosync -t` logs before its end."""
+_STARTUP_MESSAGES = ("starting-up", "migrate-to-nodelist")
+"""Keys of the messages that `corosync -t` logs before it exits."""
 _NO_ROUTE = re.compile(r"^RTNETLINK answers: (.{1,80})\nCommand failed -:(\d{1,3})$", re.MULTILINE)
 _NEIGHBOUR = re.compile(r"([0-9A-Fa-f:.]{2,45}) .*\blladdr ([0-9a-f:]{17}).*")
 _QUEUE = re.compile(
     r"^qdisc \S+ \S+ dev (\S{1,15}) root .*\n Sent \d+ bytes (\d{1,19}) pkt \(dropped (\d{1,19}),", re.MULTILINE
 )
 _FILTERED = re.compile(r"^qdisc (?:ingress|clsact) \S+ dev (\S{1,15})", re.MULTILINE)
-_WAY = re.compile(r"(?:local )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
+_ROUTE = re.compile(r"(?:local )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
 
 
 def log_lines(section: OutputSection) -> tuple[str, ...]:
-    """The lines that are not empty, without control characters."""
-    lines = (one_line(line, limit=_LINE).strip() for line in lines_of(section.text))
+    """Return the non-empty lines of a section, truncated to a maximum length."""
+    lines = (one_line(line, limit=_MAX_LINE_LENGTH).strip() for line in lines_of(section.text))
     return tuple(line for line in lines if line)
 
 
 def daemon_log(section: OutputSection) -> tuple[str, ...]:
-    """The lines of a log without those of `corosync -t`, which ends "exiting normally" as a daemon does.
+    """Return the lines of a log, excluding runs of `corosync -t`, which log "exiting normally" like a daemon.
 
-    A test logs that the program starts and what it was built with, and ends before any part of it works (exec/main.c).
+    A test run logs only the version and build features, and exits before any service starts (exec/main.c).
     """
     lines = log_lines(section)
     by_pid: dict[str, list[str]] = {}
@@ -377,16 +383,17 @@ def daemon_log(section: OutputSection) -> tuple[str, ...]:
     tests = {
         line
         for run in by_pid.values()
-        if says(run[-1], "exiting-normally") and all(says(line, *_AT_START) for line in run[:-1])
+        if says(run[-1], "exiting-normally") and all(says(line, *_STARTUP_MESSAGES) for line in run[:-1])
         for line in run
     }
     return tuple(line for line in lines if line not in tests)
 
 
 def conf_test(section: OutputSection) -> ConfTest | None:
-    """The result of `corosync -t`; None if it did not run or did not end.
+    """Return the result of `corosync -t`, or None if the test did not run or timed out.
 
-    Exit code 125: a daemon runs, this version has no test, or the user is not root; 127: there is no corosync.
+    Exit code 125 means that the test was skipped: corosync is running, the release has no test mode, or the user is not
+    root. Exit code 127 means that corosync is not installed.
     """
     if section.timed_out or section.exit_code in (None, 125, 127):
         return None
@@ -395,22 +402,22 @@ def conf_test(section: OutputSection) -> ConfTest | None:
 
 
 def directories(section: OutputSection) -> dict[str, str]:
-    """Parses lines "STATE PATH" to path -> state."""
+    """Parse "STATE PATH" lines and return the state of each path."""
     pairs = (line.split(" ", 1) for line in lines_of(section.text))
     return {pair[1]: pair[0] for pair in pairs if len(pair) == 2 and pair[0] in ("ok", "missing", "read-only", "full")}
 
 
-def refused_routes(text: str, asked: Sequence[str]) -> dict[str, str]:
-    """Address -> why the kernel sends nothing there. The questions begin in the second line."""
+def refused_routes(text: str, addresses: Sequence[str]) -> dict[str, str]:
+    """Return the kernel's error for each address without a route. The lookups start on line 2 of the batch."""
     refused = {int(match[2]): match[1] for match in _NO_ROUTE.finditer(text)}
-    return {address: refused[line] for line, address in enumerate(asked, 2) if line in refused}
+    return {address: refused[line] for line, address in enumerate(addresses, 2) if line in refused}
 
 
 def queues(section: OutputSection) -> dict[str, tuple[int, int]]:
-    """Interface -> how many packets its queue has sent and dropped, as `tc -s qdisc` says."""
+    """Parse `tc -s qdisc` and return the numbers of sent and dropped packets for each interface."""
     return {match[1]: (int(match[2]), int(match[3])) for match in _QUEUE.finditer(section.text)}
 
 
 def match_lines(pattern: re.Pattern[str], text: str) -> dict[str, str]:
-    """First group -> second group, of each line that a pattern matches whole."""
+    """Map the first group to the second group for each line that matches the pattern completely."""
     return {match[1]: match[2].strip() for line in lines_of(text) if (match := pattern.fullmatch(line))}

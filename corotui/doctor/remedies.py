@@ -1,4 +1,4 @@
-"""Remedies that several causes share, and what each does to the ring, in numbers."""
+"""Remedies that several checks share, with their impact on the cluster."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import Iterable, Sequence
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, Risk, RollOut, Severity
-from corotui.cluster.phrasing import format_list
 from corotui.conf.semantic_diff import SettingChange
 from corotui.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.doctor.evidence import NodeEvidence
@@ -18,11 +17,12 @@ WAIT_FOR_RING = (
     "i=0; until timeout 5 corosync-quorumtool -s 2>/dev/null | grep -q '^Quorate:  *Yes'; "
     "do i=$((i+1)); [ $i -lt 40 ] || exit 1; sleep 1; done"
 )
-"""A command that returns 0 once the node is in a quorate ring; it waits up to 40 s, as a ring takes time to form."""
+"""A command that waits up to 40 s for the node to join a quorate partition, and exits with 0 if it does."""
 WAIT_FOR_PACEMAKER = f"i=0; until {IS_BACK}; do i=$((i+1)); [ $i -lt 60 ] || exit 1; sleep 1; done"
-"""A command that returns 0 once the node is back in Pacemaker; it waits up to a minute."""
+"""A command that waits up to 60 s for the node to rejoin Pacemaker, and exits with 0 if it does."""
 _STOP_LIMIT = 20
-"""Seconds after which a daemon that does not answer is killed. Its stop command hangs; systemd would wait 90 s."""
+"""Seconds before a hung daemon is killed. Its stop command hangs too, and systemd would wait 90 s."""
+_RELOAD_IMPACT = "All nodes will reload their configuration. No node will leave the cluster"
 _UNMASK = "systemctl unmask corosync; systemctl --runtime unmask corosync"
 _KILL = (
     f"timeout {_STOP_LIMIT} systemctl stop corosync || "
@@ -31,9 +31,8 @@ _KILL = (
 
 
 def reload_remedy(title: str, node: str) -> Remedy:
-    """The remedy that makes all daemons of the ring read their files again, by a command on one node."""
-    price = "all nodes read their files again, and no node leaves the ring"
-    return Remedy(title, node, (RELOAD,), consequence=price, verify=WAIT_FOR_RING)
+    """Return a remedy that reloads the configuration on all members by running a command on `node`."""
+    return Remedy(title, node, (RELOAD,), consequence=_RELOAD_IMPACT, verify=WAIT_FOR_RING)
 
 
 def start(
@@ -45,18 +44,20 @@ def start(
     ending: tuple[str, ...] = (),
     action: CopyAuthkey | CopyConf | None = None,
 ) -> Remedy:
-    """The remedy that starts corosync on a node, or restarts it where it runs.
+    """Return a remedy that starts corosync on a node, or restarts it if it is running.
 
-    `first`, `action`: commands and a copied file that the start needs. `ending`: commands that end a daemon which runs
-    without its service. A node of Proxmox VE does not start with an older corosync.conf than the ring has.
+    `first` are commands and `action` is a file copy that must precede the start. `ending` are commands that terminate a
+    daemon running outside its service. A Proxmox VE node is never started with an older corosync.conf than the
+    cluster's.
     """
     title = title or f"start corosync on {node.name}"
     member = _newer_member(context, node)
     if member is not None and isinstance(action, CopyAuthkey):
-        price = f"corosync there also needs {member}'s corosync.conf before it starts"
-        return Remedy(title, node.name, consequence=price, action=action)
+        impact = f"corosync will not be started, because {node.name} also needs the corosync.conf from {member}"
+        return Remedy(title, node.name, consequence=impact, action=action)
     if member is not None and action is None:
-        title, action = f"{title}, with {member}'s corosync.conf", CopyConf(member)
+        title = f"{title}, using the corosync.conf from {member}"
+        action = CopyConf(member)
     return Remedy(
         title,
         node.name,
@@ -69,22 +70,25 @@ def start(
 
 
 def _start_commands(context: DiagnosisContext, node: NodeEvidence, ending: tuple[str, ...]) -> tuple[str, ...]:
-    """The commands that start corosync, or restart it if it runs, also after a failed start.
+    """Return the commands that start or restart corosync, even after a failed start.
 
-    A masked service is unmasked. A daemon that does not answer is killed if it does not stop. Pacemaker is stopped
-    before, and started after corosync if it ran with corosync earlier. The quorum device is started, too: systemd stops
-    it with corosync, and does not start it again.
+    They unmask a masked service and kill a hung daemon that does not stop. Pacemaker is stopped first, and is started
+    again if it ran with corosync before. The quorum device is also started, because systemd stops it with corosync but
+    does not restart it.
     """
     manager = node.facts.service_manager or ServiceManager.SYSTEMD
-    running, before, after = bool(node.processes), ending, tuple[str, ...]()
+    running = bool(node.processes)
+    before = ending
+    after: tuple[str, ...] = ()
     if manager is ServiceManager.SYSTEMD:
         if node.unit.load == "masked":
             before = (*before, _UNMASK)
         if running and node.view.hung:
-            before, running = (*before, _KILL), False
+            before = (*before, _KILL)
+            running = False
         if "quorum.device.model" in context.reference_summary.cmap:
-            after = (f"{START_DEVICE} || true",)  # if it does not start, the ring says that its vote is missing
-    # While corosync does not answer, Pacemaker cannot move its resources: its stop would take half an hour.
+            after = (f"{START_DEVICE} || true",)  # a failure shows up later as a missing vote
+    # Pacemaker cannot move resources while corosync is hung, so stopping it would take half an hour.
     if _stops_pacemaker(node) and not node.view.hung:
         before = (manager.command("stop", "pacemaker"), *before)
     if _starts_pacemaker(node):
@@ -94,12 +98,12 @@ def _start_commands(context: DiagnosisContext, node: NodeEvidence, ending: tuple
 
 
 def _stops_pacemaker(node: NodeEvidence) -> bool:
-    """Whether Pacemaker runs there on the corosync that a restart ends."""
+    """True if restarting corosync on the node also stops Pacemaker."""
     return node.facts.pacemaker_running and bool(node.processes)
 
 
 def _starts_pacemaker(node: NodeEvidence) -> bool:
-    """Whether Pacemaker has to run there once corosync does."""
+    """True if Pacemaker must be started on the node after corosync."""
     return node.facts.pacemaker_follows or _stops_pacemaker(node)
 
 
@@ -110,22 +114,27 @@ def _restart_risk(context: DiagnosisContext, node: NodeEvidence) -> Risk:
 
 
 def _restart_consequence(context: DiagnosisContext, node: NodeEvidence) -> str:
-    """What a restart of corosync on a node does to the ring, as a clause."""
+    """Describe the impact of restarting corosync on the node."""
     members = context.ring.members
     if node.name in members:
-        price = f"{node.name} leaves the ring for some seconds; {forecast_stop(context.ring, [node.name]).sentence}"
+        forecast = forecast_stop(context.ring, [node.name])
+        impact = f"{node.name} will leave the cluster for a few seconds; {forecast.sentence}"
+    elif members:
+        impact = f"{node.name} is not a member, so the cluster ({len(members)} of {len(context.nodes)} nodes) "
+        impact += "will not be affected"
     else:
-        others = f"{len(members)} of {len(context.nodes)} nodes are not affected" if members else "no ring is affected"
-        price = f"{node.name} is outside the ring; {others}"
+        impact = "There is no quorate partition that could be affected"
     if _stops_pacemaker(node):
-        return f"{price}; Pacemaker there restarts too, and its resources move or stop"
-    return f"{price}; Pacemaker starts there again" if _starts_pacemaker(node) else price
+        return f"{impact}. Pacemaker will also restart on {node.name}, and its resources will move or stop"
+    if _starts_pacemaker(node):
+        return f"{impact}. Pacemaker will also be started on {node.name}"
+    return impact
 
 
 def with_needed(chosen: Sequence[Finding], findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """The chosen findings, with the other errors that keep their nodes out of the ring and can be fixed there.
+    """Return the chosen findings, plus other fixable errors that keep the same nodes out of the cluster.
 
-    What starts corosync comes last: the start waits for a ring, which the others would prevent.
+    Fixes that start corosync come last, because they wait for the node to join and the other errors would prevent that.
     """
     nodes = {finding.node for finding in chosen if finding.node and finding.severity is Severity.ERROR}
     others = [
@@ -133,21 +142,25 @@ def with_needed(chosen: Sequence[Finding], findings: Sequence[Finding]) -> tuple
         for finding in findings
         if finding.node in nodes and finding.severity is Severity.ERROR and finding.certain and finding not in chosen
     ]
-    needed = [each for each in others if any(remedy.action != RollOut() for remedy in each.chosen_remedies)]
-    return tuple(sorted((*chosen, *needed), key=lambda each: any(_starts(remedy) for remedy in each.chosen_remedies)))
+    needed = [finding for finding in others if any(remedy.action != RollOut() for remedy in finding.chosen_remedies)]
+    return tuple(
+        sorted(
+            (*chosen, *needed), key=lambda finding: any(_starts_corosync(remedy) for remedy in finding.chosen_remedies)
+        )
+    )
 
 
-def _starts(remedy: Remedy) -> bool:
+def _starts_corosync(remedy: Remedy) -> bool:
     return remedy.verify.startswith(WAIT_FOR_RING)
 
 
 def copy_conf(context: DiagnosisContext, node: NodeEvidence) -> tuple[CopyConf, str] | None:
-    """How a node gets the right corosync.conf, and what to call that file; None if there is no source for it.
+    """Return the action that copies the correct corosync.conf to a node and a description of that file, or None.
 
-    A file that does not name the node is no source: corosync would not start with it. Where Proxmox VE manages the
-    cluster, only a node outside the ring gets a copy: in the ring pmxcfs writes the file.
+    A file that does not list the node cannot be used, because corosync would not start with it. Under Proxmox VE only a
+    node outside the cluster gets a copy, because pmxcfs writes the file on members.
     """
-    if is_taken_out(context, node):
+    if is_removed(context, node):
         return None
     if context.is_proxmox:
         best = _newer_member(context, node)
@@ -156,18 +169,18 @@ def copy_conf(context: DiagnosisContext, node: NodeEvidence) -> tuple[CopyConf, 
     else:
         others = sorted((name for name in context.reference_nodes if name != node.name), key=context.is_outside_ring)
         best = next(iter(others), None)
-    return None if best is None else (CopyConf(best), f"{best}'s corosync.conf")
+    return None if best is None else (CopyConf(best), f"the corosync.conf from {best}")
 
 
-def is_taken_out(context: DiagnosisContext, node: NodeEvidence) -> bool:
-    """Whether the reference configuration names other nodes and not this one."""
+def is_removed(context: DiagnosisContext, node: NodeEvidence) -> bool:
+    """True if the reference configuration has a nodelist that does not include the node."""
     return bool(context.reference_summary.node_names) and find_own_node_id(node, context.reference_summary) is None
 
 
 def _newer_member(context: DiagnosisContext, node: NodeEvidence) -> str | None:
-    """The ring member whose corosync.conf a node of Proxmox VE needs before it starts; None if its own file will do.
+    """Return the member whose corosync.conf a Proxmox VE node needs before it starts, or None if it needs no copy.
 
-    With an older file its corosync ends while it joins, and /etc/pve may hang on all nodes (corosync pull request 828).
+    With an older file, corosync exits while joining and /etc/pve can hang on all nodes (corosync pull request 828).
     pmxcfs does not replace a file that is newer than its own.
     """
     if not context.is_proxmox or not context.is_outside_ring(node.name):
@@ -177,10 +190,10 @@ def _newer_member(context: DiagnosisContext, node: NodeEvidence) -> str | None:
 
 
 def conf_remedies(context: DiagnosisContext, node: NodeEvidence) -> tuple[Remedy, ...]:
-    """The remedies that give a node the reference configuration, with as little harm as possible.
+    """Return the least disruptive remedies that give a node the reference configuration.
 
-    A node outside the ring gets a copy and a restart, which cost it nothing. For a member it is a rollout, which knows
-    whether the change needs a reload or a restart.
+    A node outside the cluster can safely get a copy and a restart. A member needs a rollout, which determines whether
+    the change requires a reload or a restart.
     """
     copy = copy_conf(context, node)
     if copy is None:
@@ -190,50 +203,55 @@ def conf_remedies(context: DiagnosisContext, node: NodeEvidence) -> tuple[Remedy
     if context.is_outside_ring(node.name):
         if not node.has_no_authkey or not context.needs_authkey(node.name):
             return (start(context, node, title, action=action),)
-        price = "corosync there also needs an authkey before it starts"
-        return (Remedy(title, node.name, consequence=price, action=action),)
-    # The changes are those for the running daemon: the ring may not run with the reference configuration yet.
-    unread = context.unread_changes(node, context.reference_conf or b"")
+        impact = f"corosync will not be started, because {node.name} also needs an authkey"
+        return (Remedy(title, node.name, consequence=impact, action=action),)
+    # Compare with the running daemon, because the cluster may not have loaded the reference configuration yet.
+    unread = context.unloaded_changes(node, context.reference_conf or b"")
     return (roll_out(context, node, context.differences.get(node.name, ()) if unread is None else unread),)
 
 
 def roll_out(context: DiagnosisContext, node: NodeEvidence, changes: Iterable[SettingChange]) -> Remedy:
-    """A rollout, with the price of these changes. If the directory lacks the right file, the operator chooses."""
+    """Return a rollout with the impact of `changes`, or manual steps if the cluster directory lacks the right file."""
     if not context.has_directory_reference:
         holders = [name for name in context.reference_nodes if name != node.name]
-        manual = f"`corotui pull --from` takes that of {format_list([node.name, *holders[:2]])} into the directory. "
-        manual += "Then `corotui apply` gives it to all nodes, and stops them together if it must."
-        return Remedy("choose the corosync.conf that all nodes get", manual=manual)
+        pulls = " or ".join(f"`corotui pull --from {name}`" for name in (node.name, *holders[:2]))
+        manual = (
+            f"Import the correct file into the cluster directory with {pulls}. Then run `corotui apply` to copy it "
+            "to all nodes. The change may require stopping all nodes at the same time."
+        )
+        return Remedy("choose one corosync.conf for all nodes", manual=manual)
     needs = {change.apply_method for change in changes} - {"none"}
     if "stop" in needs:
-        risk, price = Risk.RING, "`corotui plan` shows what it takes; it may be that all nodes stop for some seconds"
+        risk = Risk.RING
+        impact = "All nodes may be stopped for a few seconds. Run `corotui plan` for details"
     elif "rolling" in needs or (needs and (context.has_mixed_releases or not has_full_reload(context.release))):
         risk = _restart_risk(context, node)
-        price = f"`corotui plan` shows what it takes; {_restart_consequence(context, node)}"
+        impact = f"{_restart_consequence(context, node)}. Run `corotui plan` for details"
     else:
-        risk, price = Risk.NONE, "all nodes read it while they run, and no node leaves the ring"
-    return Remedy("roll out the directory's corosync.conf", risk=risk, consequence=price, action=RollOut())
+        risk = Risk.NONE
+        impact = _RELOAD_IMPACT
+    return Remedy("roll out the cluster directory's corosync.conf", risk=risk, consequence=impact, action=RollOut())
 
 
 def measure_loss() -> Remedy:
-    """What the operator can do if only some packets arrive."""
+    """Return instructions for locating partial packet loss."""
     return Remedy(
-        title="find where packets get lost",
+        title="locate the packet loss",
         privileged=False,
-        manual="`corotui network --prove` measures each direction and size. Then look at cables, switch ports, bonds "
-        "and the load of the machines on that way.",
+        manual="Run `corotui network --prove` to test each direction and packet size. Then check the cables, switch "
+        "ports, bonds and machine load on the affected path.",
     )
 
 
 def allow_udp(context: DiagnosisContext, port: int) -> Remedy:
-    """What the operator can do if no packet to a port arrives, and no node itself drops them."""
+    """Return instructions for a UDP port that is blocked in the network between the nodes."""
     clouds = (node.facts.cloud for node in context.nodes if node.facts.cloud is not None)
     groups = {name for cloud in clouds for name in cloud.security_groups}
     named = f" ({', '.join(sorted(groups))})" if groups else ""
     return Remedy(
         title=f"allow UDP {port} between the nodes",
         privileged=False,
-        manual=f"Allow UDP {port} in both directions between all nodes: in the security group of the cloud{named} with "
-        "the group itself as the source, in its network ACL, and on switches and routers between them. "
-        "`corotui network --prove` tells which direction is closed.",
+        manual=f"Allow UDP {port} in both directions between all nodes. Check the cloud security group{named}, which "
+        "must list itself as a source, the network ACL, and any switches and routers between the nodes. "
+        "`corotui network --prove` shows which direction is blocked.",
     )

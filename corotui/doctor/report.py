@@ -1,6 +1,7 @@
-"""A report: what a cluster was like at one time, in one file that the doctor can judge without a node in reach.
+"""Reports: a snapshot of a cluster in one file, which the doctor can diagnose without access to the nodes.
 
-It is a JSON document, or an HTML page that holds this document and opens anywhere: it runs and loads nothing.
+A report is a JSON document, or an HTML page that embeds the document. The page runs no scripts and loads no external
+resources.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from html import escape
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.text import outgoing_json, outgoing_text
@@ -31,51 +32,51 @@ from corotui.ssh.remote_script import OutputSection
 
 @dataclass(frozen=True, slots=True)
 class PastChange:
-    """A change that was made from the cluster directory, or that the ring went through."""
+    """A change made with corotui, or an event from the cluster's history."""
 
     at: float
-    """When it began, Unix seconds."""
+    """Unix time at which the change started."""
     what: str
-    """What it was, and how it ended where that took time."""
+    """A description of the change, including its result if it was a rollout."""
     details: tuple[str, ...] = ()
-    """What it changed in corosync.conf, or where it failed."""
+    """The changes to corosync.conf, or the steps that failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bundle:
-    """A cluster at one time."""
+    """The contents of a report: the state of a cluster at one point in time."""
 
     cluster: Cluster
-    """Its name, its nodes, and how corosync gets onto them."""
+    """The cluster's name, nodes and installation settings."""
     nodes: tuple[NodeEvidence, ...]
-    """The evidence of each node."""
+    """The evidence from each node."""
     conf: bytes | None = None
-    """corosync.conf of the cluster directory, None where it has none."""
+    """The cluster directory's corosync.conf, or None if it does not exist."""
     made_at: float = 0.0
-    """When the nodes were asked, Unix seconds."""
+    """Unix time at which the evidence was collected."""
     made_by: str = ""
-    """Version of the corotui that asked them."""
+    """The corotui version that collected the evidence."""
     history: tuple[PastChange, ...] = ()
     """Earlier changes, newest first."""
 
     def diagnose(self) -> tuple[Finding, ...]:
-        """What was wrong with the ring and why, as this corotui judges it."""
+        """Diagnose the stored evidence with the checks of the current corotui version."""
         return diagnose(build_context(self.cluster, self.nodes, self.conf))
 
 
 FORMAT = 1
-"""The number of the format. It is raised if an older corotui could not read the report any more."""
+"""The report format version. Increase it when older corotui versions can no longer read new reports."""
 DATA_ID = "corotui-report"
-"""The id of the element of a page that holds the JSON."""
+"""The ID of the HTML element that contains the JSON document."""
 MAX_BYTES = 256 << 20
-"""The largest report that is read. One of 384 nodes has less than half of it."""
+"""The maximum size of a report that corotui reads. A report for 384 nodes is less than half this size."""
 _LEGACY_LOOKALIKE = re.compile(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
 """How older reports store the PID in `PortUse.process`. This is a stored format: do not reword it."""
 _DATA = re.compile(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 
 def write_document(bundle: Bundle, findings: tuple[Finding, ...]) -> str:
-    """The report as one line of JSON, without secrets. `findings`: what the doctor said of this evidence."""
+    """Return the report as one line of JSON, with secrets redacted. `findings` is the diagnosis of the bundle."""
     cluster = bundle.cluster
     return outgoing_json(
         {
@@ -96,22 +97,22 @@ def write_document(bundle: Bundle, findings: tuple[Finding, ...]) -> str:
 
 
 def read_document(data: bytes, path: str) -> Bundle:
-    """The report that a file holds. `path` names the file in errors.
+    """Parse a JSON or HTML report. `path` is used in error messages.
 
-    Raises FileError if the file is no report, or if a newer corotui wrote it.
+    Raises FileError if the data is not a report or was written in a newer format.
     """
     if len(data) > MAX_BYTES:
-        raise FileError(path, f"it is larger than {MAX_BYTES >> 20} MiB, which no report is")
+        raise FileError(path, f"the file exceeds the {MAX_BYTES >> 20} MiB limit for reports")
     page = _DATA.search(data)
     try:
         document = json.loads(page[1] if page else data)
         if not isinstance(document, dict) or "corotui_report" not in document:
-            raise FileError(path, "it is no report of corotui")
+            raise FileError(path, "the file is not a corotui report")
         if document["corotui_report"] != FORMAT:
-            raise FileError(path, "a newer corotui wrote this report; read it with that one")
+            raise FileError(path, "the report was written by a newer version of corotui; upgrade corotui to read it")
         return _read_bundle(document)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise FileError(path, f"it is no report of corotui: {type(error).__name__}") from error
+        raise FileError(path, f"the file is not a valid corotui report ({type(error).__name__})") from error
 
 
 def _read_bundle(document: Mapping[str, Any]) -> Bundle:
@@ -124,23 +125,23 @@ def _read_bundle(document: Mapping[str, Any]) -> Bundle:
 
 
 def _write_node(node: NodeEvidence) -> dict[str, Any]:
-    """The evidence of a node as JSON. The output of corosync's tools is kept as printed, and parsed when read."""
+    """Return a node's evidence as JSON. The output of corosync's tools is stored raw and parsed again on reading."""
     report = node.report
-    answers = None if report is None else {"taken_at": report.taken_at, "sections": encode(report.sections)}
+    raw_report = None if report is None else {"taken_at": report.taken_at, "sections": encode(report.sections)}
     document = encode(replace(node, report=None))
     assert isinstance(document, dict)
-    return {**document, "report": answers}
+    return {**document, "report": raw_report}
 
 
 def _read_node(document: Mapping[str, Any]) -> NodeEvidence:
-    known = {name: value for name, value in document.items() if name != "facts" or value is not None}
-    node = decode(NodeEvidence, {**known, "report": None})
+    fields = {name: value for name, value in document.items() if name != "facts" or value is not None}
+    node = decode(NodeEvidence, {**fields, "report": None})
     node = replace(node, facts=replace(node.facts, ports=tuple(map(_upgrade_port_use, node.facts.ports))))
     node = replace(node, view=with_error_reason(node.view))
-    if (answers := document["report"]) is None:
+    if (raw_report := document["report"]) is None:
         return node
-    sections = {name: decode(OutputSection, section) for name, section in answers["sections"].items()}
-    return replace(node, report=parse_report(node.name, sections, float(answers["taken_at"])))
+    sections = {name: decode(OutputSection, section) for name, section in raw_report["sections"].items()}
+    return replace(node, report=parse_report(node.name, sections, float(raw_report["taken_at"])))
 
 
 def _upgrade_port_use(use: PortUse) -> PortUse:
@@ -158,27 +159,31 @@ pre { overflow-x: auto; padding: .6em; border: 1px solid #8886; font-size: 13px;
 table { border-collapse: collapse; } td, th { text-align: left; padding: .2em 1em .2em 0; vertical-align: top; }
 summary { cursor: pointer; } .error { color: #c22; } .warning { color: #a60; } .context { color: #888; }
 """
-_ANSWERS = {"quorumtool": "corosync-quorumtool -s", "cfgtool": "corosync-cfgtool -s", "paths": "corosync-cfgtool -n"}
-"""The answers of corosync's tools that the page shows. The JSON in it has all of them."""
-_WORDS = {Severity.ERROR: "broken", Severity.WARNING: "less urgent", Severity.INFO: "note", Severity.OK: "well"}
+_SHOWN_OUTPUTS = {
+    "quorumtool": "corosync-quorumtool -s",
+    "cfgtool": "corosync-cfgtool -s",
+    "paths": "corosync-cfgtool -n",
+}
+"""The command outputs that the HTML page displays. The embedded JSON contains all outputs."""
+_SEVERITY_LABELS = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "note", Severity.OK: "OK"}
 
 
 def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
-    """The whole HTML page. `findings`: what the doctor said of this evidence."""
+    """Return the report as an HTML page. `findings` is the diagnosis of the bundle."""
     name = bundle.cluster.name
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(bundle.made_at))
     body = [
         _element("h1", f"Cluster {name}"),
         _element("p", f"{format_count(len(bundle.nodes), 'node')}, {made}, corotui {bundle.made_by}", "context"),
-        _element("h2", "What the doctor found"),
+        _element("h2", "Findings"),
         *(_finding(finding) for finding in findings),
-        *([] if findings else [_element("p", "Nothing is wrong.")]),
-        _element("h2", "The ring, as each node sees it"),
-        _table(("node", "corosync", "ring", "members", "quorum", "links down"), map(_view, bundle.nodes)),
+        *([] if findings else [_element("p", "No problems found.")]),
+        _element("h2", "Membership reported by each node"),
+        _table(("node", "corosync", "ring ID", "members", "quorum", "links down"), map(_membership_row, bundle.nodes)),
         _element("h2", "Nodes"),
         *(_node(node, bundle) for node in bundle.nodes),
-        _element("h2", "The cluster directory"),
-        _folded("corosync.conf", _pre(_conf_text(bundle.conf))) if bundle.conf else _element("p", "No corosync.conf."),
+        _element("h2", "Cluster directory"),
+        _directory_conf(bundle),
         *_history(bundle),
     ]
     data = write_document(bundle, tuple(findings)).replace("<", "\\u003c")
@@ -210,11 +215,11 @@ def _pre(text: str) -> str:
     return _element("pre", text)
 
 
-def _folded(title: str, *parts: str) -> str:
+def _collapsible(title: str, *parts: str) -> str:
     return f"<details><summary>{_text(title)}</summary>{''.join(parts)}</details>"
 
 
-def _listed(items: Iterable[str]) -> str:
+def _bullet_list(items: Iterable[str]) -> str:
     lines = "".join(_element("li", item) for item in items)
     return f"<ul>{lines}</ul>" if lines else ""
 
@@ -225,20 +230,22 @@ def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 def _finding(finding: Finding) -> str:
-    sources = (
-        f"{item.text} ({', '.join(filter(None, (item.node, item.source)))})".removesuffix(" ()")
-        for item in finding.evidence
-    )
+    evidence = [_evidence_text(item) for item in finding.evidence]
     certainty = "certain" if finding.certain else "likely"
     return "".join(
         (
             _element("h3", finding.what, finding.severity.value),
-            _element("p", f"{_WORDS[finding.severity]}, {certainty}, {finding.code}", "context"),
+            _element("p", f"{_SEVERITY_LABELS[finding.severity]}, {certainty}, {finding.code}", "context"),
             _element("p", finding.why) if finding.why else "",
-            _listed((*sources, *(f"not: {cause}" for cause in finding.ruled_out))),
+            _bullet_list((*evidence, *(f"Ruled out: {cause}" for cause in finding.ruled_out))),
             *map(_remedy, finding.remedies),
         )
     )
+
+
+def _evidence_text(evidence: Evidence) -> str:
+    origin = ", ".join(filter(None, (evidence.node, evidence.source)))
+    return f"{evidence.text} ({origin})" if origin else evidence.text
 
 
 def _remedy(remedy: Remedy) -> str:
@@ -247,7 +254,7 @@ def _remedy(remedy: Remedy) -> str:
     return _element("p", text) + (_pre("\n".join(remedy.commands)) if remedy.commands else "")
 
 
-def _view(node: NodeEvidence) -> tuple[str, ...]:
+def _membership_row(node: NodeEvidence) -> tuple[str, ...]:
     view = node.view
     if not view.running:
         return (node.name, view.corosync_version, node.error or view.error, "", "", "")
@@ -255,7 +262,7 @@ def _view(node: NodeEvidence) -> tuple[str, ...]:
     return (
         node.name,
         view.corosync_version,
-        "does not answer" if view.hung else view.ring_id,
+        "not responding" if view.hung else view.ring_id,
         format_list(view.members, most=16),
         "yes" if view.quorate else "no",
         format_list(down, most=16) or "none",
@@ -264,24 +271,25 @@ def _view(node: NodeEvidence) -> tuple[str, ...]:
 
 def _node(node: NodeEvidence, bundle: Bundle) -> str:
     if not node.reachable:
-        return _element("h3", node.name) + _element("p", f"It could not be reached: {node.error}", "error")
+        return _element("h3", node.name) + _element("p", f"The node was unreachable: {node.error}", "error")
     log = summarise_log((*node.journal, *node.log))
-    told = (f"{each.explanation.title}: {each.explanation.message.means}" for each in log.trouble)
+    explanations = (f"{entry.explanation.title}: {entry.explanation.message.means}" for entry in log.trouble)
     return "".join(
         (
             _element("h3", node.name),
             _table((), _properties(node)),
-            _listed(told),
+            _bullet_list(explanations),
             _conf(node, bundle),
-            _folded("journal", _pre("\n".join(node.journal))) if node.journal else "",
-            _folded("log file", _pre("\n".join(node.log))) if node.log else "",
-            *_answers(node),
+            _collapsible("journal", _pre("\n".join(node.journal))) if node.journal else "",
+            _collapsible("log file", _pre("\n".join(node.log))) if node.log else "",
+            *_command_outputs(node),
         )
     )
 
 
 def _properties(node: NodeEvidence) -> Iterable[tuple[str, str]]:
-    unit, facts = node.unit, node.facts
+    unit = node.unit
+    facts = node.facts
     if facts.taken_at:
         yield "system", f"{facts.os.name}, kernel {facts.os.kernel}"
         yield "addresses", format_list([str(address.ip) for _, address in facts.routable_addresses()], most=16)
@@ -289,29 +297,35 @@ def _properties(node: NodeEvidence) -> Iterable[tuple[str, str]]:
         ended = f", last exit code {unit.exit_code}" if unit.exit_code else ""
         yield "service", f"{unit.active} ({unit.result}){ended}"
     for text in (*node.hung, *node.left_out):
-        yield "missing", text
+        yield "missing data", text
 
 
 def _conf(node: NodeEvidence, bundle: Bundle) -> str:
     if node.conf is None:
-        return _element("p", "It has no corosync.conf.")
+        return _element("p", "The node has no corosync.conf.")
     if node.conf == bundle.conf:
-        return _element("p", "corosync.conf is that of the cluster directory.")
-    return _folded("corosync.conf, not the same as that of the cluster directory", _pre(_conf_text(node.conf)))
+        return _element("p", "corosync.conf is identical to the file in the cluster directory.")
+    return _collapsible("corosync.conf (differs from the file in the cluster directory)", _pre(_conf_text(node.conf)))
+
+
+def _directory_conf(bundle: Bundle) -> str:
+    if not bundle.conf:
+        return _element("p", "The cluster directory has no corosync.conf.")
+    return _collapsible("corosync.conf", _pre(_conf_text(bundle.conf)))
 
 
 def _conf_text(conf: bytes) -> str:
     return conf.decode("utf-8", "replace")
 
 
-def _answers(node: NodeEvidence) -> Iterable[str]:
+def _command_outputs(node: NodeEvidence) -> Iterable[str]:
     sections = node.report.sections if node.report is not None else {}
-    for name, command in _ANSWERS.items():
+    for name, command in _SHOWN_OUTPUTS.items():
         if name in sections and sections[name].text.strip():
-            yield _folded(command, _pre(sections[name].text))
+            yield _collapsible(command, _pre(sections[name].text))
 
 
 def _history(bundle: Bundle) -> Iterable[str]:
     for change in bundle.history:
         when = time.strftime("%Y-%m-%d %H:%M", time.gmtime(change.at))
-        yield _element("p", f"{when}  {change.what}") + _listed(change.details)
+        yield _element("p", f"{when}  {change.what}") + _bullet_list(change.details)

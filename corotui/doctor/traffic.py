@@ -1,4 +1,4 @@
-"""Which node hears which: from two samples of knet's counters on both ends, and from the states of links. Pure."""
+"""Determines which nodes can reach each other, from link states and two samples of knet's counters. No I/O."""
 
 from __future__ import annotations
 
@@ -13,58 +13,66 @@ from corotui.messages import says
 from corotui.ring.model import LinkEnds
 
 STATS = "stats.knet"
-"""Source of what is known from knet's statistics."""
-_JUST_NOW = 30.0  # seconds
-_MOMENT = 4.0  # seconds
-_RECEIVED = ("rx_ping_packets", "rx_pong_packets")
+"""The evidence source for data from knet's statistics."""
+_RECENT = 30.0  # seconds
+_RESTART_GAP = 4.0  # seconds
+_RECEIVE_COUNTERS = ("rx_ping_packets", "rx_pong_packets")
 
 
 def receives_from(context: DiagnosisContext, receiver: str, sender: str) -> bool | None:
-    """Whether pings or pongs of `sender` arrived at `receiver` between the two samples.
+    """True if `receiver` received pings or pongs from `sender` between the two samples.
 
-    None if that is not known, or if `sender` sent none meanwhile.
+    Returns None if there is no data, or if `sender` did not send any pings in that time.
     """
-    received = counter_delta(context, receiver, sender, _RECEIVED)
+    received = counter_delta(context, receiver, sender, _RECEIVE_COUNTERS)
     sent = counter_delta(context, sender, receiver, ("tx_ping_packets",))
     if received is None or sent is None:
         return None
-    return True if received > 0 else None if sent <= 0 else False
+    if received > 0:
+        return True
+    return False if sent > 0 else None
 
 
 def is_silent(context: DiagnosisContext, name: str, *, incoming: bool) -> bool:
-    """Whether nothing arrives at a node (`incoming`), or nothing from it at others, although packets are sent."""
+    """True if packets are sent but none arrive, either at the node (`incoming`) or from the node at its peers."""
     others = other_nodes(context, name)
-    heard = [receives_from(context, *((name, peer) if incoming else (peer, name))) for peer in others]
-    return False in heard and True not in heard
+    if incoming:
+        received = [receives_from(context, name, peer) for peer in others]
+    else:
+        received = [receives_from(context, peer, name) for peer in others]
+    return False in received and True not in received
 
 
 @dataclass(frozen=True, slots=True)
 class PingCount:
-    """Pings between two samples, and how many of them were answered."""
+    """The numbers of pings sent and answered between two samples."""
 
     sent: int
-    """Pings that were sent."""
+    """Number of pings sent."""
     answered: int
-    """Those whose answer came."""
+    """Number of replies received."""
 
     @property
     def missing(self) -> int:
-        """Pings without an answer. At the time of a sample, one ping from each end may still be on its way."""
+        """Number of unanswered pings. One ping from each end may still be in flight when a sample is taken."""
         return max(0, self.sent - self.answered)
 
     @property
     def is_lossy(self) -> bool:
-        """Whether more answers are missing than may be on their way."""
+        """True if more replies are missing than can be in flight."""
         return self.missing > 2
 
     @property
     def is_certain(self) -> bool:
-        """Whether more answers are missing than chance explains, such as a ping that waits for a busy machine."""
+        """True if too many replies are missing to be explained by a delay on a busy machine."""
         return self.missing > 3
 
 
 def count_pings(context: DiagnosisContext, pairs: Iterable[tuple[str, str]], *, link: int | None = None) -> PingCount:
-    """The pings of both ends of these pairs, on one link or on all. The ends were not sampled at the same moment."""
+    """Count the pings in both directions between the node pairs, on one link or on all links.
+
+    The two ends of a pair are not sampled at exactly the same time.
+    """
     sent = answered = 0
     for pair in pairs:
         for node, peer in (pair, pair[::-1]):
@@ -73,52 +81,50 @@ def count_pings(context: DiagnosisContext, pairs: Iterable[tuple[str, str]], *, 
     return PingCount(sent, answered)
 
 
-def may_lose(context: DiagnosisContext) -> bool:
-    """Whether a node misses a few answers on a link that works. More time is needed to tell loss from chance."""
-    return any(
-        count_pings(
-            context,
-            [(node.name, peer) for peer in other_nodes(context, node.name) if answers(context, node.name, peer, link)],
-            link=link,
-        ).is_lossy
-        for node, link in product(context.nodes, link_numbers(context))
-    )
+def suspects_packet_loss(context: DiagnosisContext) -> bool:
+    """True if a few pings on a working link were not answered. A longer sample is needed to confirm packet loss."""
+    for node, link in product(context.nodes, link_numbers(context)):
+        peers = [peer for peer in other_nodes(context, node.name) if exchange_replies(context, node.name, peer, link)]
+        if count_pings(context, [(node.name, peer) for peer in peers], link=link).is_lossy:
+            return True
+    return False
 
 
 def link_numbers(context: DiagnosisContext) -> list[int]:
-    """Numbers of the links of the reference configuration."""
+    """Return the link numbers of the reference configuration."""
     return sorted({number for addresses in context.reference_summary.addresses.values() for number in addresses})
 
 
-def answers(context: DiagnosisContext, first: str, second: str, link: int) -> bool:
-    """Whether two nodes got answers from each other on a link between the samples."""
+def exchange_replies(context: DiagnosisContext, first: str, second: str, link: int) -> bool:
+    """True if both nodes received replies from each other on the link between the two samples."""
     ends = ((first, second), (second, first))
     return all(counter_delta(context, *pair, ("rx_pong_packets",), link=link) for pair in ends)
 
 
-def had_trouble(node: NodeEvidence) -> bool:
-    """Whether its daemon logged within the last half minute that the token was late or a link went down."""
+def has_recent_errors(node: NodeEvidence) -> bool:
+    """True if corosync logged a late token, a retransmit or a link failure in the last 30 seconds."""
     return any(
-        says(line, "token-late", "processor-failed", "retransmit", "link-down")
-        and node.now - logged_at(line) < _JUST_NOW
+        says(line, "token-late", "processor-failed", "retransmit", "link-down") and node.now - logged_at(line) < _RECENT
         for line in node.journal[-20:]
     )
 
 
-def ended_just_now(node: NodeEvidence) -> bool:
-    """Whether the daemon ended only a moment ago, so that it may start again, as in a restart."""
+def exited_recently(node: NodeEvidence) -> bool:
+    """True if corosync exited within the last few seconds, so it may be in the middle of a restart."""
     is_gone = not node.view.running and not node.processes and bool(node.journal)
-    return is_gone and 0 <= node.now - logged_at(node.journal[-1]) < _MOMENT
+    return is_gone and 0 <= node.now - logged_at(node.journal[-1]) < _RESTART_GAP
 
 
 def counter_delta(
     context: DiagnosisContext, node: str, peer: str, names: Iterable[str], *, link: int | None = None
 ) -> int | None:
-    """By how much a node's counters about a peer grew between the samples, summed over links; None without two."""
-    evidence, peer_id = context.node(node), context.node_ids.get(peer)
+    """Return the increase of a node's counters for a peer, summed over the links, or None without two samples."""
+    evidence = context.node(node)
+    peer_id = context.node_ids.get(peer)
     if evidence is None or evidence.counters_later is None:
         return None
-    before, after = evidence.counters, evidence.counters_later
+    before = evidence.counters
+    after = evidence.counters_later
     links = [key for key in after if key[0] == peer_id and key in before and link in (None, key[1])]
     if not links:
         return None
@@ -126,53 +132,59 @@ def counter_delta(
 
 
 def other_nodes(context: DiagnosisContext, name: str) -> tuple[str, ...]:
-    """The names of all nodes but one."""
+    """Return the names of all nodes except `name`."""
     return tuple(node.name for node in context.nodes if node.name != name)
 
 
 def links_down(context: DiagnosisContext) -> dict[LinkEnds, list[str]]:
-    """Links between running nodes that are down, with the nodes that say so. Nodes with an error are left out."""
+    """Return the links that are down, each with the running nodes that report it. Nodes with an error are skipped."""
     down: dict[LinkEnds, list[str]] = {}
     for node in context.nodes:
-        for link in node.view.links if node.runs else ():
+        for link in node.view.links if node.is_running else ():
             if link.enabled and not link.connected and not {node.name, link.peer} & context.explained:
                 down.setdefault(node.view.ends(link), []).append(node.name)
     return down
 
 
 def has_lost(node: NodeEvidence | None, peer: str) -> bool:
-    """Whether all links of a node to a peer are down, as the node itself sees them."""
-    links = [link.connected for link in node.view.links if link.peer == peer] if node is not None and node.runs else []
+    """True if the node reports that all its links to `peer` are down."""
+    links = (
+        [link.connected for link in node.view.links if link.peer == peer]
+        if node is not None and node.is_running
+        else []
+    )
     return bool(links) and not any(links)
 
 
-def are_apart(context: DiagnosisContext, first: str, second: str) -> bool:
-    """Whether no link connects two nodes, as either of them sees it."""
+def are_disconnected(context: DiagnosisContext, first: str, second: str) -> bool:
+    """True if either node reports that all its links to the other node are down."""
     return has_lost(context.node(first), second) or has_lost(context.node(second), first)
 
 
 def is_accounted_for(context: DiagnosisContext, name: str) -> bool:
-    """Whether a known error says why a node is not in the ring: its own, or one of a node that it is apart from.
+    """True if the node, or a node that it cannot reach, has an error that explains its absence from the cluster.
 
-    A ring cannot contain both ends of a pair that is apart.
+    Two nodes that cannot reach each other cannot be members of the same partition.
     """
-    return any(name == other or are_apart(context, name, other) for other in context.explained)
+    return any(name == other or are_disconnected(context, name, other) for other in context.explained)
 
 
-def is_cut_off(context: DiagnosisContext, name: str) -> bool:
-    """Whether no link connects a node whose corosync runs with any other running one."""
-    others = [other.name for other in context.nodes if other.name != name and other.runs]
+def is_isolated(context: DiagnosisContext, name: str) -> bool:
+    """True if corosync is running on the node but has no link to any other running node."""
+    others = [other.name for other in context.nodes if other.name != name and other.is_running]
     is_running = any(node.view.running for node in context.nodes if node.name == name)
-    return is_running and bool(others) and all(are_apart(context, name, other) for other in others)
+    return is_running and bool(others) and all(are_disconnected(context, name, other) for other in others)
 
 
 def describe_traffic(context: DiagnosisContext, pairs: Sequence[tuple[str, str]]) -> list[Evidence]:
-    """Which node of these pairs receives from the other, shown by the pings that arrived between the two samples."""
+    """Return evidence of the number of pings that each node of these pairs received between the two samples."""
     evidence: list[Evidence] = []
     for receiver, sender in (ends for pair in pairs for ends in (pair, pair[::-1])):
-        received, node = receives_from(context, receiver, sender), context.node(receiver)
+        received = receives_from(context, receiver, sender)
+        node = context.node(receiver)
         if received is not None and node is not None:
             count = counter_delta(context, receiver, sender, ("rx_ping_packets",))
-            text = f"{receiver} {'hears' if received else 'does not hear'} {sender}: rx_ping +{count} in "
-            evidence.append(Evidence(f"{text}{node.seconds_between:.0f} s", receiver, "corosync-cmapctl -m stats"))
+            amount = "packets" if received else "no packets"
+            text = f"{receiver} receives {amount} from {sender} (rx_ping +{count} in {node.seconds_between:.0f} s)"
+            evidence.append(Evidence(text, receiver, "corosync-cmapctl -m stats"))
     return evidence

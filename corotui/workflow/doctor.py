@@ -12,10 +12,10 @@ from corotui import __version__
 from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.finding import TRANSIENT_CODES, Finding
 from corotui.directory import Directory
-from corotui.doctor.afterwards import AFTER, BEFORE, judge_past
 from corotui.doctor.diagnose import with_probe
 from corotui.doctor.examine import Examination, examine
 from corotui.doctor.gather import past_logs
+from corotui.doctor.past_events import AFTER, BEFORE, judge_past
 from corotui.doctor.report import Bundle, PastChange
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf

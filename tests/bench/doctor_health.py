@@ -1,11 +1,12 @@
-"""What the doctor says of rings that have nothing wrong: it must accuse nobody.
+"""Measure the doctor's false positives on healthy clusters.
 
 python -m tests.bench.doctor_health [--looks N] [--only SHAPE…] [--record FOLDER]
 
-Needs root, as practice does. Brings up a practice cluster of each shape, one after the other, and looks N times in each
-situation. Prints one JSON document: how many looks there were, how many found an error, and every accusation that is
-false. Only what passes by itself may be named, and a node that was stopped. --record keeps the evidence of each look
-as a report, for `corotui doctor --from`.
+Requires root. Creates a practice cluster of each shape in turn, and runs the doctor N times in each situation. Prints a
+JSON document with the number of runs, the number of runs that reported an error, and every false finding. Only
+transient warnings and a deliberately stopped node are acceptable findings.
+
+--record saves the evidence of each run as a report for `corotui doctor --from`.
 """
 
 from __future__ import annotations
@@ -38,23 +39,23 @@ SHAPES = {
     "5 nodes, 2 links": (Shape(nodes=5, links=2, installed=True), "knet"),
     "16 nodes": (Shape(nodes=16, installed=True), "knet"),
 }
-"""The clusters, with their transports."""
+"""The shape and transport of each cluster, by name."""
 
 
 @dataclass(frozen=True)
 class Situation:
-    """Something that harms no ring."""
+    """An event or condition that does not harm the cluster."""
 
     name: str
     before: Callable[[PracticeCluster], object] = lambda practice: None
-    """What happens before each look."""
+    """Runs before each run of the doctor."""
     meanwhile: Callable[[PracticeCluster], AbstractContextManager[None]] = lambda practice: nullcontext()
-    """What lasts during the look."""
+    """A context manager that is active while the doctor runs."""
     stopped: bool = False
-    """Whether the last node is stopped, so that the doctor has to say so, and nothing else."""
+    """True if the last node is stopped, in which case that is the only acceptable error."""
 
 
-_UNCOUNTED = "systemctl reset-failed corosync\n"  # systemd refuses a sixth start within 10 s
+_RESET_START_LIMIT = "systemctl reset-failed corosync\n"  # systemd refuses a sixth start within 10 s
 
 
 def _last(practice: PracticeCluster) -> str:
@@ -62,20 +63,20 @@ def _last(practice: PracticeCluster) -> str:
 
 
 def _on_last(script: str) -> Callable[[PracticeCluster], object]:
-    return lambda practice: inside(practice, _last(practice), _UNCOUNTED + script)
+    return lambda practice: inside(practice, _last(practice), _RESET_START_LIMIT + script)
 
 
 def _on_all(script: str) -> Callable[[PracticeCluster], object]:
     def run(practice: PracticeCluster) -> None:
         for node in practice.nodes:
-            inside(practice, node.name, _UNCOUNTED + script)
+            inside(practice, node.name, _RESET_START_LIMIT + script)
 
     return run
 
 
 @contextmanager
 def _slow_node(practice: PracticeCluster) -> Iterator[None]:
-    """The last node's sshd lets everybody wait for 3 s."""
+    """Suspend sshd on the last node for 3 s."""
     node = _last(practice)
     inside(practice, node, "kill -STOP $(pidof sshd)")
     timer = threading.Timer(3.0, inside, (practice, node, "kill -CONT $(pidof sshd)"))
@@ -92,18 +93,18 @@ DEBIAN_FRONTEND=noninteractive apt-get -qqy install --reinstall corosync >/dev/n
 
 SITUATIONS = (
     Situation("quiet"),
-    Situation("the ring has just read its files again", _on_last("corosync-cfgtool -R >/dev/null")),
-    Situation("the package was installed again", _on_last(UPGRADE)),
+    Situation("just reloaded", _on_last("corosync-cfgtool -R >/dev/null")),
+    Situation("package reinstalled", _on_last(UPGRADE)),
     Situation("a node has just started", _on_last("systemctl restart corosync")),
     Situation("all nodes have just started", _on_all("systemctl restart --no-block corosync")),
     Situation("8 busy loops", meanwhile=lambda practice: busy_loops(8)),
     Situation(
-        "a clean leave and return", _on_last("systemctl stop corosync; sleep 2; systemctl start --no-block corosync")
+        "clean stop and start", _on_last("systemctl stop corosync; sleep 2; systemctl start --no-block corosync")
     ),
-    Situation("a node is slow to answer", meanwhile=_slow_node),
-    Situation("a clean leave", _on_last("systemctl stop corosync"), stopped=True),
+    Situation("slow SSH on one node", meanwhile=_slow_node),
+    Situation("clean stop", _on_last("systemctl stop corosync"), stopped=True),
     Situation(
-        "the same configuration in other words",
+        "equivalent configuration",
         _on_last(
             "systemctl start corosync; "
             f"grep -q comment {CONF} || printf '# a comment\\ntotem {{\\n\\ttoken_coefficient: 650\\n}}\\n' >>{CONF}"
@@ -115,25 +116,28 @@ SITUATIONS = (
 def _is_false(finding: Finding, situation: Situation, last: str) -> bool:
     if situation.stopped and finding.node == last and finding.code == "daemon-stopped":
         return False
-    # A node that is started for each look does come and go.
+    # `restarts` is correct for a node that is restarted before every run.
     return finding.severity is Severity.ERROR or finding.code not in (*TRANSIENT_CODES, "restarts")
 
 
-async def judge(
+async def measure(
     shape: str, practice: PracticeCluster, doctor: Doctor, looks: int, rows: list[dict[str, object]]
 ) -> None:
-    """Adds a row for each situation."""
+    """Append a result row for each situation."""
     for situation in SITUATIONS:
-        seconds, first_words, false, errors = [], [], [], 0
+        seconds = []
+        first_words = []
+        false = []
+        errors = 0
         for number in range(looks):
             await asyncio.to_thread(situation.before, practice)
             with situation.meanwhile(practice):
-                look = await doctor.look(f"{shape} {situation.name} {number}".replace(" ", "-"))
-            found = [each for each in look.findings if _is_false(each, situation, _last(practice))]
-            errors += any(each.severity is Severity.ERROR for each in found)
-            false += [f"{number}: {each.severity.value} {each.code} {each.what}" for each in found]
-            seconds.append(round(look.seconds, 1))
-            first_words.append(round(look.first_word, 1))
+                result = await doctor.run(f"{shape} {situation.name} {number}".replace(" ", "-"))
+            found = [finding for finding in result.findings if _is_false(finding, situation, _last(practice))]
+            errors += any(finding.severity is Severity.ERROR for finding in found)
+            false += [f"{number}: {finding.severity.value} {finding.code} {finding.what}" for finding in found]
+            seconds.append(round(result.seconds, 1))
+            first_words.append(round(result.first_word, 1))
         row = {"shape": shape, "situation": situation.name, "looks": looks, "errors": errors}
         rows.append({**row, "first_words": first_words, "seconds": seconds, "false": false})
         print(json.dumps(rows[-1]), file=sys.stderr, flush=True)
@@ -141,9 +145,9 @@ async def judge(
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--looks", type=int, default=5, metavar="N", help="in each situation (default: 5)")
+    parser.add_argument("--looks", type=int, default=5, metavar="N", help="runs per situation (default: 5)")
     parser.add_argument("--only", nargs="+", default=list(SHAPES), choices=list(SHAPES), help="only these clusters")
-    parser.add_argument("--record", type=Path, metavar="FOLDER", help="keep the evidence of each look there")
+    parser.add_argument("--record", type=Path, metavar="FOLDER", help="save the evidence of each run in FOLDER")
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster is taken down
     if args.record is not None:
@@ -155,12 +159,12 @@ def main() -> None:
         try:
             form_ring(practice, conf_text(practice, transport))
             doctor = Doctor(practice, conf_text(practice, transport), args.record)
-            asyncio.run(judge(name, practice, doctor, args.looks, rows))
+            asyncio.run(measure(name, practice, doctor, args.looks, rows))
         finally:
             practice_clusters.down(practice.name)
     total = {key: sum(int(str(row[key])) for row in rows) for key in ("looks", "errors")}
-    accused = sum(len(row["false"]) for row in rows if isinstance(row["false"], list))
-    print(json.dumps({**total, "false": accused, "rings": rows}, indent=1, ensure_ascii=False))
+    false_findings = sum(len(row["false"]) for row in rows if isinstance(row["false"], list))
+    print(json.dumps({**total, "false": false_findings, "rings": rows}, indent=1, ensure_ascii=False))
 
 
 if __name__ == "__main__":

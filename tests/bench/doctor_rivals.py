@@ -1,10 +1,10 @@
-"""What other tools say of ten faults, beside the doctor, in one run. It quotes them and judges nothing.
+"""Record the output of other tools and of the doctor for ten faults. The output is not scored.
 
 python -m tests.bench.doctor_rivals [--only FAULT…]
 
-Needs root, as practice does. Uses a practice cluster of three nodes and two links with Pacemaker, pcs and crmsh from
-Debian. Each fault is put into node3, and the tools are asked on node1, as somebody would who is told that something is
-wrong. Prints one JSON document: for each fault what each tool said and in how many seconds.
+Requires root. Uses a three-node practice cluster with two links, and Pacemaker, pcs and crmsh from Debian. Each fault
+is injected into node3, and the tools run on node1, because an operator would not know which node is faulty. Prints a
+JSON document with the output and duration of each tool for each fault.
 """
 
 from __future__ import annotations
@@ -30,24 +30,24 @@ FAULTS = (
     *("conf-refused", "daemon-hung", "unit-masked", "state-disk-full", "expected-votes"),
 )
 _REPORT = """\
-rm -rf /tmp/said /tmp/said.tar*
-crm report -d -f "$(date -d '-2 minutes' '+%F %T')" /tmp/said >/dev/null 2>&1
-cat /tmp/said/analysis.txt"""
+rm -rf /tmp/report /tmp/report.tar*
+crm report -d -f "$(date -d '-2 minutes' '+%F %T')" /tmp/report >/dev/null 2>&1
+cat /tmp/report/analysis.txt"""
 TOOLS = {
     "corosync-cfgtool -s": "corosync-cfgtool -s",
     "pcs status": "pcs status",
     "crm cluster health": "crm cluster health",
     "crm report (analysis.txt)": _REPORT,
 }
-"""The name of each tool, and the sh line that asks it."""
-_LONGEST = 90  # seconds for one tool
-_ELECTION = 30.0  # seconds until Pacemaker has chosen who decides
+"""The shell command for each tool, by name."""
+_TOOL_TIMEOUT = 90  # seconds
+_ELECTION = 30.0  # seconds until Pacemaker has elected a DC
 _LINES = 25
-"""Lines of each answer that are kept."""
+"""Number of output lines recorded per tool."""
 
 
 def install_tools(practice: PracticeCluster) -> None:
-    """Installs the others on all nodes, lets root log in from node1 as crmsh wants it, and starts Pacemaker."""
+    """Install the other tools on all nodes, allow root logins from node1 for crmsh, and start Pacemaker."""
     keygen = "mkdir -p /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519; cat /root/.ssh/*.pub"
     key = inside(practice, "node1", keygen)
     script = f"""
@@ -69,30 +69,36 @@ systemctl start --no-block pacemaker"""
     inside(practice, "node1", "crm_attribute --name stonith-enabled --update false")
 
 
-def ask(practice: PracticeCluster, line: str) -> dict[str, object]:
-    """What a tool says on node1."""
+def run_tool(practice: PracticeCluster, line: str) -> dict[str, object]:
+    """Run a tool on node1 and return its exit code, duration and output."""
     began = time.monotonic()
-    done = execute(practice.name, "node1", ["timeout", str(_LONGEST), "sh", "-c", f"{{ {line}\n}} 2>&1"], timeout=120)
+    done = execute(
+        practice.name, "node1", ["timeout", str(_TOOL_TIMEOUT), "sh", "-c", f"{{ {line}\n}} 2>&1"], timeout=120
+    )
     lines = done.stdout.decode(errors="replace").strip().splitlines()
     return {"exit": done.returncode, "seconds": round(time.monotonic() - began, 1), "said": lines[:_LINES]}
 
 
 async def compare(practice: PracticeCluster, names: list[str]) -> list[dict[str, object]]:
-    """A row for each fault."""
-    doctor, rows = Doctor(practice, conf_text(practice), None), []
+    """Return a result row for each fault."""
+    doctor = Doctor(practice, conf_text(practice), None)
+    rows = []
     for name in names:
         await asyncio.to_thread(practice_clusters.inject, name, VICTIM, name=practice.name)
         await asyncio.sleep(8.0)
-        look = await doctor.look(name)
-        first = look.findings[0].what if look.findings else "Nothing is wrong."
-        row: dict[str, object] = {"fault": name, "corotui doctor": {"seconds": round(look.seconds, 1), "said": [first]}}
+        result = await doctor.run(name)
+        first = result.findings[0].what if result.findings else "No problems found."
+        row: dict[str, object] = {
+            "fault": name,
+            "corotui doctor": {"seconds": round(result.seconds, 1), "said": [first]},
+        }
         for tool, line in TOOLS.items():
-            row[tool] = await asyncio.to_thread(ask, practice, line)
+            row[tool] = await asyncio.to_thread(run_tool, practice, line)
         rows.append(row)
         print(json.dumps(row), file=sys.stderr, flush=True)
         try:
             await asyncio.to_thread(practice_clusters.heal, name=practice.name)
-        except CorotuiError as error:  # Pacemaker stops with the corosync that loses its ring
+        except CorotuiError as error:  # Pacemaker stops when corosync drops out of the cluster
             print(error, file=sys.stderr)
             await asyncio.to_thread(form_ring, practice)
     return rows

@@ -1,14 +1,17 @@
-"""What the doctor says of every fault that practice can inject, and whether what it offers mends it.
+"""Measure whether the doctor diagnoses every practice fault correctly, and whether its fix works.
 
 python -m tests.bench.doctor_table [--only FAULT…] [--fix] [--record FOLDER] [--cases FOLDER] [--jobs N]
                                   [--nodes N] [--links L] [--transport udpu] [--release RELEASE] [--pacemaker]
 
-Needs root, as practice does. Each fault gets a practice cluster of three nodes and two links with knet, or another one.
-Prints one JSON document: for each fault what the doctor says first, after how many seconds, whether it is certain and
-the truth, and what heal left of the fault. With --fix the verb runs what the first finding offers, and the ring is
-looked at afterwards. A fault takes half a minute. --record keeps each row, and the evidence of each look as a report
-for `corotui doctor --from`; a later run with the same folder goes on where this one ended. --cases takes faults that
-are shell commands from a folder; doctor_cases.toml has their causes. Healthy rings: tests.bench.doctor_health.
+Requires root. Each fault gets a new practice cluster (by default three nodes with two knet links) and takes about 30 s.
+Prints a JSON document with one row per fault: the first finding, the time it took, whether it is certain and correct,
+and anything that `heal` did not restore.
+
+--fix applies the fix of the first finding and then checks the cluster.
+--record saves the rows, and the evidence as reports for `corotui doctor --from`. A later run resumes from that folder.
+--cases reads faults defined as shell commands from a folder. doctor_cases.toml lists their expected findings.
+
+tests.bench.doctor_health measures false positives on healthy clusters.
 """
 
 from __future__ import annotations
@@ -46,35 +49,35 @@ from tests.support.nodes.ring_setup import conf_text, form_ring, inside, members
 
 VICTIM = "node3"
 # knet sends a packet of full size every half minute, and the quorum device a heartbeat every 8 s.
-_SETTLES = {"packet-size": 35.0, "qnetd-port-closed": 25.0}
-"""Seconds until the ring shows a fault, where 8 are not enough for a token of 1 s."""
-_LOOKS = 3
+_SETTLE_SECONDS = {"packet-size": 35.0, "qnetd-port-closed": 25.0}
+"""Seconds until a fault takes effect, for faults that need more than the default of 8 s with a 1 s token."""
+_MAX_ATTEMPTS = 3
 _CAUSES_OF_CASES = Path(__file__).with_name("doctor_cases.toml")
 
 
 @dataclass(frozen=True)
-class Look:
-    """What one look of the doctor brought."""
+class DoctorRun:
+    """The result of one run of the doctor."""
 
     findings: tuple[Finding, ...]
-    """What it found."""
+    """The findings, most important first."""
     seconds: float
-    """How long it took, with the connections."""
+    """The total duration, including the SSH connections."""
     first_word: float
-    """After how many seconds the first finding was there, or the answer that there is none."""
+    """Seconds until the first finding, or until the result if there are no findings."""
 
 
 class Doctor:
-    """Asks the doctor as the verb does: with new connections each time."""
+    """Runs the doctor like `corotui doctor` does, with new connections for each run."""
 
     def __init__(self, practice: PracticeCluster, conf: str, record: Path | None) -> None:
-        """`conf`: corosync.conf of the directory. `record`: where reports are kept, None for nowhere."""
+        """`conf` is the cluster directory's corosync.conf. Reports are saved in `record` unless it is None."""
         self._directory = Directory.open(practice.directory)
         self._conf = conf.encode()
         self._record = record
 
-    async def look(self, name: str) -> Look:
-        """`name`: of the report that is kept."""
+    async def run(self, name: str) -> DoctorRun:
+        """Run the doctor once. `name` is the file name of the saved report."""
         cluster = self._directory.read_cluster()
         began, early = time.monotonic(), list[float]()
         async with Connections(
@@ -92,24 +95,24 @@ class Doctor:
         if self._record is not None:
             bundle = Bundle(cluster, found.nodes, self._conf, made_at=time.time())
             (self._record / f"{name}.json").write_text(write_document(bundle, found.findings))
-        return Look(found.findings, seconds, min((*early, seconds)))
+        return DoctorRun(found.findings, seconds, min((*early, seconds)))
 
 
-def _described(look: Look) -> dict[str, object]:
-    first = look.findings[0] if look.findings else None
+def _described(result: DoctorRun) -> dict[str, object]:
+    first = result.findings[0] if result.findings else None
     return {
-        "verdict": first.what if first else "Nothing is wrong.",
+        "verdict": first.what if first else "No problems found.",
         "code": first.code if first else "",
         "node": first.node if first else None,
         "certain": first.certain if first else None,
-        "first_word": round(look.first_word, 1),
-        "seconds": round(look.seconds, 1),
-        "beside": [f"{each.severity.value} {each.code} {each.node or '-'}" for each in look.findings[1:]],
+        "first_word": round(result.first_word, 1),
+        "seconds": round(result.seconds, 1),
+        "beside": [f"{finding.severity.value} {finding.code} {finding.node or '-'}" for finding in result.findings[1:]],
     }
 
 
 def _is_right(findings: tuple[Finding, ...], expected: str) -> bool:
-    """Whether the first finding is the cause, and no other error accuses somebody else. "": nothing is wrong."""
+    """True if the first finding is the expected cause and there is no other error. "" expects no error at all."""
     codes, _, node = expected.partition(" ")
     known = codes.split(",")
     is_first = bool(findings) and findings[0].code in known and node in ("*", findings[0].node or "-")
@@ -117,38 +120,40 @@ def _is_right(findings: tuple[Finding, ...], expected: str) -> bool:
 
 
 def run_fix(practice: PracticeCluster, code: str) -> dict[str, object]:
-    """What comes of `corotui doctor --fix`: its exit code, what it finds afterwards, and whether the ring is whole."""
+    """Run `corotui doctor --fix` and return its exit code, the remaining findings and the cluster's health."""
     began = time.monotonic()
     done = corotui("doctor", practice.directory, "--fix", code, "--yes", "--json")
-    said = json.loads(done.stdout) if done.stdout.startswith("{") else {}
-    left = [f"{each['severity']} {each['code']} {each['node'] or '-'}" for each in said.get("findings", ())]
-    whole = all(members(practice, node.name) == len(practice.nodes) for node in practice.nodes)
-    row = {"exit": done.returncode, "whole": whole, "left": left, "seconds": round(time.monotonic() - began, 1)}
-    mended = "findings" in said and whole and not any(code in line for line in left)
-    for node in practice.nodes if mended else ():  # else heal takes back a part of what the fix has written
+    output = json.loads(done.stdout) if done.stdout.startswith("{") else {}
+    left = [
+        f"{finding['severity']} {finding['code']} {finding['node'] or '-'}" for finding in output.get("findings", ())
+    ]
+    is_healthy = all(members(practice, node.name) == len(practice.nodes) for node in practice.nodes)
+    row = {"exit": done.returncode, "whole": is_healthy, "left": left, "seconds": round(time.monotonic() - began, 1)}
+    is_fixed = "findings" in output and is_healthy and not any(code in line for line in left)
+    for node in practice.nodes if is_fixed else ():  # otherwise `heal` would revert part of the fix
         inside(practice, node.name, "rm -f /var/lib/corotui-practice/*/backed-up")
-    return {"code": code, "mended": mended, **row, **({} if mended else {"said": done.stderr[-600:]})}
+    return {"code": code, "mended": is_fixed, **row, **({} if is_fixed else {"said": done.stderr[-600:]})}
 
 
-def judge(name: str, cause: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
-    """Asks the doctor about a fault that is in force, and runs what it offers. Returns the row."""
+def evaluate(name: str, cause: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
+    """Diagnose an active fault, apply the fix if requested, and return the result row."""
     doctor = Doctor(practice, Directory.open(practice.directory).read_conf().decode(), args.record)
-    for looks in range(1, _LOOKS + 1):  # noqa: B007 - used after the loop
-        look = asyncio.run(doctor.look(name))
-        if not look.findings or look.findings[0].code not in TRANSIENT_CODES:
+    for attempts in range(1, _MAX_ATTEMPTS + 1):  # noqa: B007 - used after the loop
+        result = asyncio.run(doctor.run(name))
+        if not result.findings or result.findings[0].code not in TRANSIENT_CODES:
             break
-    row = {**_described(look), "looks": looks, "right": _is_right(look.findings, cause)}
-    if args.fix and look.findings and any(remedy.is_automatic for remedy in look.findings[0].remedies):
-        row["fix"] = run_fix(practice, look.findings[0].code)
+    row = {**_described(result), "looks": attempts, "right": _is_right(result.findings, cause)}
+    if args.fix and result.findings and any(remedy.is_automatic for remedy in result.findings[0].remedies):
+        row["fix"] = run_fix(practice, result.findings[0].code)
     return row
 
 
-def judge_fault(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
-    """The row of a fault of practice, with what heal left of it."""
+def evaluate_fault(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
+    """Inject and diagnose a practice fault. The row includes anything that `heal` did not restore."""
     before = picture(practice)
     practice_clusters.inject(name, "qnetd" if name.startswith("qnetd") else VICTIM, name=practice.name)
-    time.sleep(_SETTLES.get(name, 8.0))
-    row = judge(name, CAUSES[name], practice, args)
+    time.sleep(_SETTLE_SECONDS.get(name, 8.0))
+    row = evaluate(name, CAUSES[name], practice, args)
     practice_clusters.heal(name=practice.name)
     after = picture(practice)
     left = [f"{node}: {line}" for node in after for line in {*after[node].split("\n")} ^ {*before[node].split("\n")}]
@@ -156,26 +161,26 @@ def judge_fault(name: str, practice: PracticeCluster, args: argparse.Namespace) 
 
 
 def read_cases(folder: Path) -> dict[str, dict]:
-    """The cases of a folder by name: those in known-faults.json, and scripts that take `inject` and `heal`."""
+    """Return the cases in a folder by name: entries of known-faults.json, and scripts that accept `inject`."""
     cases = {case["name"]: case for case in json.loads((folder / "known-faults.json").read_text())}
     for script in sorted(set(folder.glob("*.sh")) - {folder / "lib.sh"}):
         cases[script.stem] = {"inj": [["host", f"sh {script} inject"]], "undo": [], "wait": 20}
     return cases
 
 
-def judge_case(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
-    """The row of a case. Its commands are written for a cluster `doc` in slot 1, and are turned to this one."""
+def evaluate_case(name: str, practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
+    """Run one case. Its commands assume a cluster `doc` in slot 1 and are rewritten for this cluster."""
     case, record = read_cases(args.cases)[name], instances.load(practice.name)
     own = {"10.77.1.": f"10.77.{record.slot}.", "10.78.1.": f"10.78.{record.slot}.", "cptv1n": f"cptv{record.slot}n"}
     own |= {"corotui-doc-": f"corotui-{practice.name}-", "doc_hand": practice.name, "dochand": practice.name}
     own |= {"/home/ec2-user/.ssh/authorized_keys": "/etc/ssh/practice_key.pub", "/home/ec2-user/.ssh/": "/root/"}
-    shim = Path(record.tmpfs, "corotui")  # what scripts call as `corotui practice exec --name doc`
+    shim = Path(record.tmpfs, "corotui")  # scripts call this as `corotui practice exec --name doc`
     shim.write_text(f'#!/bin/sh\nshift 4\nexec {sys.executable} -m corotui practice exec --name {practice.name} "$@"\n')
     shim.chmod(0o755)
 
     def run(where: str, command: str) -> None:
         command = re.sub("|".join(map(re.escape, own)), lambda match: own[match[0]], command)
-        if where.startswith("host"):  # what stays in the background ends with the node in whose network it runs
+        if where.startswith("host"):  # background processes exit with the node whose network they use
             line = f"{command} & sleep 5" if where == "hostbg" else command
             subprocess.run(line, shell=True, env={**os.environ, "COROTUI": str(shim)}, stdout=subprocess.DEVNULL)
         for node in practice.nodes:
@@ -191,7 +196,7 @@ def judge_case(name: str, practice: PracticeCluster, args: argparse.Namespace) -
         for step in case["inj"]:
             run(*step)
         time.sleep(case["wait"])
-        return judge(name, tomllib.loads(_CAUSES_OF_CASES.read_text()).get(name, "? *"), practice, args)
+        return evaluate(name, tomllib.loads(_CAUSES_OF_CASES.read_text()).get(name, "? *"), practice, args)
     finally:
         for step in case["undo"]:
             if step[0] == "host":
@@ -199,7 +204,7 @@ def judge_case(name: str, practice: PracticeCluster, args: argparse.Namespace) -
 
 
 def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
-    """The row of a fault. Each gets new nodes: the journal of an earlier fault would be evidence, too."""
+    """Return the row for a fault. New nodes are needed because the doctor would read earlier faults in the journal."""
     unit = "" if args.cases else FAULTS_BY_NAME[name].needs_unit
     has_device, has_pacemaker = unit.startswith("corosync-q"), args.pacemaker or unit == "pacemaker"
     shape = Shape(args.nodes, args.links, True, qnetd=has_device, release=args.release, pacemaker=has_pacemaker)
@@ -214,7 +219,7 @@ def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
             corotui("qdevice", "add", practice.directory, practice.qnetd.host, "--yes").check_returncode()
         if has_pacemaker:
             running_resources(practice, "node1", {node.name for node in practice.nodes})
-        return {"fault": name, **(judge_case if args.cases else judge_fault)(name, practice, args)}
+        return {"fault": name, **(evaluate_case if args.cases else evaluate_fault)(name, practice, args)}
     except CorotuiError as error:
         return {"fault": name, "failed": str(error), "right": False}
     finally:
@@ -222,7 +227,7 @@ def measure(name: str, args: argparse.Namespace) -> dict[str, object]:
 
 
 def possible(args: argparse.Namespace) -> list[str]:
-    """Names of the faults that a cluster of this shape can have."""
+    """Return the names of the faults that apply to a cluster of the requested shape."""
     if args.cases:
         return [*read_cases(args.cases)]
     return [
@@ -236,16 +241,18 @@ def possible(args: argparse.Namespace) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", nargs="+", default=[], metavar="FAULT", help="only these faults, again if need be")
-    parser.add_argument("--fix", action="store_true", help="run what the first finding offers")
-    parser.add_argument("--record", type=Path, metavar="FOLDER", help="keep rows and evidence there, and go on there")
+    parser.add_argument(
+        "--only", nargs="+", default=[], metavar="FAULT", help="run only these faults, even if recorded"
+    )
+    parser.add_argument("--fix", action="store_true", help="apply the fix of the first finding")
+    parser.add_argument("--record", type=Path, metavar="FOLDER", help="save results in FOLDER and resume from it")
     parser.add_argument("--nodes", type=int, default=3, metavar="N")
     parser.add_argument("--links", type=int, default=2, metavar="L")
     parser.add_argument("--transport", choices=("knet", "udpu"), default="knet")
-    parser.add_argument("--pacemaker", action="store_true", help="with Pacemaker also where the fault needs none")
-    parser.add_argument("--release", default="", help="of Debian; default: today's stable")
-    parser.add_argument("--cases", type=Path, metavar="FOLDER", help="its cases instead of the faults of practice")
-    parser.add_argument("--jobs", type=int, default=1, metavar="N", help="so many faults at once")
+    parser.add_argument("--pacemaker", action="store_true", help="run Pacemaker for every fault")
+    parser.add_argument("--release", default="", help="Debian release (default: current stable)")
+    parser.add_argument("--cases", type=Path, metavar="FOLDER", help="use these cases instead of practice faults")
+    parser.add_argument("--jobs", type=int, default=1, metavar="N", help="number of faults to run in parallel")
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are taken down
     kept = args.record / "rows.jsonl" if args.record else Path(os.devnull)

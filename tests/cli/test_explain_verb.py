@@ -40,7 +40,7 @@ def test_words_of_a_code_need_no_quotes(run: CommandLine) -> None:
         ("runtime.config.totem.token (u32) = 3000", "counts as dead"),
         ("nodelist.node.1.name", "uname -n"),
         ("interface {", "totem.interface.mcastport"),
-        ("host-firewall", "drops the ring's packets"),
+        ("host-firewall", "firewall drops"),
         ("conf-nodeid-twice", "two nodes have the same number"),
         ("nodeid-twice", "two nodes have the same number"),
     ],

@@ -1,8 +1,9 @@
-"""What the doctor asks on a node, run on this machine, and how the answers of all releases are read."""
+"""The doctor's evidence script, run on the local machine, and the parsing of its output for all releases."""
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Mapping
@@ -23,6 +24,7 @@ from corotui.messages import start_reasons
 from corotui.ring.model import NodeView
 from corotui.ssh.remote_script import OutputSection, new_sentinel, sentinel_line, split_sections
 from tests.support.assertions import assert_never_raises
+from tests.support.doctor_assertions import nodes_in
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, recorded_nodes
 from tests.support.ring_outputs import recorded
 
@@ -35,14 +37,14 @@ esac
 
 
 @pytest.mark.parametrize(("user", "is_tested"), [(0, True), (1000, False)])
-def test_only_root_tests_the_configuration(tmp_path: Path, user: int, is_tested: bool) -> None:
-    """Another user cannot read the key, and corosync would say that it is missing."""
+def test_config_test_runs_only_as_root(tmp_path: Path, user: int, is_tested: bool) -> None:
+    """Other users cannot read the key, so corosync would report a false error."""
     for name, text in (("corosync", _COROSYNC), ("id", f"#!/bin/sh\necho {user}\n")):
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
-    found = gather.conf_test(_asked(tmp_path, "totem {\n}\n")["test"])
-    said = "Could not open /etc/corosync/authkey: Permission denied"
-    assert found == (ConfTest(8, said) if is_tested else None)
+    found = gather.conf_test(_run_script(tmp_path, "totem {\n}\n")["test"])
+    output = "Could not open /etc/corosync/authkey: Permission denied"
+    assert found == (ConfTest(8, output) if is_tested else None)
 
 
 def test_config_test_without_mount_namespace_disables_logging_in_its_copy(tmp_path: Path) -> None:
@@ -50,7 +52,7 @@ def test_config_test_without_mount_namespace_disables_logging_in_its_copy(tmp_pa
     for name, script in (("corosync", corosync), ("id", "echo 0"), ("unshare", "exit 1")):
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
-    section = _asked(tmp_path, "logging {\nto_logfile: yes\nto_stderr: off\nto_file: maybe\n}\n")["test"]
+    section = _run_script(tmp_path, "logging {\nto_logfile: yes\nto_stderr: off\nto_file: maybe\n}\n")["test"]
     assert gather.log_lines(section) == (
         f"{tmp_path}/corosync.conf:",
         *("logging {", "to_logfile: no", "to_stderr: yes", "to_file: maybe", "}"),
@@ -59,29 +61,29 @@ def test_config_test_without_mount_namespace_disables_logging_in_its_copy(tmp_pa
 
 
 @pytest.mark.parametrize("to_logfile", ["yes", "on", "no"])
-def test_the_directory_of_the_log_file_is_looked_at_whatever_to_logfile_says(tmp_path: Path, to_logfile: str) -> None:
-    """corosync opens the file all the same, and does not start without its directory."""
+def test_log_directory_is_checked_regardless_of_to_logfile(tmp_path: Path, to_logfile: str) -> None:
+    """corosync always opens the log file, and does not start if its directory is missing."""
     conf = f"logging {{\n  to_logfile: {to_logfile}\n  logfile: {tmp_path}/gone/corosync.log\n}}\n"
-    assert gather.directories(_asked(tmp_path, conf)["directories"])[f"{tmp_path}/gone"] == "missing"
+    assert gather.directories(_run_script(tmp_path, conf)["directories"])[f"{tmp_path}/gone"] == "missing"
 
 
-def test_of_a_drop_in_only_limits_keep_their_values(tmp_path):
+def test_drop_in_values_are_kept_only_for_limits(tmp_path):
     file = tmp_path / "system" / "corosync.service.d" / "own.conf"
     file.parent.mkdir(parents=True)
     file.write_text("[Service]\nEnvironment=A=5ecret \\\n5ecret\nLimitNOFILE=12\n# ProtectHome=yes\n")
-    assert gather.log_lines(_asked(tmp_path, "")["drop-ins"]) == (f"{file}: Environment LimitNOFILE=12",)
+    assert gather.log_lines(_run_script(tmp_path, "")["drop-ins"]) == (f"{file}: Environment LimitNOFILE=12",)
 
 
-def test_the_way_is_asked_from_the_own_address_of_each_link(tmp_path):
+def test_route_lookup_uses_link_address_as_source(tmp_path):
     (tmp_path / "ip").write_text('#!/bin/sh\n[ "$1" = -o ] && echo "2: eth0 inet 10.77.3.21/24 brd" || cat\n')
     (tmp_path / "ip").chmod(0o755)
     words = ["sh", "-s", "routes", "10.77.3.21 10.77.3.2", "10.78.3.2"]
-    said = subprocess.check_output(words, input=gather._ROUTES, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
-    assert said.decode().splitlines()[2:] == ["route get 10.77.3.2 from 10.77.3.21", "route get 10.78.3.2 "]
+    output = subprocess.check_output(words, input=gather._ROUTES, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    assert output.decode().splitlines()[2:] == ["route get 10.77.3.2 from 10.77.3.21", "route get 10.78.3.2 "]
 
 
-def _asked(tmp_path: Path, conf: str) -> Mapping[str, OutputSection]:
-    """What the script prints on this machine with that corosync.conf, and the programs in `tmp_path`."""
+def _run_script(tmp_path: Path, conf: str) -> Mapping[str, OutputSection]:
+    """Run the script locally with the given corosync.conf and with `tmp_path` first in PATH."""
     (tmp_path / "corosync.conf").write_text(conf)
     script = SCRIPT.script.text.replace("/etc/corosync/corosync.conf", str(tmp_path / "corosync.conf"))
     script = script.replace("/etc/systemd", str(tmp_path)).replace("/run/systemd/system*", "/none")
@@ -102,7 +104,7 @@ STAT = shutil.which("stat")
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    """A directory that passes for one of root's, whoever runs the test, with a log in it."""
+    """A log directory with one log file. `run_log_of` makes both appear to be owned by root."""
     made = tmp_path / "log"
     made.mkdir(mode=0o755)
     (made / "corosync.log").write_text("first\nlast\n")
@@ -110,8 +112,8 @@ def folder(tmp_path: Path) -> Path:
     return made
 
 
-def asked(folder: Path, *words: str | Path, owner: int = 0) -> str:
-    """The output of `log_of`, after "refused" what it does not read; files of who runs this are `owner`'s."""
+def run_log_of(folder: Path, *words: str | Path, owner: int = 0) -> str:
+    """Return the output of `log_of`, or its skipped files if the first word is "refused". `owner` fakes the owner."""
     shims = folder.parent / "bin"
     shims.mkdir(exist_ok=True)
     change = f"s/^{os.getuid()} [0-9]* /{owner} 0 /"
@@ -132,7 +134,7 @@ def asked(folder: Path, *words: str | Path, owner: int = 0) -> str:
 
 
 @pytest.mark.parametrize("kind", ["fifo", "sparse", "file", "none", "directory"])
-def test_no_corosync_conf_holds_the_script_up(tmp_path: Path, kind: str) -> None:
+def test_special_corosync_conf_does_not_block_script(tmp_path: Path, kind: str) -> None:
     conf = tmp_path / "corosync.conf"
     match kind:
         case "fifo":
@@ -151,42 +153,42 @@ def test_no_corosync_conf_holds_the_script_up(tmp_path: Path, kind: str) -> None
     assert done.stdout == ("/var/log/c.log\n" if kind == "file" else "")
 
 
-def test_a_log_of_root_is_read(folder: Path) -> None:
+def test_log_owned_by_root_is_read(folder: Path) -> None:
     log = folder / "corosync.log"
-    assert asked(folder, log) == "first\nlast\n"
-    assert asked(folder, "refused", log) == ""
+    assert run_log_of(folder, log) == "first\nlast\n"
+    assert run_log_of(folder, "refused", log) == ""
 
 
-def test_a_link_is_not_followed(folder: Path) -> None:
+def test_symlinked_log_is_skipped(folder: Path) -> None:
     link = folder / "link.log"
     link.symlink_to(folder / "corosync.log")
-    assert asked(folder, link) == ""
-    assert asked(folder, "refused", link) == f"{link}: it is a symbolic link\n"
-    assert asked(folder, link, folder / "corosync.log") == "first\nlast\n"
+    assert run_log_of(folder, link) == ""
+    assert run_log_of(folder, "refused", link).startswith(f"{link}: ")
+    assert run_log_of(folder, link, folder / "corosync.log") == "first\nlast\n"
 
 
 @pytest.mark.parametrize("mode", [0o666, 0o646, 0o602])
-def test_a_file_that_others_can_write_is_refused(folder: Path, mode: int) -> None:
+def test_world_writable_log_is_skipped(folder: Path, mode: int) -> None:
     log = folder / "corosync.log"
     log.chmod(mode)
-    assert asked(folder, log) == ""
-    assert asked(folder, "refused", log) == f"{log}: others than root can write {log}\n"
+    assert run_log_of(folder, log) == ""
+    assert re.fullmatch(f"{re.escape(str(log))}: .* {re.escape(str(log))}\n", run_log_of(folder, "refused", log))
 
 
 @pytest.mark.parametrize("mode", [0o777, 0o1777, 0o1773])
-def test_a_directory_that_others_can_write_is_refused(folder: Path, mode: int) -> None:
+def test_log_in_world_writable_directory_is_skipped(folder: Path, mode: int) -> None:
     folder.chmod(mode)
-    assert asked(folder, folder / "corosync.log") == ""
-    assert "others than root can write" in asked(folder, "refused", folder / "corosync.log")
+    assert run_log_of(folder, folder / "corosync.log") == ""
+    assert run_log_of(folder, "refused", folder / "corosync.log").endswith(f" {folder}/\n")
 
 
-def test_a_file_of_a_user_is_refused(folder: Path) -> None:
-    assert asked(folder, folder / "corosync.log", owner=1000) == ""
+def test_log_owned_by_other_user_is_skipped(folder: Path) -> None:
+    assert run_log_of(folder, folder / "corosync.log", owner=1000) == ""
 
 
-async def test_a_log_that_was_not_read_is_named() -> None:
+async def test_skipped_log_is_reported() -> None:
     nodes = recorded_nodes()
-    nodes["node2"].doctor["log-refused"] = (0, "/tmp/c.log: others than root can write /tmp/")
+    nodes["node2"].doctor["log-refused"] = (0, "/tmp/c.log: users other than root can write to /tmp/")
     found = await findings(nodes)
     assert [(finding.code, finding.node, finding.place) for finding in found] == [
         ("log-not-read", "node2", "/tmp/c.log")
@@ -194,7 +196,7 @@ async def test_a_log_that_was_not_read_is_named() -> None:
 
 
 @given(st.text())
-def test_no_parser_raises(text: str) -> None:
+def test_parsers_never_raise(text: str) -> None:
     section = OutputSection(text, 0)
     for parser in (
         gather.log_lines,
@@ -205,14 +207,14 @@ def test_no_parser_raises(text: str) -> None:
     assert_never_raises(start_reasons.match_reason, text)
 
 
-def test_a_test_that_was_not_run_is_none() -> None:
+def test_skipped_config_test_parses_as_none() -> None:
     assert gather.conf_test(OutputSection("", 125)) is None
     assert gather.conf_test(OutputSection("", None)) is None
-    assert gather.conf_test(OutputSection("", 124)) is None, "it was ended, or there was no time left for it"
+    assert gather.conf_test(OutputSection("", 124)) is None, "the test timed out"
     assert gather.conf_test(OutputSection("parser error: x", 8)) == ConfTest(8, "parser error: x")
 
 
-def test_log_lines_are_raw_and_cut() -> None:
+def test_log_lines_are_truncated_but_not_escaped() -> None:
     assert gather.log_lines(OutputSection("\x1b[31mred\x1b[0m\n\n" + "x" * 900, 0))[0] == "\x1b[31mred\x1b[0m"
     assert len(gather.log_lines(OutputSection("x" * 900, 0))[0]) == 400
 
@@ -227,19 +229,19 @@ def evidence(journal: tuple[str, ...], *, status: int | None = None, test: ConfT
     )
 
 
-def test_the_journal_alone_is_not_certain() -> None:
+def test_start_failure_from_journal_alone_is_uncertain() -> None:
     found = daemon.find_start_failure(evidence(("corosync[1]: Can't open logfile '/a/b' for reason: x",)))
     assert found is not None
     assert (found.code, found.subject, found.certain) == (start_reasons.LOG, "/a/b", False)
 
 
-def test_the_journal_with_its_exit_code_is_certain() -> None:
+def test_start_failure_with_matching_exit_code_is_certain() -> None:
     found = daemon.find_start_failure(evidence(("corosync[1]: Can't open logfile '/a/b' for reason: x",), status=7))
     assert found is not None
     assert found.certain
 
 
-def test_an_earlier_start_does_not_count() -> None:
+def test_failure_before_last_start_is_ignored() -> None:
     lines = (
         "corosync[1]: parser error: /etc/corosync/corosync.conf:3: x",
         "systemd[1]: Starting corosync.service - Corosync Cluster Engine...",
@@ -278,7 +280,7 @@ logging {
 
 
 def run_1_4(nodes: Nodes) -> None:
-    """All three are members of one ring of 1.4.10, as recorded but for the addresses."""
+    """Turn the nodes into a healthy corosync 1.4.10 cluster, using recorded output with adapted addresses."""
     objects = recorded("1.4.10-objctl-a").replace("=left", "=joined")
     status = recorded("1.4.10-cfgtool-s")
     for number in (1, 2, 3):
@@ -305,32 +307,32 @@ def run_release(node: RecordedNode, release: str) -> None:
     node.change("ring", "version", "3.1.7", release)
 
 
-def hold_another_token(nodes: Nodes) -> None:
-    """node3's file and daemon have another token than the others."""
+def change_token_on_node3(nodes: Nodes) -> None:
+    """Give node3 a different token timeout, both in its file and in the running daemon."""
     nodes["node3"].conf("transport: knet", "transport: knet\n    token: 9000")
     nodes["node3"].change("ring", "cmap", "totem.token (u32) = 3650", "totem.token (u32) = 9650")
     nodes["node3"].change("ring", "cmap", "totem.version", "totem.token (u32) = 9000\ntotem.version")
 
 
 async def remedy_of(nodes: Nodes, *, conf: bytes | None = None) -> Remedy:
-    """What mends that node3 has another file."""
+    """Return the first remedy of the `conf-differs` finding."""
     return next(found.remedies[0] for found in await findings(nodes, conf=conf) if found.code == "conf-differs")
 
 
-async def test_a_healthy_ring_of_1_4(nodes: Nodes) -> None:
-    """Its tool names all members alike, so that the last one hides the others."""
+async def test_healthy_corosync_1_4_cluster_has_no_findings(nodes: Nodes) -> None:
+    """Its tool prints the same name for all members, so the last entry hides the others."""
     run_1_4(nodes)
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
 
 
-async def test_nodes_in_the_middle_of_an_upgrade_are_not_made_to_reload(nodes: Nodes) -> None:
-    """corosync-cfgtool(8): with different releases that may do anything. A rollout restarts them one after another."""
-    hold_another_token(nodes)
+async def test_fix_with_mixed_releases_restarts_instead_of_reloading(nodes: Nodes) -> None:
+    """A reload with mixed releases has undefined results (corosync-cfgtool(8)), so a rolling restart is used."""
+    change_token_on_node3(nodes)
     run_release(nodes["node1"], "3.1.9")
     assert (await remedy_of(nodes, conf=b"")).commands == ()
     remedy = await remedy_of(nodes)
     assert (remedy.action, remedy.risk) == (RollOut(), Risk.NODE)
-    assert "node3 leaves the ring for some seconds" in remedy.consequence
+    assert nodes_in(remedy.consequence) == ["node3"]
 
 
 def manuals(found: tuple[Finding, ...], code: str) -> str:
@@ -338,7 +340,7 @@ def manuals(found: tuple[Finding, ...], code: str) -> str:
 
 
 def edit_transport(nodes: Nodes, *names: str) -> None:
-    """All daemons still run knet as one ring."""
+    """Change the transport in the files only. All daemons still form one cluster with knet."""
     for name in names:
         nodes[name].conf("config_version: 1", "config_version: 2")
         nodes[name].conf("transport: knet", "transport: udpu")
@@ -346,24 +348,24 @@ def edit_transport(nodes: Nodes, *names: str) -> None:
         nodes[name].conf("crypto_hash: sha256", "crypto_hash: none")
 
 
-async def test_a_member_is_not_restarted_with_a_transport_that_the_ring_does_not_run(nodes: Nodes) -> None:
+async def test_member_is_not_restarted_with_incompatible_transport(nodes: Nodes) -> None:
     edit_transport(nodes, "node1", "node2")
     found = await findings(nodes)
     assert ("conf-differs", "node3") in [(finding.code, finding.node) for finding in found]
     assert not any(remedy.is_automatic for finding in found for remedy in finding.remedies)
     assert "`corotui apply`" in manuals(found, "conf-differs")
-    assert "stops them together" in manuals(found, "running-differs")
+    assert "`corotui pull --from node1`" in manuals(found, "running-differs")
 
 
-async def test_a_rollout_that_stops_all_nodes_says_so(nodes: Nodes) -> None:
+async def test_fix_that_stops_all_nodes_has_quorum_risk(nodes: Nodes) -> None:
     edit_transport(nodes, "node1", "node2")
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     [remedy] = next(finding for finding in found if finding.code == "conf-differs").remedies
     assert (remedy.action, remedy.risk) == (RollOut(), Risk.RING)
-    assert "all nodes stop" in remedy.consequence
+    assert "`corotui plan`" in remedy.consequence
 
 
-async def test_a_node_outside_the_ring_reads_its_file_by_a_restart(nodes: Nodes) -> None:
+async def test_non_member_is_restarted_to_load_its_file(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("ring", "cmap", "totem.transport (str) = knet", "totem.transport (str) = udpu")
     [remedy] = next(finding for finding in await findings(nodes) if finding.code == "running-differs").remedies

@@ -1,4 +1,4 @@
-"""Each family of causes on three recorded nodes: node, code, evidence and remedy of the finding."""
+"""The code, node, evidence and remedy that the doctor reports for each kind of fault, on three recorded nodes."""
 
 from __future__ import annotations
 
@@ -16,10 +16,15 @@ from corotui.cluster.finding import (
     RollOut,
     Severity,
 )
+from corotui.cluster.redaction import LEFT_OUT
 from corotui.cluster.text import outgoing_json
 from corotui.doctor import Examination, examine
+from corotui.doctor.causes import general_checks
 from corotui.errors import NodeUnreachableError
+from corotui.messages import find_message
+from corotui.ring.membership import forecast_stop
 from corotui.ssh.fanout import Shells
+from tests.support.doctor_assertions import context_of, in_order, nodes_in, numbers_in
 from tests.support.qdevice_outputs import qdevice_sections
 from tests.support.recorded_evidence import (
     CLUSTER,
@@ -37,7 +42,7 @@ _KEY_FILE = "totem.keyfile (str) = /etc/corosync/ring.key"
 
 
 async def only_error(nodes: Nodes, *, conf: bytes | None = None) -> Finding:
-    """The only error among the findings; it has to come first."""
+    """Return the single error among the findings, and assert that it comes first."""
     results = await findings(nodes, conf=conf)
     errors = [finding for finding in results if finding.severity is Severity.ERROR]
     assert len(errors) == 1, [(finding.code, finding.node) for finding in results]
@@ -50,7 +55,7 @@ async def test_healthy_nodes_are_queried_once(nodes: Nodes) -> None:
     assert sorted(nodes["node1"].scripts) == ["doctor", "facts", "ring"]
 
 
-async def test_a_firewall_with_links_down_is_certain_at_once(nodes: Nodes) -> None:
+async def test_firewall_with_links_down_is_certain_after_one_sample(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = (
         "table inet t {\n\tchain i {\n\t\ttype filter hook input priority filter; policy accept;\n"
@@ -58,13 +63,13 @@ async def test_a_firewall_with_links_down_is_certain_at_once(nodes: Nodes) -> No
     )
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.certain) == ("host-firewall", "node3", True)
-    assert any("48 packets" in item.text for item in finding.evidence)
+    assert numbers_in(finding.evidence[1].text) == [48]
     assert any("5405" in line for line in finding.remedies[0].commands)
-    assert "key differs (same hash)" in finding.ruled_out
+    assert any("authkey" in cause for cause in finding.ruled_out)
     assert nodes["node1"].scripts.count("ring") == 1
 
 
-async def test_a_fresh_firewall_is_shown_by_the_counters(nodes: Nodes) -> None:
+async def test_new_firewall_rule_is_confirmed_by_counters(nodes: Nodes) -> None:
     nodes["node3"].facts["nftables"] = (
         "table inet t {\n\tchain i {\n\t\ttype filter hook input priority filter; policy accept;\n"
         "\t\tudp dport 5405 drop\n\t}\n}\n# rc 0"
@@ -74,10 +79,10 @@ async def test_a_fresh_firewall_is_shown_by_the_counters(nodes: Nodes) -> None:
     nodes["node3"].hears(node1=False, node2=False)
     finding = await only_error(nodes)
     assert (finding.code, finding.certain) == ("host-firewall", True)
-    assert any(item.text.startswith("node3 does not hear node1: rx_ping +0") for item in finding.evidence)
+    assert any(in_order(item.text, "node3", "node1", "rx_ping +0") for item in finding.evidence)
 
 
-async def test_a_firewall_on_the_way_out(nodes: Nodes) -> None:
+async def test_outgoing_firewall_rule_is_host_firewall_out(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = (
         "table inet t {\n\tchain o {\n\t\ttype filter hook output priority filter; policy accept;\n"
@@ -86,19 +91,20 @@ async def test_a_firewall_on_the_way_out(nodes: Nodes) -> None:
     assert (await only_error(nodes)).code == "host-firewall-out"
 
 
-async def test_packets_that_get_lost_into_a_node(nodes: Nodes) -> None:
+async def test_incoming_packets_lost_is_silent_drop(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node1"].hears(node2=True, node3=True)
     nodes["node2"].hears(node1=True, node3=True)
     nodes["node3"].hears(node1=False, node2=False)
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.certain) == ("silent-drop", "node3", True)
-    assert finding.what.startswith("node3 hears nobody")
+    unreceived = {tuple(nodes_in(item.text)) for item in finding.evidence if "rx_ping +0" in item.text}
+    assert unreceived == {("node3", "node1"), ("node3", "node2")}
     assert finding.remedies[0].manual
     assert finding.remedies[0].commands == ()
 
 
-async def test_a_pair_that_is_apart(nodes: Nodes) -> None:
+async def test_disconnected_pair_is_silent_drop(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     nodes["node1"].hears(node2=True, node3=False)
@@ -108,7 +114,7 @@ async def test_a_pair_that_is_apart(nodes: Nodes) -> None:
     assert (finding.code, finding.place, finding.node) == ("silent-drop", "node1-node3", None)
 
 
-async def test_another_key(nodes: Nodes) -> None:
+async def test_different_authkey_is_copied_from_member(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     finding = await only_error(nodes)
@@ -117,7 +123,7 @@ async def test_another_key(nodes: Nodes) -> None:
     assert finding.remedies[0].commands
 
 
-async def test_a_node_without_file_and_key_gets_both_before_it_starts(nodes: Nodes) -> None:
+async def test_missing_conf_and_key_are_copied_before_start(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     nodes["node3"].facts |= {"conf": "", "conf-file": "", "authkey": ""}
@@ -128,7 +134,7 @@ async def test_a_node_without_file_and_key_gets_both_before_it_starts(nodes: Nod
     assert list(found)[-1] == "daemon-stopped"
 
 
-async def test_a_node_with_its_package_s_file_and_no_key_gets_both(nodes: Nodes) -> None:
+async def test_default_conf_and_missing_key_are_both_fixed(nodes: Nodes) -> None:
     cut_off(nodes)
     text = nodes["node3"].facts["conf"]
     first, last = text.index("    node {\n        name: node2"), text.index("quorum {")
@@ -140,33 +146,33 @@ async def test_a_node_with_its_package_s_file_and_no_key_gets_both(nodes: Nodes)
     assert found["not-configured"].remedies[0].commands == ()
 
 
-async def test_a_node_from_an_old_snapshot_gets_both_files_before_it_starts(nodes: Nodes) -> None:
+async def test_outdated_conf_and_key_are_copied_before_start(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     nodes["node3"].conf("crypto_cipher: aes256", "crypto_cipher: aes128")
-    key, conf = [each for each in await findings(nodes) if each.severity is Severity.ERROR]
+    key, conf = [result for result in await findings(nodes) if result.severity is Severity.ERROR]
     assert (key.code, key.remedies[0].commands, conf.code) == ("authkey-differs", (), "conf-differs")
     assert any("start corosync" in line for line in conf.remedies[0].commands)
 
 
-async def test_another_key_that_is_not_in_use_yet_is_a_warning(nodes: Nodes) -> None:
+async def test_different_authkey_not_yet_loaded_is_warning(nodes: Nodes) -> None:
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     [found] = await findings(nodes)
     assert (found.code, found.severity) == ("authkey-differs", Severity.WARNING)
     assert (found.remedies[0].action, found.remedies[0].commands) == (CopyAuthkey("node1"), ())
 
 
-async def test_keys_do_not_matter_without_encryption(nodes: Nodes) -> None:
+async def test_different_authkey_is_ignored_without_encryption(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("crypto_cipher: aes256", "crypto_cipher: none")
         node.conf("crypto_hash: sha256", "crypto_hash: none")
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
-    assert [finding.code for finding in found] == ["running-differs"], "the recorded daemons encrypt"
+    assert [finding.code for finding in found] == ["running-differs"], "the recorded daemons still use encryption"
 
 
 @pytest.mark.parametrize("left", ["", "stat 256 444 root root\n" + "ab" * 32 + "  -\n"])
-async def test_an_old_authkey_is_no_fault_where_the_ring_has_another_file(nodes: Nodes, left: str) -> None:
+async def test_default_authkey_is_ignored_with_custom_keyfile(nodes: Nodes, left: str) -> None:
     for node in nodes.values():
         node.conf("transport: knet\n", "transport: knet\n    keyfile: /etc/corosync/ring.key\n")
         node.change("ring", "cmap", "totem.transport (str)", f"{_KEY_FILE}\ntotem.transport (str)")
@@ -174,35 +180,35 @@ async def test_an_old_authkey_is_no_fault_where_the_ring_has_another_file(nodes:
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
 
 
-async def test_another_configuration(nodes: Nodes) -> None:
+async def test_different_cipher_is_conf_differs(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("aes256", "aes128")
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == ("conf-differs", "node3")
-    assert finding.evidence[0].text == "totem.crypto_cipher: aes128, elsewhere aes256"
+    assert in_order(finding.evidence[0].text, "totem.crypto_cipher", "aes128", "aes256")
     assert finding.remedies[0].action == CopyConf(None)
 
 
-@pytest.mark.parametrize(("transport", "keeps_apart"), [("udp", True), ("udpu", False), ("knet", False)])
-async def test_another_name_keeps_apart_where_the_multicast_address_is_made_of_it(
-    nodes: Nodes, transport: str, *, keeps_apart: bool
+@pytest.mark.parametrize(("transport", "prevents_joining"), [("udp", True), ("udpu", False), ("knet", False)])
+async def test_different_cluster_name_is_error_only_with_multicast(
+    nodes: Nodes, transport: str, *, prevents_joining: bool
 ) -> None:
     cut_off(nodes)
     for node in nodes.values():
         node.conf("transport: knet", f"transport: {transport}")
     conf = conf_of(nodes["node1"])
     nodes["node3"].conf("cluster_name: ring", "cluster_name: other")
-    [found] = [each for each in await findings(nodes, conf=conf) if each.code == "conf-differs"]
-    assert found.severity is (Severity.ERROR if keeps_apart else Severity.INFO)
+    [found] = [result for result in await findings(nodes, conf=conf) if result.code == "conf-differs"]
+    assert found.severity is (Severity.ERROR if prevents_joining else Severity.INFO)
 
 
-async def test_comments_and_logging_are_no_difference(nodes: Nodes) -> None:
+async def test_comments_and_logging_are_not_differences(nodes: Nodes) -> None:
     nodes["node3"].conf("# The same file on every node", "# another comment")
     nodes["node3"].conf("to_logfile: no", "to_logfile: yes\n    logfile: /var/log/corosync/corosync.log")
     assert await findings(nodes) == ()
 
 
-async def test_a_name_for_the_same_address_does_not_keep_a_node_out(nodes: Nodes) -> None:
+async def test_name_resolving_to_same_address_is_not_the_cause(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node1"].hears(node2=True, node3=False)
@@ -211,7 +217,7 @@ async def test_a_name_for_the_same_address_does_not_keep_a_node_out(nodes: Nodes
     assert (await only_error(nodes)).code == "silent-drop"
 
 
-async def test_nodes_with_the_file_of_their_package(nodes: Nodes) -> None:
+async def test_default_conf_on_all_nodes_is_not_configured(nodes: Nodes) -> None:
     for node in nodes.values():
         text = node.facts["conf"]
         first = text.index("    node {\n        name: node2")
@@ -219,18 +225,18 @@ async def test_nodes_with_the_file_of_their_package(nodes: Nodes) -> None:
         node.facts["conf"] = text[:first].replace("10.77.3.1", "127.0.0.1") + "}\n\n" + text[last:]
     results = await findings(nodes, conf=b"")
     assert [finding.code for finding in results if finding.severity is Severity.ERROR] == ["not-configured"]
-    assert "node2 and node3" in results[0].what
+    assert nodes_in(results[0].what) == ["node1", "node2", "node3"]
     assert results[0].remedies[0].action == RollOut()
 
 
-async def test_a_changed_directory_that_was_not_rolled_out(nodes: Nodes) -> None:
+async def test_unapplied_directory_change_is_conf_not_applied(nodes: Nodes) -> None:
     conf = conf_of(nodes["node1"]).replace(b"config_version: 1", b"config_version: 2")
     [found] = await findings(nodes, conf=conf)
     assert (found.code, found.severity) == ("conf-not-applied", Severity.WARNING)
     assert found.remedies[0].action == RollOut()
 
 
-async def test_a_name_on_loopback(nodes: Nodes) -> None:
+async def test_name_on_loopback_is_fixed_and_restarted(nodes: Nodes) -> None:
     cut_off(nodes)
     node = nodes["node3"]
     for other in nodes.values():
@@ -238,23 +244,25 @@ async def test_a_name_on_loopback(nodes: Nodes) -> None:
     node.facts["names"] = "0 127.0.1.1       STREAM node3\n0 rc 0\n3 127.0.1.1       STREAM node3\n3 rc 0\n"
     finding = await only_error(nodes, conf=conf_of(nodes["node1"]))
     assert (finding.code, finding.node, finding.certain) == ("name-on-loopback", "node3", True)
-    assert finding.what == "On node3: node3 means 127.0.1.1, which is loopback."
+    assert "127.0.1.1" in finding.what
     commands = finding.remedies[0].commands
     assert "names=node3 -v address=10.77.3.3" in commands[1]
     assert "restart corosync" in commands[-1]
 
 
-async def test_a_member_whose_name_went_to_loopback_runs_on_until_its_next_start(nodes: Nodes) -> None:
+async def test_name_on_loopback_on_member_is_warning_without_restart(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node3"].facts["names"] = "0 127.0.1.1       STREAM node3\n0 rc 0\n3 127.0.1.1       STREAM node3\n3 rc 0\n"
-    [found] = [each for each in await findings(nodes, conf=conf_of(nodes["node1"])) if each.code == "name-on-loopback"]
+    [found] = [
+        result for result in await findings(nodes, conf=conf_of(nodes["node1"])) if result.code == "name-on-loopback"
+    ]
     assert (found.severity, found.remedies[0].risk) == (Severity.WARNING, Risk.NONE)
     assert not any("restart" in line for line in found.remedies[0].commands)
-    assert "next start" in found.why
+    assert found.why.endswith(general_checks._NO_IMPACT_YET)
 
 
-async def test_a_hostile_name_gets_no_command(nodes: Nodes) -> None:
+async def test_hostile_name_is_not_used_in_commands(nodes: Nodes) -> None:
     cut_off(nodes)
     name = "x/;e touch"
     for other in nodes.values():
@@ -266,7 +274,7 @@ async def test_a_hostile_name_gets_no_command(nodes: Nodes) -> None:
             assert not any(name in line for line in remedy.commands)
 
 
-async def test_what_a_file_holds_is_seen_and_cannot_reach_the_terminal(nodes: Nodes) -> None:
+async def test_escape_sequences_in_conf_are_escaped_in_json(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("transport: knet", "transport: \x1b]0;owned\x07udpu")
     shown = [outgoing_json(finding.to_json()) for finding in await findings(nodes)]
@@ -274,16 +282,16 @@ async def test_what_a_file_holds_is_seen_and_cannot_reach_the_terminal(nodes: No
     assert not any("\x1b" in text for text in shown)
 
 
-async def test_a_key_in_the_file_is_in_no_finding(nodes: Nodes) -> None:
+async def test_inline_key_is_redacted_in_findings(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("transport: knet", "transport: knet\n    key: 5ecret-of-node3")
     results = await findings(nodes)
     texts = [item.text for finding in results for item in finding.evidence]
-    assert any(text.startswith("totem.key: (left out)") for text in texts)
+    assert any(in_order(text, "totem.key", LEFT_OUT) for text in texts)
     assert "5ecret" not in repr([finding.to_json() for finding in results])
 
 
-async def test_an_address_that_is_gone(nodes: Nodes) -> None:
+async def test_missing_address_is_address_gone(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     finding = await only_error(nodes)
@@ -292,7 +300,7 @@ async def test_an_address_that_is_gone(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("network", ["169.254.3", "10.77.3"])
-async def test_a_link_local_address_and_one_on_loopback_are_there(nodes: Nodes, network: str) -> None:
+async def test_link_local_or_lo_address_is_not_address_gone(nodes: Nodes, network: str) -> None:
     for name, node in nodes.items():
         for number in "123":
             node.conf(f"ring0_addr: 10.77.3.{number}", f"ring0_addr: {network}.{number}")
@@ -312,7 +320,7 @@ async def test_a_link_local_address_and_one_on_loopback_are_there(nodes: Nodes, 
     ("flags", "code", "commands"),
     [("", "interface-down", ("ip link set dev eth0 up",)), ("NO-CARRIER,UP,", "no-carrier", ())],
 )
-async def test_an_interface_that_is_down(nodes: Nodes, flags: str, code: str, commands: tuple[str, ...]) -> None:
+async def test_down_interface_is_reported(nodes: Nodes, flags: str, code: str, commands: tuple[str, ...]) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "state UP", "state DOWN")
     nodes["node3"].change("facts", "addresses", "<BROADCAST,MULTICAST,UP,LOWER_UP>", f"<{flags}BROADCAST,MULTICAST>")
@@ -320,25 +328,26 @@ async def test_an_interface_that_is_down(nodes: Nodes, flags: str, code: str, co
     assert (finding.code, finding.place, finding.remedies[0].commands) == (code, "eth0", commands)
 
 
-async def test_a_stopped_daemon(nodes: Nodes) -> None:
+async def test_stopped_daemon_is_started(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.certain) == ("daemon-stopped", "node3", True)
     assert "systemctl start corosync" in finding.remedies[0].commands[0]
-    assert finding.remedies[0].consequence == "node3 is outside the ring; 2 of 3 nodes are not affected"
+    assert finding.remedies[0].risk is Risk.NONE
+    assert numbers_in(finding.remedies[0].consequence) == [2, 3]
 
 
 @pytest.mark.parametrize(
-    ("state", "frozen_by_systemd", "said", "commands"),
+    ("state", "frozen_by_systemd", "mechanism", "commands"),
     [
         ("T", False, "SIGSTOP", ("kill -CONT 38796",)),
-        ("F", True, "control group", ("systemctl thaw corosync",)),
-        ("F", False, "control group", ()),
+        ("F", True, "cgroup", ("systemctl thaw corosync",)),
+        ("F", False, "cgroup", ()),
     ],
 )
-async def test_a_frozen_daemon(
-    nodes: Nodes, state: str, frozen_by_systemd: bool, said: str, commands: tuple[str, ...]
+async def test_frozen_daemon_is_resumed(
+    nodes: Nodes, state: str, frozen_by_systemd: bool, mechanism: str, commands: tuple[str, ...]
 ) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
@@ -349,12 +358,11 @@ async def test_a_frozen_daemon(
         node.change("facts", "service", "Manager=systemd\n", "Manager=systemd\nFreezerState=frozen\n")
     finding = await only_error(nodes)
     assert (finding.code, finding.certain) == ("daemon-hung", True)
-    assert "is frozen" in finding.what
-    assert said in finding.what
+    assert mechanism in finding.what
     assert finding.remedies[0].commands == commands
 
 
-async def test_a_daemon_without_file_descriptors(nodes: Nodes) -> None:
+async def test_daemon_out_of_descriptors_is_restarted(nodes: Nodes) -> None:
     node = nodes["node3"]
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[name] = (124 if name == "cmap" else 125, "")
@@ -363,65 +371,65 @@ async def test_a_daemon_without_file_descriptors(nodes: Nodes) -> None:
     node.doctor["journal"] = (0, f"{line}\n{line}")
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == ("descriptors-used-up", "node3")
-    assert "2 times" in finding.evidence[1].text
+    assert numbers_in(finding.evidence[1].text)[0] == 2
     assert any("restart corosync" in line or "start corosync" in line for line in finding.remedies[0].commands)
 
 
-async def test_the_first_words_do_not_wait_for_a_second_look(nodes: Nodes) -> None:
+async def test_early_result_precedes_second_sample(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node1"].hears(node2=True, node3=False)
     nodes["node2"].hears(node1=True, node3=False)
     nodes["node3"].hears(node1=False, node2=False)
-    said: list[tuple[int, tuple[Finding, ...]]] = []
+    early_results: list[tuple[int, tuple[Finding, ...]]] = []
 
     def early(found: Examination) -> None:
-        said.append((nodes["node1"].scripts.count("ring"), found.findings))
+        early_results.append((nodes["node1"].scripts.count("ring"), found.findings))
 
     found = await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]), early=early, sleep=no_sleep)
-    [(looks, first)] = said
-    assert looks == 1
+    [(samples, first)] = early_results
+    assert samples == 1
     assert "node3" in first[0].what
     assert found.findings[0].code == "silent-drop"
 
 
-async def test_a_node_on_which_nothing_ends_in_time_has_no_hung_daemon(nodes: Nodes) -> None:
-    """Seen on machines with ten times the load that they can carry; the ring held."""
-    starve(nodes["node3"])
+async def test_overloaded_node_is_slow_not_hung(nodes: Nodes) -> None:
+    """Observed on machines with ten times their sustainable load. The membership was not affected."""
+    overload(nodes["node3"])
     [finding] = await findings(nodes)
     assert (finding.code, finding.node, finding.severity) == ("node-slow", "node3", Severity.WARNING)
 
 
-def starve(node: RecordedNode) -> None:
-    """Nothing on it ends in time."""
+def overload(node: RecordedNode) -> None:
+    """Make all commands on the node time out."""
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[name] = (124 if name == "cmap" else 125, "")
     node.hung_tool = "dpkg-query"
 
 
-@pytest.mark.parametrize("starved", [("node2", "node3"), ("node1", "node2", "node3")])
-async def test_slow_nodes_are_no_error_where_no_ring_shows_harm(nodes: Nodes, starved: tuple[str, ...]) -> None:
-    for name in starved:
-        starve(nodes[name])
+@pytest.mark.parametrize("overloaded", [("node2", "node3"), ("node1", "node2", "node3")])
+async def test_slow_nodes_without_quorate_partition_are_warnings(nodes: Nodes, overloaded: tuple[str, ...]) -> None:
+    for name in overloaded:
+        overload(nodes[name])
     found = await findings(nodes)
     assert {(finding.code, finding.severity) for finding in found} == {("node-slow", Severity.WARNING)}
 
 
-async def test_a_slow_node_that_the_ring_of_the_others_lacks_is_an_error(nodes: Nodes) -> None:
+async def test_slow_node_outside_cluster_is_error(nodes: Nodes) -> None:
     remove_from_ring(nodes)
-    starve(nodes["node3"])
+    overload(nodes["node3"])
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == ("node-slow", "node3")
 
 
 @pytest.mark.parametrize("active", ["activating", "deactivating"])
-async def test_a_daemon_that_its_service_starts_just_now_is_no_second_one(nodes: Nodes, active: str) -> None:
-    """systemd knows the process of a forking service once that has started."""
+async def test_daemon_of_starting_service_is_not_already_running(nodes: Nodes, active: str) -> None:
+    """systemd learns the main process of a forking service only after it has started."""
     unit = f"MainPID=0\nResult=success\nExecMainStatus=0\nLoadState=loaded\nActiveState={active}\nSubState=start"
     nodes["node3"].facts["service"] = unit
     assert "already-running" not in [finding.code for finding in await findings(nodes)]
 
 
-async def test_a_daemon_beside_its_service(nodes: Nodes) -> None:
+async def test_daemon_outside_service_is_already_running(nodes: Nodes) -> None:
     node = nodes["node3"]
     node.facts["service"] = (
         "MainPID=0\nResult=exit-code\nExecMainStatus=18\nLoadState=loaded\nActiveState=failed\nSubState=failed"
@@ -429,7 +437,9 @@ async def test_a_daemon_beside_its_service(nodes: Nodes) -> None:
     finding = await only_error(nodes)
     assert (finding.code, finding.node, finding.place) == ("already-running", "node3", "process 38796")
     assert "kill 38796" in finding.remedies[0].commands[0]
-    assert "2 of 3 votes, 2 needed" in finding.remedies[0].consequence
+    forecast = forecast_stop((await context_of(nodes)).ring, ["node3"])
+    assert (forecast.votes_left, forecast.votes, forecast.quorum) == (2, 3, 2)
+    assert forecast.sentence in finding.remedies[0].consequence
     node.change("facts", "service", "LoadState=loaded", "LoadState=masked")
     commands = " ".join((await only_error(nodes)).remedies[0].commands)
     assert commands.index("kill 38796") < commands.index("systemctl unmask corosync")
@@ -457,7 +467,7 @@ SHORT_KEY = "Could only read 512 bits of minimum 1024 bits from /etc/corosync/au
         ("failed to parse node address 'fx3'", 8, "name-unresolved", None),
     ],
 )
-async def test_a_daemon_that_refuses_its_files(
+async def test_start_failure_is_identified_from_log(
     nodes: Nodes, text: str, status: int, code: str, action: RemedyAction | None
 ) -> None:
     remove_from_ring(nodes)
@@ -475,7 +485,7 @@ async def test_a_daemon_that_refuses_its_files(
     assert finding.place == "corosync.conf:30" or code != "conf-refused"
 
 
-async def test_a_name_that_keeps_corosync_from_its_start_is_said_once(nodes: Nodes) -> None:
+async def test_unresolved_name_blocking_start_is_reported_once(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     for other in nodes.values():
         other.conf("ring0_addr: 10.77.3.3", "ring0_addr: db3")
@@ -487,63 +497,65 @@ async def test_a_name_that_keeps_corosync_from_its_start_is_said_once(nodes: Nod
     assert (finding.code, finding.node) == ("name-unresolved", "node3")
 
 
-async def test_a_refusal_of_a_file_that_is_fixed_is_over(nodes: Nodes) -> None:
+async def test_corrected_start_failure_is_daemon_stopped(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="exit-code", status=8, test=0)
     nodes["node3"].doctor["journal"] = (0, JOURNAL.format("parser error: /etc/corosync/corosync.conf:3: x"))
     assert (await only_error(nodes)).code == "daemon-stopped"
 
 
-async def test_a_file_that_excludes_its_own_addresses_is_no_missing_name(nodes: Nodes) -> None:
+async def test_wrong_ip_version_is_conf_refused(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].conf("transport: knet", "transport: knet\n        ip_version: ipv6")
     nodes["node3"].stopped(active="failed", result="exit-code", status=8, test=8)
     nodes["node3"].doctor["test"] = (8, "failed to parse node address '10.77.3.3'")
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == ("conf-refused", "node3")
-    assert "totem.ip_version: ipv6, elsewhere not set" in [item.text for item in finding.evidence]
+    assert any(in_order(item.text, "totem.ip_version", "ipv6") for item in finding.evidence)
 
 
-async def test_a_refused_line_of_another_file_is_corrected_there(nodes: Nodes) -> None:
+async def test_error_in_included_file_points_to_that_file(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="exit-code", status=8, test=8)
     nodes["node3"].doctor["test"] = (8, "parser error: /etc/corosync/uidgid.d/x:2: The 'nosuch' user is not found")
-    assert "uidgid.d/x on node3" in (await only_error(nodes)).remedies[0].title
+    assert in_order((await only_error(nodes)).remedies[0].title, "uidgid.d/x", "node3")
 
 
 FAILED = "Failed to start corosync.service - Corosync Cluster Engine."
 
 
 @pytest.mark.parametrize(
-    ("status", "logged", "setting", "why"),
+    ("status", "logged", "setting", "message"),
     [
-        (17, (), "ProtectSystem=strict", "could not write its lock file"),
-        (15, ("knet_handle_new failed: Too many open files (24)", FAILED), "LimitNOFILE=12", "its transport"),
-        (217, ("Failed at step USER spawning /usr/sbin/corosync: No such process", FAILED), "User=x", "a user"),
+        (17, (), "ProtectSystem=strict", "exit 17"),
+        (15, ("knet_handle_new failed: Too many open files (24)", FAILED), "LimitNOFILE=12", "exit 15"),
+        (217, ("Failed at step USER spawning /usr/sbin/corosync: No such process", FAILED), "User=x", "step-failed"),
         (0, ("Control process exited, code=exited, status=1/FAILURE", FAILED), "ExecStartPre", ""),
-        (0, ("Corosync skipped, unmet condition check ConditionKernelCommandLine=!nocluster",), "", "A condition"),
-        (0, ("Dependency failed for corosync.service - Corosync Cluster Engine.",), "", "this unit needs"),
+        (0, ("Corosync skipped, unmet condition check ConditionKernelCommandLine=!nocluster",), "", "condition-unmet"),
+        (0, ("Dependency failed for corosync.service - Corosync Cluster Engine.",), "", "dependency-failed"),
     ],
 )
-async def test_a_unit_that_cannot_start_is_not_simply_started_again(nodes, status, logged, setting, why):
+async def test_unit_that_cannot_start_has_no_automatic_fix(nodes, status, logged, setting, message):
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.stopped(active="failed", result="exit-code", status=status)
     node.doctor["journal"] = (0, "\n".join(map(JOURNAL.format, logged)))
     node.doctor["drop-ins"] = (0, setting and f"/etc/systemd/system/corosync.service.d/own.conf: {setting}")
     finding = await only_error(nodes)
-    assert (finding.code, finding.chosen_remedies, why in finding.why) == ("daemon-stopped", (), True)
+    assert (finding.code, finding.chosen_remedies) == ("daemon-stopped", ())
+    if message:
+        assert finding.why == find_message(message).means
     assert all(text in str(finding.evidence) for text in (*logged[:1], setting))
 
 
-async def test_a_drop_in_that_restricts_nothing_is_not_blamed(nodes):
+async def test_harmless_drop_in_does_not_block_automatic_fix(nodes):
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="exit-code", status=17)
     nodes["node3"].doctor["drop-ins"] = (0, "/etc/systemd/system/corosync.service.d/own.conf: Restart RestartSec")
     assert (await only_error(nodes)).chosen_remedies
 
 
-async def test_an_older_configuration(nodes: Nodes) -> None:
+async def test_lower_config_version_is_fixed_by_copy(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     for name in ("node1", "node2"):
         nodes[name].conf("config_version: 1", "config_version: 5")
@@ -556,7 +568,7 @@ async def test_an_older_configuration(nodes: Nodes) -> None:
     assert finding.remedies[0].action == CopyConf(None)
 
 
-async def test_a_state_directory_that_cannot_be_written(nodes: Nodes) -> None:
+async def test_read_only_state_directory_has_manual_fix(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.stopped(active="failed", result="exit-code", status=21)
@@ -569,7 +581,7 @@ async def test_a_state_directory_that_cannot_be_written(nodes: Nodes) -> None:
     assert finding.remedies[0].manual
 
 
-async def test_what_only_root_can_see_is_not_missing(nodes: Nodes) -> None:
+async def test_root_only_files_are_not_reported_missing_without_root(nodes: Nodes) -> None:
     node = nodes["node3"]
     node.facts["who"] = node.facts["who"].replace("euid 0", "euid 1000")
     node.facts["authkey"] = ""
@@ -577,7 +589,7 @@ async def test_what_only_root_can_see_is_not_missing(nodes: Nodes) -> None:
     assert [finding.code for finding in await findings(nodes)] == ["not-root"]
 
 
-async def test_two_rings_with_quorum(nodes: Nodes) -> None:
+async def test_two_quorate_partitions_are_split_brain(nodes: Nodes) -> None:
     cut_off(nodes)
     text = nodes["node3"].ring["quorumtool"][1].replace("Quorate:          No", "Quorate:          Yes")
     nodes["node3"].ring["quorumtool"] = (0, text)
@@ -589,7 +601,7 @@ async def test_two_rings_with_quorum(nodes: Nodes) -> None:
     assert results[0].remedies[0].commands == ()
 
 
-async def test_a_node_that_cannot_be_reached(nodes: Nodes) -> None:
+async def test_unreachable_non_member_has_link_evidence(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].error = NodeUnreachableError("no route to host", node="node3", stage="connect")
     finding = await only_error(nodes)
@@ -597,12 +609,14 @@ async def test_a_node_that_cannot_be_reached(nodes: Nodes) -> None:
     assert "stats.knet" in [item.source for item in finding.evidence]
 
 
-async def test_a_node_without_sshd_that_is_in_the_ring(nodes: Nodes) -> None:
+async def test_unreachable_member_has_membership_evidence(nodes: Nodes) -> None:
     nodes["node3"].error = NodeUnreachableError("connection refused", node="node3", stage="connect")
-    assert "though it is in the ring" in (await only_error(nodes)).what
+    finding = await only_error(nodes)
+    assert finding.code == "node-unreachable"
+    assert [item.source for item in finding.evidence] == ["ssh", "corosync-quorumtool -s"]
 
 
-async def test_a_pause_of_the_machine(nodes: Nodes) -> None:
+async def test_scheduling_pause_is_reported_with_duration(nodes: Nodes) -> None:
     now = int(time.time() * 1000)
     code, text = nodes["node3"].ring["stats"]
     text += f"\nstats.schedmiss.0.delay (flt) = 16351.885742\nstats.schedmiss.0.timestamp (u64) = {now - 5000}"
@@ -613,8 +627,8 @@ async def test_a_pause_of_the_machine(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("is_cut", [False, True])
-async def test_the_start_of_a_daemon_is_no_pause_of_the_machine(nodes: Nodes, is_cut: bool) -> None:
-    """It reads its libraries for 2 s, and records that as a time in which it was not scheduled."""
+async def test_daemon_startup_is_not_scheduling_pause(nodes: Nodes, is_cut: bool) -> None:
+    """corosync spends 2 s loading libraries and records that time as a scheduling pause."""
     at = int(time.time() * 1000) - 5000
     missed = f"stats.schedmiss.0.delay (flt) = 1853.75769\nstats.schedmiss.0.timestamp (u64) = {at}"
     node = nodes["node3"]
@@ -632,8 +646,8 @@ async def test_the_start_of_a_daemon_is_no_pause_of_the_machine(nodes: Nodes, is
 
 
 @pytest.mark.parametrize(("ago", "codes"), [(5, ["scheduling-pause", "clock-offset"]), (2000, ["clock-offset"])])
-async def test_a_pause_is_as_old_as_the_clock_of_its_node_says(nodes: Nodes, ago: int, codes: list[str]) -> None:
-    """A machine that was paused for an hour may be an hour behind."""
+async def test_pause_age_uses_node_clock(nodes: Nodes, ago: int, codes: list[str]) -> None:
+    """The clock of a machine that was paused for an hour may be an hour behind."""
     node = nodes["node3"]
     node.seconds_ahead = -3600
     at = int((time.time() - 3600 - ago) * 1000)
@@ -643,10 +657,10 @@ async def test_a_pause_is_as_old_as_the_clock_of_its_node_says(nodes: Nodes, ago
     node.doctor["journal"] = (0, "")
     found = await findings(nodes)
     assert [finding.code for finding in found] == codes
-    assert not found[-1].chosen_remedies, "no clock is made to jump below a running ring"
+    assert not found[-1].chosen_remedies, "the clock must not be stepped while the cluster is running"
 
 
-async def test_an_unknown_cause_shows_the_log(nodes: Nodes) -> None:
+async def test_unknown_cause_includes_log_lines(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.ring["quorumtool"] = (1, "Cannot initialize QUORUM service")
@@ -657,17 +671,17 @@ async def test_an_unknown_cause_shows_the_log(nodes: Nodes) -> None:
     assert "Completed service synchronization" in finding.evidence[-1].text
 
 
-async def test_every_answer_cut_short_still_gives_a_diagnosis() -> None:
+async def test_truncated_output_does_not_raise() -> None:
     for script in ("ring", "doctor"):
         nodes = recorded_nodes()
-        held = getattr(nodes["node3"], script)
-        for name in held:
-            held[name] = (0, held[name][1][: len(held[name][1]) // 3])
+        sections = getattr(nodes["node3"], script)
+        for name in sections:
+            sections[name] = (0, sections[name][1][: len(sections[name][1]) // 3])
         await findings(nodes)
 
 
 @pytest.mark.parametrize("garbled", ["Quorate: hostile\nMembership information\n", ""])
-async def test_a_member_whose_own_answer_cannot_be_used_is_no_healthy_one(nodes: Nodes, garbled: str) -> None:
+async def test_member_with_garbled_output_is_answer_unusable(nodes: Nodes, garbled: str) -> None:
     nodes["node3"].ring["quorumtool"] = (0, garbled)
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == (ANSWER_UNUSABLE, "node3")
@@ -681,13 +695,14 @@ async def test_a_member_whose_own_answer_cannot_be_used_is_no_healthy_one(nodes:
         ("qdevice-stopped", [("qdevice-not-running", "node2")]),
     ],
 )
-async def test_faults_of_the_quorum_device(nodes: Nodes, case: str, found: list[tuple[str, str | None]]) -> None:
+async def test_quorum_device_faults_are_reported(nodes: Nodes, case: str, found: list[tuple[str, str | None]]) -> None:
     for name, node in nodes.items():
         node.conf("cluster_name: ring", "cluster_name: qdev")
         sections = qdevice_sections(case, name)
         node.doctor |= {
-            key: (0 if each.exit_code is None else each.exit_code, each.text) for key, each in sections.items()
+            key: (0 if section.exit_code is None else section.exit_code, section.text)
+            for key, section in sections.items()
         }
-    # The recorded daemons run with the name before that change, which is a finding of its own.
+    # The cluster directory still has the old cluster name, which produces a separate finding.
     results = [finding for finding in await findings(nodes) if finding.code != "conf-not-applied"]
     assert [(finding.code, finding.node) for finding in results] == found

@@ -1,4 +1,4 @@
-"""No remedy of the doctor takes away what is right, joins two sides of a split, or waits without end."""
+"""The doctor's fixes never overwrite correct data, merge the partitions of a split brain or wait indefinitely."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import pytest
 
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Risk, RollOut, Severity
 from corotui.doctor.remedies import with_needed
-from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
+from corotui.errors import AFTER_SILENCE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
+from tests.support.doctor_assertions import in_order, numbers_in
 from tests.support.package_conf import PACKAGE_CONF
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring
 
@@ -22,8 +23,8 @@ def codes(found: tuple[Finding, ...]) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in found]
 
 
-async def test_a_node_with_the_file_of_the_directory_keeps_it(nodes: Nodes) -> None:
-    """A node was added half: the directory and the new node have the new file, the ring has the old one."""
+async def test_node_with_directory_conf_is_not_overwritten(nodes: Nodes) -> None:
+    """After an incomplete node addition, only the directory and the new node have the new file."""
     wanted = conf_of(nodes["node3"]).replace(b"config_version: 1", b"config_version: 2")
     for name in ("node1", "node2"):
         text = nodes[name].facts["conf"]
@@ -38,18 +39,18 @@ async def test_a_node_with_the_file_of_the_directory_keeps_it(nodes: Nodes) -> N
     assert not any(isinstance(remedy.action, CopyConf) for finding in found for remedy in finding.remedies)
 
 
-async def test_a_node_that_needs_two_fixes_gets_both_and_starts_last(nodes: Nodes) -> None:
+async def test_with_needed_adds_second_fix_and_orders_start_last(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     nodes["node3"].conf("crypto_cipher: aes256", "crypto_cipher: aes128")
     found = await findings(nodes)
     for code in ("authkey-differs", "conf-differs"):
-        chosen = with_needed([each for each in found if each.code == code], found)
-        assert [each.code for each in chosen] == ["authkey-differs", "conf-differs"]
+        chosen = with_needed([finding for finding in found if finding.code == code], found)
+        assert [finding.code for finding in chosen] == ["authkey-differs", "conf-differs"]
 
 
-async def test_the_newer_file_of_the_ring_is_not_taken_back(nodes: Nodes) -> None:
-    """It was changed on the nodes; the directory and a node that is outside have the old one."""
+async def test_newer_conf_on_members_is_not_reverted(nodes: Nodes) -> None:
+    """The file was changed on the members. The directory and one non-member still have the old file."""
     old = conf_of(nodes["node3"])
     for name in ("node1", "node2"):
         nodes[name].conf("config_version: 1", "config_version: 5")
@@ -59,7 +60,7 @@ async def test_the_newer_file_of_the_ring_is_not_taken_back(nodes: Nodes) -> Non
     assert any(finding.code == "conf-not-applied" for finding in found)
 
 
-async def test_a_wrong_address_in_the_file_is_no_address_that_was_lost(nodes: Nodes) -> None:
+async def test_wrong_address_in_conf_is_not_address_gone(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("ring0_addr: 10.77.3.3", "ring0_addr: 10.77.3.33")
     found = await findings(nodes)
@@ -67,7 +68,7 @@ async def test_a_wrong_address_in_the_file_is_no_address_that_was_lost(nodes: No
     assert "address-gone" not in [finding.code for finding in found]
 
 
-async def test_an_address_that_another_node_has_is_not_added(nodes: Nodes) -> None:
+async def test_address_assigned_to_other_node_is_not_restored(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     nodes["node2"].change("facts", "addresses", "inet 10.77.3.2/", "inet 10.77.3.3/")
@@ -76,14 +77,14 @@ async def test_an_address_that_another_node_has_is_not_added(nodes: Nodes) -> No
     assert "node2" in " ".join(item.text for item in found[0].evidence)
 
 
-async def test_an_address_that_nobody_has_is_put_back(nodes: Nodes) -> None:
+async def test_unassigned_address_is_restored(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     found = await findings(nodes)
     assert found[0].remedies[0].commands == ("ip link set eth0 up", "ip addr add 10.77.3.3/24 dev eth0")
 
 
-async def test_two_sides_that_may_both_write_are_not_joined(nodes: Nodes) -> None:
+async def test_split_brain_disables_automatic_fixes(nodes: Nodes) -> None:
     cut_off(nodes)
     text = nodes["node3"].ring["quorumtool"][1].replace("Quorate:          No", "Quorate:          Yes")
     nodes["node3"].ring["quorumtool"] = (0, text)
@@ -91,12 +92,12 @@ async def test_two_sides_that_may_both_write_are_not_joined(nodes: Nodes) -> Non
     found = await findings(nodes)
     assert [finding.code for finding in found] == ["split-brain", "host-firewall"]
     assert not any(remedy.is_automatic for finding in found for remedy in finding.remedies)
-    assert "one side" in found[1].remedies[0].manual
+    assert "`corotui doctor`" in found[1].remedies[0].manual
     assert "corotui stop node3" in found[0].remedies[0].manual
 
 
-async def test_sides_whose_files_name_each_other_are_split(nodes: Nodes) -> None:
-    """With expected_votes 1 each node has quorum alone, and expects no other vote."""
+async def test_quorate_partitions_with_shared_nodelist_are_split_brain(nodes: Nodes) -> None:
+    """With expected_votes 1, a node has quorum alone and expects no other votes."""
     for name, node in nodes.items():
         if name != "node3":
             node.left_by("node3")
@@ -106,7 +107,7 @@ async def test_sides_whose_files_name_each_other_are_split(nodes: Nodes) -> None
     assert (await findings(nodes))[0].code == "split-brain"
 
 
-async def test_a_masked_service_is_unmasked(nodes: Nodes) -> None:
+async def test_masked_service_is_unmasked(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     nodes["node3"].change("facts", "service", "LoadState=loaded", "LoadState=masked")
@@ -117,7 +118,7 @@ async def test_a_masked_service_is_unmasked(nodes: Nodes) -> None:
     assert "systemctl start corosync" in commands[-1]
 
 
-async def test_a_missing_service_is_installed_again(nodes: Nodes) -> None:
+async def test_missing_service_is_reinstalled(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     nodes["node3"].change("facts", "service", "LoadState=loaded", "LoadState=not-found")
@@ -126,7 +127,7 @@ async def test_a_missing_service_is_installed_again(nodes: Nodes) -> None:
     assert "--reinstall" in " ".join(found[0].remedies[0].commands)
 
 
-async def test_a_service_file_that_systemd_refuses_is_shown(nodes: Nodes) -> None:
+async def test_invalid_unit_file_has_manual_fix(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     nodes["node3"].change("facts", "service", "LoadState=loaded", "LoadState=bad-setting")
@@ -135,7 +136,7 @@ async def test_a_service_file_that_systemd_refuses_is_shown(nodes: Nodes) -> Non
     assert "systemctl status corosync" in found[0].remedies[0].manual
 
 
-async def test_a_hung_daemon_is_ended_in_bounded_time(nodes: Nodes) -> None:
+async def test_hung_daemon_is_killed_after_timeout(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
@@ -158,32 +159,32 @@ async def test_a_hung_daemon_is_ended_in_bounded_time(nodes: Nodes) -> None:
         "no_such_option: 7",
     ],
 )
-async def test_options_that_change_nothing_accuse_nobody(nodes: Nodes, written: str) -> None:
+async def test_options_without_effect_are_ignored(nodes: Nodes, written: str) -> None:
     nodes["node3"].conf("transport: knet", f"transport: knet\n    {written}")
     assert await findings(nodes) == ()
 
 
-async def test_votes_that_are_written_out_accuse_nobody(nodes: Nodes) -> None:
+async def test_explicit_default_votes_are_ignored(nodes: Nodes) -> None:
     nodes["node3"].conf("quorum {", "quorum {\n    expected_votes: 3\n    two_node: 0\n    wait_for_all: 0")
     assert await findings(nodes) == ()
 
 
-async def test_another_name_of_the_cluster_is_a_note(nodes: Nodes) -> None:
+async def test_different_cluster_name_is_note(nodes: Nodes) -> None:
     nodes["node3"].conf("cluster_name: ring", "cluster_name: prod")
     [found] = await findings(nodes)
     assert (found.code, found.severity) == ("conf-differs", Severity.INFO)
     assert not any(remedy.is_automatic for remedy in found.remedies)
 
 
-async def test_a_token_that_differs_is_rolled_out_without_a_restart(nodes: Nodes) -> None:
+async def test_different_token_is_rolled_out_without_restart(nodes: Nodes) -> None:
     nodes["node3"].conf("transport: knet", "transport: knet\n    token: 9000")
     [found] = await findings(nodes)
     remedy = found.remedies[0]
     assert (found.code, remedy.action, remedy.commands) == ("conf-differs", RollOut(), ())
-    assert "no node leaves the ring" in remedy.consequence
+    assert remedy.risk is Risk.NONE
 
 
-async def test_without_a_file_in_the_directory_a_member_gets_none(nodes: Nodes) -> None:
+async def test_member_has_manual_fix_without_directory_conf(nodes: Nodes) -> None:
     nodes["node3"].conf("transport: knet", "transport: knet\n    token: 9000")
     [found] = await findings(nodes, conf=b"")
     assert not found.remedies[0].is_automatic
@@ -198,11 +199,11 @@ async def test_without_a_file_in_the_directory_a_member_gets_none(nodes: Nodes) 
             "Run X.",
         ),
         (AuthenticationError("sudo refused", node="node3", stage="sudo", next_step="Run `sudo true`."), "sudo true"),
-        (NodeUnreachableError("refused", node="node3", stage="connect", next_step="Start sshd there."), "Start sshd"),
-        (NodeUnreachableError("no route", node="node3", stage="connect"), "power and network"),
+        (NodeUnreachableError("refused", node="node3", stage="connect", next_step="Start sshd."), "Start sshd"),
+        (NodeUnreachableError("no route", node="node3", stage="connect"), AFTER_SILENCE),
     ],
 )
-async def test_what_to_do_about_a_node_comes_from_its_error(nodes: Nodes, error: CorotuiError, words: str) -> None:
+async def test_unreachable_node_fix_comes_from_connection_error(nodes: Nodes, error: CorotuiError, words: str) -> None:
     nodes["node3"].error = error
     found = await findings(nodes)
     assert codes(found) == [("node-unreachable", "node3")]
@@ -210,10 +211,8 @@ async def test_what_to_do_about_a_node_comes_from_its_error(nodes: Nodes, error:
 
 
 @pytest.mark.parametrize(("managers", "action"), [("proxmox", CopyConf("node1")), ("", None)])
-async def test_a_node_of_proxmox_does_not_start_with_an_older_file(
-    nodes: Nodes, managers: str, action: CopyConf | None
-) -> None:
-    """/etc/pve could hang on all nodes."""
+async def test_proxmox_node_gets_newer_conf_before_start(nodes: Nodes, managers: str, action: CopyConf | None) -> None:
+    """Starting with an older file could hang /etc/pve on all nodes."""
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     for name, node in nodes.items():
@@ -226,7 +225,7 @@ async def test_a_node_of_proxmox_does_not_start_with_an_older_file(
     assert "systemctl start corosync" in found.remedies[0].commands[-1]
 
 
-async def test_a_node_of_proxmox_gets_its_key_and_does_not_start_with_an_older_file(nodes: Nodes) -> None:
+async def test_proxmox_node_with_older_conf_gets_key_without_start(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "authkey", "0ea7", "1ea7")
     for name, node in nodes.items():
@@ -236,12 +235,12 @@ async def test_a_node_of_proxmox_gets_its_key_and_does_not_start_with_an_older_f
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     remedy = next(finding for finding in found if finding.code == "authkey-differs").remedies[0]
     assert (remedy.action, remedy.commands) == (CopyAuthkey("node1"), ())
-    assert "node1's corosync.conf before it starts" in remedy.consequence
+    assert in_order(remedy.consequence, "corosync.conf", "node1")
 
 
 @pytest.mark.parametrize("is_hung", [True, False])
-async def test_the_quorum_device_votes_again_after_a_start(nodes: Nodes, *, is_hung: bool) -> None:
-    """systemd stops its service with corosync, and does not start it with corosync."""
+async def test_quorum_device_is_started_after_corosync(nodes: Nodes, *, is_hung: bool) -> None:
+    """systemd stops corosync-qdevice with corosync, but does not start it again."""
     remove_from_ring(nodes)
     device = "quorum {\n    device {\n        model: net\n        net {\n            host: qnetd\n        }\n    }"
     for node in nodes.values():
@@ -251,13 +250,15 @@ async def test_the_quorum_device_votes_again_after_a_start(nodes: Nodes, *, is_h
     else:
         nodes["node3"].stopped()
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
-    commands = next(each for each in found if each.code in ("daemon-hung", "daemon-stopped")).remedies[0].commands
+    commands = (
+        next(finding for finding in found if finding.code in ("daemon-hung", "daemon-stopped")).remedies[0].commands
+    )
     assert "systemctl start corosync" in commands[-2]
     assert "systemctl start corosync-qdevice" in commands[-1]
 
 
-async def test_the_ring_keeps_its_key_though_more_nodes_have_another(nodes: Nodes) -> None:
-    """A quorum device may leave quorum to a single node; or other members do not answer."""
+async def test_key_of_quorate_partition_wins_over_majority(nodes: Nodes) -> None:
+    """A single node can have quorum through a quorum device, or other members may be unreachable."""
     for name, node in nodes.items():
         node.alone(quorate=name == "node1")
         if name != "node1":
@@ -267,42 +268,43 @@ async def test_the_ring_keeps_its_key_though_more_nodes_have_another(nodes: Node
     assert actions == [("node2", CopyAuthkey("node1")), ("node3", CopyAuthkey("node1"))]
 
 
-async def test_a_node_that_was_taken_out_gets_no_file_that_lacks_it(nodes: Nodes) -> None:
-    """corosync there would end with it: it finds no name of its own."""
+async def test_removed_node_does_not_get_conf_that_omits_it(nodes: Nodes) -> None:
+    """corosync would exit because it cannot find the node in the nodelist."""
     cut_off(nodes)
     whole = conf_of(nodes["node3"]).decode()
     start = whole.index("    node {\n        name: node3")
     rest = whole[:start] + whole[whole.index("}\n\nquorum") :]
     nodes["node1"].facts["conf"] = nodes["node2"].facts["conf"] = rest
     found = {finding.code: finding for finding in await findings(nodes, conf=rest.encode())}["conf-differs"]
-    assert (found.node, found.what) == ("node3", "node3 was taken out of the ring while it was away.")
+    assert found.node == "node3"
+    assert "`corotui member remove node3`" in found.remedies[0].manual
     assert [remedy.action or remedy.commands for remedy in found.remedies] == [()]
-    assert "disable" not in found.remedies[0].manual, "Pacemaker and the quorum device's service start corosync, too"
+    assert "disable" not in found.remedies[0].manual, "other services would start a disabled corosync"
 
 
-async def test_the_corosync_of_a_container_is_not_ended(nodes: Nodes) -> None:
+async def test_corosync_in_container_is_not_terminated(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.facts["service"] = "MainPID=0\nResult=exit-code\nExecMainStatus=18\nLoadState=loaded\nActiveState=failed"
     node.facts["processes"] = "corosync 38796 S 1 since=1 policy=2 in=docker-inner.service /usr/sbin/corosync -f"
     found = (await findings(nodes))[0]
     assert (found.code, found.node) == ("already-running", "node3")
-    assert "of docker-inner.service" in found.what
+    assert "docker-inner.service" in found.what
     assert [remedy.commands for remedy in found.remedies] == [()]
 
 
 _STOP, _START = "systemctl stop pacemaker", "systemctl start pacemaker"
 
 
-def run_beside_the_service(nodes: Nodes) -> None:
+def run_outside_service(nodes: Nodes) -> None:
     nodes["node3"].facts["processes"] += "pacemakerd 999\n"
     nodes["node3"].facts["service"] = (
         "MainPID=0\nResult=exit-code\nExecMainStatus=18\nLoadState=loaded\nActiveState=failed\nSubState=failed"
     )
 
 
-async def test_pacemaker_is_stopped_before_a_corosync_that_is_ended(nodes: Nodes) -> None:
-    run_beside_the_service(nodes)
+async def test_pacemaker_is_stopped_before_corosync_is_terminated(nodes: Nodes) -> None:
+    run_outside_service(nodes)
     [remedy] = (await findings(nodes))[0].remedies
     assert remedy.commands[0] == _STOP
     assert remedy.commands[1].startswith("kill 38796")
@@ -310,29 +312,29 @@ async def test_pacemaker_is_stopped_before_a_corosync_that_is_ended(nodes: Nodes
     assert "Pacemaker" in remedy.consequence
 
 
-async def test_pacemaker_is_started_after_a_corosync_that_hung(nodes: Nodes) -> None:
+async def test_pacemaker_is_started_but_not_stopped_for_hung_corosync(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.facts["processes"] += "pacemakerd 999\n"
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[name] = (124 if name == "cmap" else 125, "")
     [remedy] = (await findings(nodes))[0].remedies
-    assert _STOP not in remedy.commands, "it would wait for the corosync that hangs"
+    assert _STOP not in remedy.commands, "stopping Pacemaker would wait for the hung corosync"
     assert remedy.commands[-1] == _START
     assert remedy.risk is Risk.NODE
     assert "Pacemaker" in remedy.consequence
 
 
-async def test_pacemaker_that_ended_with_corosync_is_started_with_it(nodes: Nodes) -> None:
+async def test_enabled_pacemaker_is_started_with_corosync(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     [remedy] = (await findings(nodes))[0].remedies
-    assert _START not in remedy.commands, "none has run here"
+    assert _START not in remedy.commands, "Pacemaker has never run on this node"
     nodes["node3"].facts["service"] += "\nLoadState=loaded\nUnitFileState=enabled\n"
     [remedy] = (await findings(nodes))[0].remedies
     assert remedy.commands[-1] == _START
     assert "crm_mon" in remedy.verify
-    assert "Pacemaker starts there again" in remedy.consequence
+    assert "Pacemaker" in remedy.consequence
 
 
 _MAP = """nodelist.local_node_pos (u32) = 0
@@ -359,8 +361,8 @@ _STATUS = (
 )
 
 
-def install_again(node: RecordedNode) -> None:
-    """As Debian's package leaves it, on a machine whose host name Debian's installer put on loopback."""
+def reset_to_package_default(node: RecordedNode) -> None:
+    """Reset the node to a fresh Debian installation: default corosync.conf, and host name on loopback."""
     node.facts["conf"] = PACKAGE_CONF
     node.change("facts", "ports", f"10.77.3.{node.node[-1]}:5405", "127.0.0.1:5405")
     node.facts["names"] = f"0 127.0.1.1       STREAM {node.node}\n0 rc 0\n"
@@ -369,23 +371,23 @@ def install_again(node: RecordedNode) -> None:
 
 
 @pytest.mark.parametrize("name", ["node1", "node3"])
-async def test_the_ring_of_a_package_is_no_side_of_a_split(nodes: Nodes, name: str) -> None:
-    """Nor is the name of the machine why it is alone."""
+async def test_default_conf_cluster_is_not_split_brain(nodes: Nodes, name: str) -> None:
+    """The host name on loopback is not reported as the cause either."""
     remove_from_ring(nodes, name)
-    install_again(nodes[name])
+    reset_to_package_default(nodes[name])
     [found] = await findings(nodes)
     assert (found.code, found.node) == ("not-configured", name)
     assert found.remedies[0].action == CopyConf(None)
-    assert "2 of 3 nodes are not affected" in found.remedies[0].consequence
+    assert numbers_in(found.remedies[0].consequence) == [2, 3]
 
 
-async def test_a_node_that_got_its_files_back_needs_a_restart(nodes: Nodes) -> None:
-    """Its corosync still runs alone on loopback. No packet is lost on the way to it."""
+async def test_node_with_restored_conf_is_restarted(nodes: Nodes) -> None:
+    """corosync is still running alone on loopback, so this is not packet loss."""
     own = nodes["node3"].facts["conf"]
     remove_from_ring(nodes, "node3")
-    install_again(nodes["node3"])
+    reset_to_package_default(nodes["node3"])
     nodes["node3"].facts["conf"] = own
     first, *_ = found = await findings(nodes)
     assert (first.code, first.node, first.severity) == ("running-differs", "node3", Severity.ERROR)
     assert "restart corosync" in first.remedies[0].commands[-1]
-    assert [each.code for each in found if each.severity is Severity.ERROR] == ["running-differs"]
+    assert [finding.code for finding in found if finding.severity is Severity.ERROR] == ["running-differs"]

@@ -1,4 +1,4 @@
-"""A report: the same diagnosis without the nodes, no secret in it, and nothing hostile that a browser obeys."""
+"""Reports (round trip, redaction, HTML escaping), archives of other tools, and diagnosis of a past time."""
 
 from __future__ import annotations
 
@@ -17,13 +17,16 @@ import pytest
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.doctor import afterwards as reader
-from corotui.doctor import examine
-from corotui.doctor.afterwards import ArchivedNode, is_archive, judge_archive, judge_past
+from corotui.cluster.redaction import LEFT_OUT
+from corotui.doctor import examine, past_events
+from corotui.doctor.past_events import ArchivedNode, is_archive, judge_archive, judge_past
 from corotui.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError
+from corotui.messages import find_message
+from corotui.ring.event_kinds import EventKind
 from corotui.ring.history.legacy import legacy_event
 from corotui.ssh.fanout import Shells
+from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.hostile_text import HOSTILE
 from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, no_sleep, recorded_nodes
 from tests.support.secrets.forms import Needles, Secret
@@ -44,7 +47,7 @@ async def bundle_of(nodes: Nodes) -> tuple[Bundle, tuple[Finding, ...]]:
 
 @pytest.mark.parametrize("form", ["json", "html"])
 @pytest.mark.parametrize("fault", ["none", "firewall", "split", "refused", "unreachable", "pause"])
-async def test_a_report_brings_the_same_diagnosis(form: str, fault: str, nodes: Nodes) -> None:
+async def test_stored_report_gives_same_findings(form: str, fault: str, nodes: Nodes) -> None:
     match fault:
         case "firewall":
             nodes["node3"].facts["nftables"] = NFT
@@ -78,11 +81,11 @@ async def test_report_without_lookalike_pid_field_recovers_the_pid(nodes: Nodes)
 
 
 def planted(name: str, length: int) -> Secret:
-    """A secret of letters and digits, the same in each run."""
+    """Return a deterministic alphanumeric secret."""
     return Secret(name, "".join(Random(name).choices(string.ascii_letters + string.digits, k=length)).encode())
 
 
-async def test_no_secret_gets_into_a_report(nodes: Nodes) -> None:
+async def test_report_contains_no_secrets(nodes: Nodes) -> None:
     secrets = [planted(name, length) for name, length in (("key", 128), ("pem", 640), ("password", 24), ("token", 32))]
     key, pem, password, token = (secret.value.decode() for secret in secrets)
     for node in nodes.values():
@@ -102,11 +105,11 @@ async def test_no_secret_gets_into_a_report(nodes: Nodes) -> None:
     needles = Needles(secrets)
     for text in (write_document(bundle, findings), render_page(bundle, findings)):
         assert needles.search(text.encode(), "report") == []
-        assert "(left out)" in text
+        assert LEFT_OUT in text
 
 
 class Tags(HTMLParser):
-    """The tags of a page with their attributes."""
+    """Collects the tags of an HTML page with their attributes."""
 
     def __init__(self, page: str) -> None:
         super().__init__()
@@ -117,7 +120,7 @@ class Tags(HTMLParser):
         self.found.append((tag, dict(attrs)))
 
 
-async def test_a_page_runs_and_loads_nothing_whatever_a_node_says(nodes: Nodes) -> None:
+async def test_html_report_escapes_hostile_node_output(nodes: Nodes) -> None:
     attack = f"</script></pre><script>alert(1)</script><img src=x onerror=alert(1)>{HOSTILE}"
     nodes["node1"].doctor["journal"] = (0, f"corosync[1]: {attack}")
     nodes["node2"].conf("totem {", f"# {attack[:80]}\ntotem {{")
@@ -140,7 +143,7 @@ WRONG = {"corotui_report": 1, "cluster": {"name": 1, "nodes": 3, "install": []}}
 @pytest.mark.parametrize(
     "text", ["", "{", "[]", "<html></html>", '{"corotui_report": 2}', "[" * 100_000, json.dumps(WRONG)]
 )
-def test_what_is_no_report_is_said(text: str) -> None:
+def test_invalid_report_raises_file_error(text: str) -> None:
     with pytest.raises(FileError, match="report"):
         read_document(text.encode(), "x")
 
@@ -149,22 +152,22 @@ START = "Nov 22 06:38:09 node1 corosync[12]:   [MAIN  ] Corosync Cluster Engine 
 
 
 def archive(files: Mapping[str, str | bytes], mode: str = "w:xz") -> bytes:
-    held = io.BytesIO()
-    with tarfile.open(fileobj=held, mode=mode) as tar:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode=mode) as tar:
         for path, content in files.items():
             data = content.encode() if isinstance(content, str) else content
             member = tarfile.TarInfo(path)
             member.size = len(data)
             tar.addfile(member, io.BytesIO(data))
-    return held.getvalue()
+    return buffer.getvalue()
 
 
 def read_archive(data: bytes, path: str) -> tuple[ArchivedNode, ...]:
-    return reader.read_archive(io.BytesIO(data), path)
+    return past_events.read_archive(io.BytesIO(data), path)
 
 
 def sos(node: RecordedNode, log: str = "") -> bytes:
-    """What `sos report` writes of a node, as far as it is read."""
+    """Return an `sos report` archive of a node, with the files that corotui reads."""
     top = f"sosreport-{node.node}-2026-11-22-abcdefg"
     tools = {"quorumtool": "quorumtool_-s", "cfgtool": "cfgtool_-s", "cmap": "cmapctl", "stats": "cmapctl_-m_stats"}
     return archive(
@@ -180,24 +183,24 @@ def sos(node: RecordedNode, log: str = "") -> bytes:
     )
 
 
-def judged(*archives: bytes) -> dict[str, str]:
-    """Code -> severity of what is found."""
+def severities(*archives: bytes) -> dict[str, str]:
+    """Return the severity of each finding in the archives, by code."""
     nodes = [node for data in archives for node in read_archive(data, "x")]
     return {finding.code: finding.severity.value for finding in judge_archive(nodes)}
 
 
-def test_a_healthy_ring_has_nothing_wrong(nodes: Nodes) -> None:
-    assert judged(*map(sos, nodes.values())) == {}
-    assert judged(sos(nodes["node1"])) == {}, "what an archive lacks is no fault"
+def test_archives_of_healthy_cluster_have_no_findings(nodes: Nodes) -> None:
+    assert severities(*map(sos, nodes.values())) == {}
+    assert severities(sos(nodes["node1"])) == {}, "missing nodes are not a fault"
 
 
-def test_a_node_alone_is_shown_by_its_own_tools(nodes: Nodes) -> None:
+def test_archive_of_isolated_node_shows_quorum_loss(nodes: Nodes) -> None:
     cut_off(nodes)
-    found = judged(sos(nodes["node3"], "[TOTEM ] Token has not been received in 2737 ms\n"))
+    found = severities(sos(nodes["node3"], "[TOTEM ] Token has not been received in 2737 ms\n"))
     assert found == {"majority-lost": "error", "link-down": "error", "token-late": "warning"}
 
 
-def test_the_log_with_most_lines_counts_once(nodes: Nodes) -> None:
+def test_only_longest_log_in_archive_is_used(nodes: Nodes) -> None:
     line = "corosync[1]: [TOTEM ] Token has not been received in 2737 ms\n"
     top = "sosreport-x"
     data = archive(
@@ -207,18 +210,18 @@ def test_the_log_with_most_lines_counts_once(nodes: Nodes) -> None:
         }
     )
     (finding,) = judge_archive(read_archive(data, "x"))
-    assert (finding.node, finding.evidence[0].source) == (top, "log, 3 times")
-    assert "Next: `corosync-cfgtool -n` on all nodes" in finding.why
+    assert (finding.node, numbers_in(finding.evidence[0].source)) == (top, [3])
+    assert find_message("token-late").next_steps[0] in finding.why
 
 
-def test_files_are_compared(nodes: Nodes) -> None:
+def test_different_confs_in_archives_are_reported(nodes: Nodes) -> None:
     nodes["node3"].conf("transport: knet", "transport: udpu")
     (finding,) = judge_archive([node for data in map(sos, nodes.values()) for node in read_archive(data, "x")])[:1]
     assert finding.node == "node3"
-    assert judged(*map(sos, nodes.values())).keys() >= {"conf-differs"}
+    assert severities(*map(sos, nodes.values())).keys() >= {"conf-differs"}
 
 
-def test_an_archive_of_crm_report_has_all_nodes(nodes: Nodes) -> None:
+def test_crm_report_archive_yields_all_nodes(nodes: Nodes) -> None:
     files: dict[str, str | bytes] = {"crm_report-x/analysis.txt": "x"}
     for name, node in nodes.items():
         files[f"crm_report-x/{name}/corosync.conf"] = conf_of(node)
@@ -226,31 +229,32 @@ def test_an_archive_of_crm_report_has_all_nodes(nodes: Nodes) -> None:
     data = archive(files, "w:bz2")
     assert [node.name for node in read_archive(data, "x")] == ["node1", "node2", "node3"]
     (finding,) = judge_archive(read_archive(data, "x"))
-    assert (finding.code, finding.evidence[0].source) == ("link-down", "log, 3 times")
-    assert "node2 and node3" in finding.what
+    assert (finding.code, numbers_in(finding.evidence[0].source)) == ("link-down", [3])
+    assert nodes_in(finding.what)[-2:] == ["node2", "node3"]
 
 
-def test_nothing_of_the_key_is_read(nodes: Nodes) -> None:
+def test_authkey_in_archive_is_not_read(nodes: Nodes) -> None:
     (node,) = read_archive(sos(nodes["node1"]), "x")
     assert bytes(range(256)).decode("latin-1") not in repr(node)
 
 
 @pytest.mark.parametrize(
-    ("data", "why"),
+    ("data", "is_corrupt"),
     [
-        (archive({"x/etc/passwd": "x"}), "nothing about corosync"),
-        (archive({"x/etc/corosync/corosync.conf": "x"})[:100], "cannot be read"),
-        (b"\x1f\x8b" + bytes(100), "cannot be read"),
+        (archive({"x/etc/passwd": "x"}), False),
+        (archive({"x/etc/corosync/corosync.conf": "x"})[:100], True),
+        (b"\x1f\x8b" + bytes(100), True),
     ],
 )
-def test_what_cannot_be_used_is_said(data: bytes, why: str) -> None:
+def test_unusable_archive_raises_file_error(data: bytes, *, is_corrupt: bool) -> None:
     assert is_archive(data)
-    with pytest.raises(FileError, match=why):
+    with pytest.raises(FileError) as raised:
         read_archive(data, "x")
+    assert (raised.value.__cause__ is not None) is is_corrupt
 
 
-def test_of_a_large_log_only_its_end_is_kept() -> None:
-    """64 MiB of short lines took more than 2 GB."""
+def test_large_log_is_truncated_in_bounded_memory() -> None:
+    """Keeping every line of a 64 MiB log with short lines would take more than 2 GB."""
     log = b"ab\n" * (2 << 20) + b"[TOTEM ] " + b"x" * (3 << 20) + b"\nlast"
     data = archive({"x/var/log/cluster/corosync.log": log}, "w:gz")
     tracemalloc.start()
@@ -263,7 +267,7 @@ def test_of_a_large_log_only_its_end_is_kept() -> None:
     assert (len(node.log[-2]), node.log[-1]) == (600, "last")
 
 
-def test_recorded_nodes_are_no_archive() -> None:
+def test_conf_file_is_not_an_archive() -> None:
     assert not is_archive(conf_of(recorded_nodes()["node1"]))
 
 
@@ -281,22 +285,22 @@ LOST = (
 )
 
 
-def test_what_happened_comes_with_what_went_before() -> None:
+def test_past_event_includes_preceding_events_as_evidence() -> None:
     [found] = judge_past(AT, EVENTS, {})
-    assert found.what == f"node3 lost (no leave message), {format_clock(AT - 5)}."
+    assert found.what == f"{EVENTS[2].text}, {format_clock(AT - 5)}."
     assert [item.text for item in found.evidence] == [
-        f"{format_clock(AT - 9)} link 0 node1-node3 is down",
-        f"{format_clock(AT - 5)} node3 lost (no leave message)",
+        f"{format_clock(AT - 9)} {EVENTS[1].text}",
+        f"{format_clock(AT - 5)} {EVENTS[2].text}",
     ]
 
 
-def test_a_cause_in_the_logs_comes_before_what_followed_from_it() -> None:
+def test_logged_cause_precedes_its_symptoms() -> None:
     found = judge_past(AT, EVENTS, {"node1": [LOST], "node3": [DIGEST]})
     assert [finding.node for finding in found] == ["node3", "node3", "node1"]
     assert "Digest does not match" in found[1].evidence[0].text
 
 
-def test_nothing_is_made_up_where_nothing_went_wrong() -> None:
+def test_past_without_adverse_events_has_no_findings() -> None:
     assert judge_past(AT, EVENTS[:1], {"node1": ["corosync[7]: [MAIN  ] Completed service synchronization"]}) == ()
 
 
@@ -304,11 +308,17 @@ NAMES = {1: "node1", 2: "node2", 3: "node3"}
 
 
 def logged(second: int, text: str) -> str:
-    """A line of a node's journal, some seconds after AT."""
+    """Return a journal line with a timestamp `second` seconds after AT."""
     return f"{datetime.fromtimestamp(AT + second, UTC).isoformat()} node corosync[7]:   {text}"
 
 
-def test_without_a_history_the_logs_tell_who_vanished() -> None:
+def event_text(logs: Mapping[str, list[str]], kind: EventKind) -> str:
+    """Return the text of the only event of this kind that the logs show."""
+    [event] = [event for event in past_events._replayed(logs, NAMES) if event.kind is kind]
+    return event.text
+
+
+def test_node_loss_is_reconstructed_from_logs() -> None:
     lines = [
         logged(4, "[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)"),
         logged(4, "[TOTEM ] A new membership (1.30) was formed. Members left: 3"),
@@ -316,18 +326,20 @@ def test_without_a_history_the_logs_tell_who_vanished() -> None:
         logged(4, "[QUORUM] Members[2]: 1 2"),
     ]
     pause = logged(3, "[TOTEM ] Process pause detected for 4020 ms, flushing membership messages.")
-    found = judge_past(AT, (), {"node1": lines, "node2": lines, "node3": [pause]}, NAMES)
+    logs = {"node1": lines, "node2": lines, "node3": [pause]}
+    found = judge_past(AT, (), logs, NAMES)
     assert [finding.code for finding in found] == [
         "ring-changed",
         "pause-detected",
         "processor-failed",
         "leave-unheard",
     ]
-    assert found[0].what == f"node3 vanished, {format_clock(AT + 3)}."
+    assert found[0].node == "node3"
+    assert in_order(found[0].what, event_text(logs, EventKind.NODE_LOST), format_clock(AT + 3))
     assert found[1].node == "node3"
 
 
-def test_a_node_that_was_stopped_left_for_that_reason() -> None:
+def test_clean_stop_is_reported_with_shutdown_message() -> None:
     stop = logged(2, "[CFG   ] Node 3 was shut down by sysadmin")
     left = logged(3, "[QUORUM] Members[2]: 1 2")
     found = judge_past(AT, (), {"node1": [stop, left], "node2": [left], "node3": [stop]}, NAMES)
@@ -337,7 +349,7 @@ def test_a_node_that_was_stopped_left_for_that_reason() -> None:
     ]
 
 
-def test_nodes_that_lost_each_other_are_one_change() -> None:
+def test_split_of_all_nodes_is_one_event() -> None:
     logs = {
         name: [
             logged(2, f"[TOTEM ] A new membership ({number}.9) was formed. Members left: 1 2 3"),
@@ -346,4 +358,5 @@ def test_nodes_that_lost_each_other_are_one_change() -> None:
         ]
         for number, name in NAMES.items()
     }
-    assert judge_past(AT, (), logs, NAMES)[0].what == f"the ring split, quorum lost, {format_clock(AT + 2)}."
+    first = judge_past(AT, (), logs, NAMES)[0]
+    assert in_order(first.what, event_text(logs, EventKind.CLUSTER_SPLIT), format_clock(AT + 2))

@@ -1,6 +1,6 @@
-"""Faults on a real ring: each is what it says, the doctor names it and mends what it can, and `heal` leaves nothing.
+"""Faults on practice nodes: each fault takes effect, the doctor diagnoses and fixes it, and `heal` removes it.
 
-`python -m tests.bench.doctor_table` does the same with every fault.
+`python -m tests.bench.doctor_table` runs the same check for every fault.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ VICTIM = "node2"
 
 
 @dataclass(frozen=True)
-class Seen:
-    """What shows that a fault is in force: members that nodes count at last, corosync's exit code on the victim."""
+class Symptoms:
+    """The symptoms of an active fault: the number of members that each node sees, and corosync's exit code."""
 
     members: dict[str, int] = field(default_factory=dict)
     exit_code: int | None = None
     check: Callable[[PracticeCluster], object] = lambda practice: None
     left_by_fix: str | None = None
-    """The line that the doctor's fix adds to the picture of a node."""
+    """A line that the doctor's fix adds to the node's `picture`."""
 
 
 ALONE = {"node1": 2, VICTIM: 1, "node3": 2}
@@ -54,17 +54,17 @@ def _two_keys(practice: PracticeCluster) -> None:
     assert len(keys) == 2
 
 
-def _ssh_still_greets(practice: PracticeCluster) -> None:
+def _ssh_still_responds(practice: PracticeCluster) -> None:
     assert practice.node(VICTIM).host not in inside(practice, VICTIM, "ip -br addr")
     assert nspawn.answers_ssh(practice.node(VICTIM).host)
 
 
-def _nothing_answers(practice: PracticeCluster) -> None:
-    with pytest.raises(OSError, match=r"timed out|No route"):  # not that the port refuses
+def _host_is_down(practice: PracticeCluster) -> None:
+    with pytest.raises(OSError, match=r"timed out|No route"):  # "connection refused" would mean that the host is up
         socket.create_connection((practice.node(VICTIM).host, 22), timeout=1)
 
 
-def _two_run(practice: PracticeCluster) -> None:
+def _runs_outside_service(practice: PracticeCluster) -> None:
     assert inside(practice, VICTIM, "pidof corosync").split()
     assert inside(practice, VICTIM, "systemctl is-active corosync || true") == "failed"
 
@@ -73,7 +73,7 @@ def _stopped(practice: PracticeCluster) -> None:
     assert "T (stopped)" in inside(practice, VICTIM, "grep State /proc/$(pidof corosync)/status")
 
 
-def _the_wire_drops(practice: PracticeCluster) -> None:
+def _bridge_drops_packets(practice: PracticeCluster) -> None:
     found = instances.load(practice.name)
     assert found is not None
     tables = {network.fault_table(found, item.fault, item.node) for item in found.faults}
@@ -81,7 +81,7 @@ def _the_wire_drops(practice: PracticeCluster) -> None:
     inside(practice, "node1", f"bash -c 'head -c 1000 /dev/zero >/dev/udp/{peer}/5405'")
     deadline = time.monotonic() + 30
     while not any("counter packets" in line and "packets 0 " not in line for line in _rules(tables)):
-        assert time.monotonic() < deadline, "no packet met the rules on the wire"
+        assert time.monotonic() < deadline, "no packet matched the bridge's drop rules"
         time.sleep(0.1)
 
 
@@ -93,38 +93,38 @@ def _rules(tables: set[str]) -> list[str]:
 def _other_token(practice: PracticeCluster) -> None:
     for node in practice.nodes:
         token = inside(practice, node.name, "corosync-cmapctl -g runtime.config.totem.token").split()[-1]
-        assert (token == "7650") == (node.name == VICTIM)  # 7000, and 650 for the third node
+        assert (token == "7650") == (node.name == VICTIM)  # 7000 plus token_coefficient for the third node
 
 
 EXPECTED = {
-    "host-firewall": Seen(ALONE),
-    "host-firewall-out": Seen(ALONE),
-    "security-group": Seen(ALONE, check=_the_wire_drops),
-    "pair-cut": Seen(check=_the_wire_drops),
-    "packet-loss": Seen(check=_the_wire_drops),
-    "packet-size": Seen(check=_the_wire_drops),
-    "address-gone": Seen(ALONE, check=_ssh_still_greets),
-    "node-off": Seen({"node1": 2, "node3": 2}, check=_nothing_answers),
-    "name-on-loopback": Seen(ALONE),
-    "authkey-differs": Seen(ALONE, check=_two_keys),
-    "conf-differs": Seen(check=_other_token),
-    "not-in-nodelist": Seen(GONE, exit_code=8, left_by_fix=f"644 root {CONF}.corotui-previous"),
-    "conf-refused": Seen(GONE, exit_code=8, left_by_fix=f"644 root {CONF}.corotui-previous"),
-    "log-directory-missing": Seen(GONE, exit_code=7, left_by_fix="cluster"),
-    "state-dir-read-only": Seen(GONE, exit_code=21),
-    "library-missing": Seen(GONE, exit_code=127),
-    "daemon-stopped": Seen(GONE),
-    "daemon-hung": Seen({"node1": 2, "node3": 2}, check=_stopped),
-    "daemon-frozen": Seen(),
-    "firewall-ingress": Seen(ALONE),
-    "already-running": Seen(exit_code=18, check=_two_run),
-    "majority-lost": Seen({"node1": 0, VICTIM: 1, "node3": 0}),
+    "host-firewall": Symptoms(ALONE),
+    "host-firewall-out": Symptoms(ALONE),
+    "security-group": Symptoms(ALONE, check=_bridge_drops_packets),
+    "pair-cut": Symptoms(check=_bridge_drops_packets),
+    "packet-loss": Symptoms(check=_bridge_drops_packets),
+    "packet-size": Symptoms(check=_bridge_drops_packets),
+    "address-gone": Symptoms(ALONE, check=_ssh_still_responds),
+    "node-off": Symptoms({"node1": 2, "node3": 2}, check=_host_is_down),
+    "name-on-loopback": Symptoms(ALONE),
+    "authkey-differs": Symptoms(ALONE, check=_two_keys),
+    "conf-differs": Symptoms(check=_other_token),
+    "not-in-nodelist": Symptoms(GONE, exit_code=8, left_by_fix=f"644 root {CONF}.corotui-previous"),
+    "conf-refused": Symptoms(GONE, exit_code=8, left_by_fix=f"644 root {CONF}.corotui-previous"),
+    "log-directory-missing": Symptoms(GONE, exit_code=7, left_by_fix="cluster"),
+    "state-dir-read-only": Symptoms(GONE, exit_code=21),
+    "library-missing": Symptoms(GONE, exit_code=127),
+    "daemon-stopped": Symptoms(GONE),
+    "daemon-hung": Symptoms({"node1": 2, "node3": 2}, check=_stopped),
+    "daemon-frozen": Symptoms(),
+    "firewall-ingress": Symptoms(ALONE),
+    "already-running": Symptoms(exit_code=18, check=_runs_outside_service),
+    "majority-lost": Symptoms({"node1": 0, VICTIM: 1, "node3": 0}),
 }
 
 
 @asynccontextmanager
-async def in_force(ring: PracticeCluster, fault: str) -> AsyncIterator[Shells]:
-    """The fault is what it says while the block begins, and afterwards `heal` leaves nothing of it."""
+async def injected(ring: PracticeCluster, fault: str) -> AsyncIterator[Shells]:
+    """Inject a fault and check its symptoms. On exit, heal it and check that the nodes are restored."""
     before, expected = picture(ring), EXPECTED[fault]
     practice_clusters.inject(fault, VICTIM, name=ring.name)
     expected.check(ring)
@@ -146,8 +146,8 @@ async def in_force(ring: PracticeCluster, fault: str) -> AsyncIterator[Shells]:
         assert lines == earlier, node
 
 
-async def whole(practice: PracticeCluster, shells: Shells, *, limit: float = 180.0) -> None:
-    """Until every node is in one ring and every link is up."""
+async def wait_until_healthy(practice: PracticeCluster, shells: Shells, *, limit: float = 180.0) -> None:
+    """Wait until all nodes are members and all links are up."""
     names = [node.name for node in practice.nodes]
     deadline = time.monotonic() + limit
     while not (ring := await query_ring(shells, ExpectedRing(tuple(names)))).healthy:
@@ -155,26 +155,26 @@ async def whole(practice: PracticeCluster, shells: Shells, *, limit: float = 180
         await asyncio.sleep(0.5)
 
 
-async def assert_nothing_wrong(practice: PracticeCluster, shells: Shells) -> None:
-    """Other work may starve the nodes: then the doctor says so. What was injected before has hurt the ring."""
+async def assert_no_faults(practice: PracticeCluster, shells: Shells) -> None:
+    """Allow only findings caused by load on the test machine or by faults that earlier tests injected."""
     found = (await examine(shells, cluster=Directory.open(practice.directory).read_cluster(), conf=None)).findings
     assert {finding.code for finding in found} <= {SLOW_NODE, TOOL_HUNG, LOST_LATELY}, found
 
 
-async def test_a_healthy_ring_has_nothing_wrong(ring: PracticeCluster) -> None:
+async def test_healthy_cluster_has_no_findings(ring: PracticeCluster) -> None:
     async with opened(ring) as shells:
-        await whole(ring, shells)
-        await assert_nothing_wrong(ring, shells)
+        await wait_until_healthy(ring, shells)
+        await assert_no_faults(ring, shells)
 
 
-async def test_the_first_look_after_a_start_blames_nobody(ring: PracticeCluster) -> None:
+async def test_examination_after_restart_has_only_transient_findings(ring: PracticeCluster) -> None:
     async with opened(ring) as shells:
-        await whole(ring, shells)
+        await wait_until_healthy(ring, shells)
         inside(ring, VICTIM, "systemctl restart corosync")
         found = (await examine(shells, cluster=Directory.open(ring.directory).read_cluster(), conf=None)).findings
         codes = {finding.code for finding in found} - {LOST_LATELY}
-        assert codes <= TRANSIENT_CODES, "a busy machine may form its ring later"
-        await whole(ring, shells)
+        assert codes <= TRANSIENT_CODES, "the membership may form slowly on a busy machine"
+        await wait_until_healthy(ring, shells)
 
 
 LOG_FILE = "/var/log/corosync-test.log"
@@ -230,14 +230,14 @@ async def test_config_test_reports_its_result_without_writing_to_logs(
         ("already-running", "already-running"),
     ],
 )
-async def test_a_fault_of_one_node_is_named_and_fixed(ring: PracticeCluster, fault: str, code: str) -> None:
-    async with in_force(ring, fault) as shells:
+async def test_fault_on_one_node_is_diagnosed_and_fixed(ring: PracticeCluster, fault: str, code: str) -> None:
+    async with injected(ring, fault) as shells:
         found = await diagnosed(ring, shells, code)
         assert (found.node, found.severity) == (VICTIM, Severity.ERROR)
         assert len(found.evidence) > (0 if fault == "name-on-loopback" else 1)
         done = await remedies.run_remedies(found.remedies, shells)
         assert all(item.ok for item in done), done
-        await whole(ring, shells)
+        await wait_until_healthy(ring, shells)
 
 
 @pytest.mark.parametrize(
@@ -249,38 +249,40 @@ async def test_a_fault_of_one_node_is_named_and_fixed(ring: PracticeCluster, fau
         ("state-dir-read-only", "state-directory"),
     ],
 )
-async def test_what_only_a_person_can_mend_is_named(ring: PracticeCluster, fault: str, code: str) -> None:
-    async with in_force(ring, fault) as shells:
+async def test_fault_without_automatic_fix_has_manual_steps(ring: PracticeCluster, fault: str, code: str) -> None:
+    async with injected(ring, fault) as shells:
         found = await diagnosed(ring, shells, code)
     assert found.node == VICTIM
     assert all(remedy.manual and not remedy.commands for remedy in found.remedies)
 
 
 @pytest.mark.parametrize("fault", ["packet-loss", "packet-size", "library-missing"])
-async def test_a_fault_shows_and_leaves_nothing(ring: PracticeCluster, fault: str) -> None:
-    async with in_force(ring, fault):
+async def test_fault_is_injected_and_healed_completely(ring: PracticeCluster, fault: str) -> None:
+    async with injected(ring, fault):
         assert [item.fault for item in practice_clusters.status(ring.name).faults] == [fault]
 
 
-async def test_a_pair_that_is_apart_is_named_as_a_pair(ring: PracticeCluster) -> None:
-    async with in_force(ring, "pair-cut") as shells:
+async def test_disconnected_pair_is_reported_as_pair(ring: PracticeCluster) -> None:
+    async with injected(ring, "pair-cut") as shells:
         found = await diagnosed(ring, shells, "silent-drop")
     assert (found.node, found.place) == (None, "node2-node3")
 
 
-async def test_another_configuration_that_still_forms_a_ring_is_a_warning(ring: PracticeCluster) -> None:
-    async with in_force(ring, "conf-differs") as shells:
-        await whole(ring, shells)
+async def test_different_conf_on_member_is_warning(ring: PracticeCluster) -> None:
+    async with injected(ring, "conf-differs") as shells:
+        await wait_until_healthy(ring, shells)
         found = await diagnosed(ring, shells, "conf-differs")
         assert (found.node, found.severity) == (VICTIM, Severity.WARNING)
         assert "corotui pull" in found.remedies[0].manual
 
 
-async def test_a_lost_majority_is_told_with_its_cause_and_fixed_with_it(ring: PracticeCluster) -> None:
-    async with in_force(ring, "majority-lost") as shells:
+async def test_quorum_loss_is_reported_and_fixed_with_its_cause(ring: PracticeCluster) -> None:
+    async with injected(ring, "majority-lost") as shells:
         found = await diagnosed(ring, shells, "daemon-stopped")
-        assert "no quorum" in found.why
+        status = await query_ring(shells, ExpectedRing(tuple(node.name for node in ring.nodes)))
+        [lost] = [finding for finding in status.findings if finding.code == "majority-lost"]
+        assert lost.what in found.why
         assert {remedy.node for remedy in found.chosen_remedies} == {"node1", "node3"}
         done = await remedies.run_remedies(found.chosen_remedies, shells)
         assert all(item.ok for item in done), done
-        await whole(ring, shells)
+        await wait_until_healthy(ring, shells)

@@ -239,7 +239,8 @@ def test_a_report_is_judged(file: str, capsys: pytest.CaptureFixture[str]) -> No
     assert main(["doctor", "--from", str(HERE / "fba7141e" / file), "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
-    assert "node3 does not hear node1: rx_ping +0" in str(finding["evidence"])
+    texts = [item["text"] for item in finding["evidence"] if item["node"] == "node3"]
+    assert any("node1" in text and "rx_ping +0" in text for text in texts)
 
 
 def test_the_history_of_a_ring_is_there(copied: Callable[[str], Directory], capsys: pytest.CaptureFixture[str]) -> None:

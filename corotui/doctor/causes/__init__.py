@@ -1,1 +1,1 @@
-"""The causes that the doctor knows, one module for each family. Their table is in `doctor/diagnose.py`."""
+"""Checks for known causes of faults, one module per area. `doctor/diagnose.py` defines their order."""

@@ -1,4 +1,4 @@
-"""Causes in corosync.conf and authkey: a file differs or is missing, or the daemon has not read its values."""
+"""Checks for corosync.conf and the authkey: files that differ, are missing or have not been loaded by corosync."""
 
 from __future__ import annotations
 
@@ -21,57 +21,60 @@ from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.inputs import has_outdated_pings
 
 NOT_APPLIED = "conf-not-applied"
-"""Code of the finding that the cluster directory has another file than the nodes."""
+"""Code of the finding that the cluster directory's corosync.conf differs from the file on the nodes."""
 SCHED_RR = "system.sched_rr"
 _NAME = "totem.cluster_name"
 
 
 def not_configured(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`not-configured`: the node has the corosync.conf of its package, which makes a ring of one node on loopback."""
+    """`not-configured`: the node has the package's default corosync.conf, a single-node cluster on loopback."""
     own = context.summaries.get(node.name)
     if own is None or not own.is_package_sample:
         return
     copies = remedies.conf_remedies(context, node) if context.reference_nodes else ()
-    price = "all nodes get the same one, or none does"
+    impact = "The file will be installed on all nodes, or on none if the rollout fails"
     yield Finding(
         Severity.ERROR,
         "not-configured",
-        f"{node.name} has the corosync.conf of its package: a ring of its own on loopback.",
+        f"{node.name} has the package's default corosync.conf (a single node on the loopback address).",
         place=CONF_PATH,
         evidence=(
-            Evidence(f"it lists one node, {', '.join(own.node_names.values())}", node.name, "corosync.conf"),
-            Evidence("that node's address is loopback", node.name, "corosync.conf"),
+            Evidence(f"the nodelist contains only {', '.join(own.node_names.values())}", node.name, "corosync.conf"),
+            Evidence("the only node address is a loopback address", node.name, "corosync.conf"),
         ),
-        remedies=copies or (Remedy("roll out a corosync.conf", consequence=price, action=RollOut()),),
+        remedies=copies or (Remedy("roll out a corosync.conf", consequence=impact, action=RollOut()),),
     )
 
 
 def conf_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`conf-differs`: the node has no corosync.conf, while others have one."""
+    """`conf-differs`: the node has no corosync.conf, but other nodes do."""
     if node.conf is None and context.reference_conf is not None and context.summaries:
-        ways, copy = remedies.conf_remedies(context, node), remedies.copy_conf(context, node)
+        fixes = remedies.conf_remedies(context, node)
+        copy = remedies.copy_conf(context, node)
         if copy is not None and not context.is_outside_ring(node.name):
-            price = "corosync there runs on with the values that it has"
-            ways = (Remedy(f"copy {copy[1]} to {node.name}", node.name, consequence=price, action=copy[0]),)
+            action, source = copy
+            impact = f"corosync on {node.name} will keep running with its current settings"
+            fixes = (Remedy(f"copy {source} to {node.name}", node.name, consequence=impact, action=action),)
         yield Finding(
             Severity.WARNING if node.view.running else Severity.ERROR,
             "conf-differs",
             f"{node.name} has no corosync.conf.",
             place=CONF_PATH,
             evidence=(Evidence(f"{CONF_PATH} is missing", node.name, "stat"),),
-            remedies=ways,
+            remedies=fixes,
         )
 
 
 def conf_differs(context: DiagnosisContext, *, splits_ring: bool) -> Iterator[Finding]:
-    """`conf-differs`: a node has another corosync.conf than the reference.
+    """`conf-differs`: a node's corosync.conf differs from the reference configuration.
 
-    `splits_ring`: finds only nodes that the others do not hear because of that file, else only the other nodes.
+    If `splits_ring` is true, report only nodes whose differences break a link. Otherwise report only the remaining
+    nodes.
 
-    The file of the cluster directory is right. If only a few nodes have it, `conf_not_applied` tells that instead.
+    If only a minority of nodes has the cluster directory's file, `conf_not_applied` reports that instead.
     """
-    lacking = _lacking(context)
-    if _is_half_applied(context, lacking):
+    lacking = _differing_nodes(context)
+    if _is_partly_applied(context, lacking):
         return
     for node in context.nodes:
         if node.name in lacking and bool(_splitting_changes(context, node.name, lacking[node.name])) is splits_ring:
@@ -79,20 +82,20 @@ def conf_differs(context: DiagnosisContext, *, splits_ring: bool) -> Iterator[Fi
 
 
 def conf_not_applied(context: DiagnosisContext) -> Iterator[Finding]:
-    """`conf-not-applied`: the cluster directory has another corosync.conf than the nodes, or than most of them."""
+    """`conf-not-applied`: the cluster directory's corosync.conf differs from the file on all or most nodes."""
     if not context.conf or context.reference_conf is None:
         return
-    lacking = _lacking(context)
+    lacking = _differing_nodes(context)
     if context.conf != context.reference_conf:
         changes = differences(context.reference_conf, context.conf, context.release)
         if changes:
             yield _directory_differs(context, context.conf, changes)
-    elif _is_half_applied(context, lacking):
+    elif _is_partly_applied(context, lacking):
         yield _not_rolled_out(context, lacking)
 
 
-def _lacking(context: DiagnosisContext) -> dict[str, tuple[SettingChange, ...]]:
-    """The nodes whose file differs from the reference configuration -> the differences."""
+def _differing_nodes(context: DiagnosisContext) -> dict[str, tuple[SettingChange, ...]]:
+    """Return the differences for each node whose file differs from the reference configuration."""
     return {
         node.name: changes
         for node in context.nodes
@@ -102,8 +105,8 @@ def _lacking(context: DiagnosisContext) -> dict[str, tuple[SettingChange, ...]]:
     }
 
 
-def _is_half_applied(context: DiagnosisContext, lacking: Mapping[str, object]) -> bool:
-    """Whether only some nodes have the directory's file, and most lack it."""
+def _is_partly_applied(context: DiagnosisContext, lacking: Mapping[str, object]) -> bool:
+    """True if some nodes, but only a minority, have the cluster directory's file."""
     return (
         bool(context.conf)
         and context.conf == context.reference_conf
@@ -114,51 +117,60 @@ def _is_half_applied(context: DiagnosisContext, lacking: Mapping[str, object]) -
 def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[SettingChange]) -> Finding:
     name = node.name
     others = _list_names([holder for holder in context.reference_nodes if holder != name])
-    if remedies.is_taken_out(context, node):
+    if remedies.is_removed(context, node):
         return Finding(
             Severity.ERROR if context.is_outside_ring(name) else Severity.WARNING,
             "conf-differs",
-            f"{name} was taken out of the ring while it was away.",
+            f"{name} was removed from the cluster while it was offline.",
             node=name,
             place=CONF_PATH,
-            why="It still has the old corosync.conf, in which it is a member.",
+            why="The node still has the old corosync.conf, which lists it as a member.",
             evidence=(Evidence(f"{name} is not in the nodelist", others, "corosync.conf"),),
             remedies=(
                 Remedy(
-                    f"decide whether {name} belongs to the ring",
+                    f"decide whether {name} belongs in the cluster",
                     name,
-                    manual=f"`corotui member remove {name}` stops corosync there for good. To take the node in "
-                    "again, say `corotui member add` after that.",
+                    manual=f"Run `corotui member remove {name}` to stop corosync on the node permanently. "
+                    "To add the node back, run `corotui member add` afterwards.",
                 ),
             ),
         )
     splitting = _splitting_changes(context, name, changes)
-    keeps_apart = context.is_outside_ring(name) and bool(splitting)
+    prevents_joining = context.is_outside_ring(name) and bool(splitting)
     only_name = not splitting and all(change.what == _NAME for change in changes)
-    by_hand = "Make them equal at the next change that stops all nodes: it is read only at the start."
+    severity = Severity.WARNING
+    fixes = remedies.conf_remedies(context, node)
+    if prevents_joining:
+        severity = Severity.ERROR
+        why = "Nodes can form a cluster only if they use the same nodelist, transport and encryption settings."
+    elif only_name:
+        severity = Severity.INFO
+        why = "Only the cluster name differs. corosync does not use it for membership, but Pacemaker and DLM may."
+        manual = (
+            "Set the same cluster_name everywhere at the next full cluster stop. corosync reads it only at startup."
+        )
+        fixes = (Remedy("use the same cluster name on all nodes", manual=manual),)
+    elif splitting and any(not link.connected for link in node.view.links):
+        why = "One link is down. Another link carries the traffic, so redundancy is lost."
+    else:
+        why = "The differences are not keeping the node out of the cluster now. They take effect at a start or reload."
     return Finding(
-        Severity.ERROR if keeps_apart else Severity.INFO if only_name else Severity.WARNING,
+        severity,
         "conf-differs",
-        f"{name} has another corosync.conf than {others}.",
+        f"corosync.conf on {name} differs from the file on {others}.",
         node=name,
         place=CONF_PATH,
-        why="Nodes form one ring only with the same nodelist, transport and encryption."
-        if keeps_apart
-        else "The ring does not use the name; Pacemaker and DLM may."
-        if only_name
-        else "Another link carries the ring; there is no redundancy left."
-        if splitting and any(not link.connected for link in node.view.links)
-        else "They form one ring all the same; what differs takes effect at the next start or reload.",
+        why=why,
         evidence=tuple(list_changes(name, splitting or changes)),
-        remedies=(Remedy("use one name", manual=by_hand),) if only_name else remedies.conf_remedies(context, node),
+        remedies=fixes,
     )
 
 
 def _splitting_changes(context: DiagnosisContext, name: str, changes: Sequence[SettingChange]) -> list[SettingChange]:
-    """The differences because of which a node and the others do not hear each other, on at least one link.
+    """Return the differences that prevent a node from communicating with the others on at least one link.
 
-    With udp the name of the cluster can be such a difference: without a multicast address in the file, corosync derives
-    it from that name (corosync.conf(5)).
+    With the udp transport this includes the cluster name, because corosync derives the default multicast address from
+    it (corosync.conf(5)).
     """
     cmap = context.reference_summary.cmap
     has_address = "totem.interface.0.mcastaddr" in cmap or cmap.get("totem.interface.0.broadcast") == "yes"
@@ -171,107 +183,118 @@ def _splitting_changes(context: DiagnosisContext, name: str, changes: Sequence[S
 
 
 def list_changes(node: str, changes: Sequence[SettingChange]) -> Iterator[Evidence]:
-    """Evidence for each difference between a node's file and the reference configuration."""
-    return (Evidence(_compare(change, "elsewhere"), node, "corosync.conf") for change in changes)
+    """Return evidence for each difference between a node's file and the reference configuration."""
+    return (Evidence(_compare(change, "in the reference configuration"), node, "corosync.conf") for change in changes)
 
 
 def _compare(change: SettingChange, where: str) -> str:
-    """Both values of an option, or the node or link that only one side has. `where`: who has the second value."""
+    """Describe a changed option, or a node or link that only one side has. `where` locates the second value."""
     if change.is_presence:
         return f"{change.phrase} {where}"
     old, new = (redact_option(change.what, value) if value else "not set" for value in (change.old, change.new))
-    return f"{change.what}: {old}, {where} {new}"
+    return f"{change.what} is {old}, but {new} {where}"
 
 
 def _splits_link(change: SettingChange) -> bool:
-    """Whether nodes with the old and the new value do not hear each other, on at least one link."""
+    """True if nodes with the old and the new value cannot communicate on at least one link."""
     return change.parts_nodes or change.is_presence or change.moved_link is not None
 
 
 def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingChange, ...]]) -> Finding:
     holders = context.reference_nodes
-    keeps_apart = any(context.is_outside_ring(name) for name in holders) and any(
+    prevents_joining = any(context.is_outside_ring(name) for name in holders) and any(
         _splitting_changes(context, name, changes) for name, changes in lacking.items()
     )
     first = next(iter(lacking))
-    has = "has" if len(holders) == 1 else "have"
+    why = "A configuration change reached only some of the nodes."
+    if prevents_joining:
+        why += " The nodes cannot form one cluster until all of them have the change."
     return Finding(
-        Severity.ERROR if keeps_apart else Severity.WARNING,
+        Severity.ERROR if prevents_joining else Severity.WARNING,
         NOT_APPLIED,
-        f"Only {_list_names(holders)} {has} the corosync.conf of the cluster directory; {_list_names(list(lacking))} "
-        f"{'lacks' if len(lacking) == 1 else 'lack'} it.",
+        f"The cluster directory's corosync.conf is installed on {_list_names(holders)}, "
+        f"but not on {_list_names(list(lacking))}.",
         place=CONF_PATH,
-        why="A change was brought to some nodes and not to the others."
-        + (" Until it is on all of them they do not form one ring." if keeps_apart else ""),
+        why=why,
         evidence=(
             *list_changes(first, lacking[first]),
-            *(Evidence("it is that of the cluster directory", name, "corosync.conf") for name in holders),
+            *(Evidence("the file matches the cluster directory", name, "corosync.conf") for name in holders),
         ),
         remedies=_roll_out(context),
     )
 
 
 def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence[SettingChange]) -> Finding:
-    """The finding if no node has the directory's file, or if the nodes have a newer file."""
+    """Return the finding for a cluster directory file that no node has, or that is older than the nodes' file."""
     holders = _list_names(context.reference_nodes)
     newer = is_older(conf, context.reference_conf or b"", context.release)
-    take = Remedy(
-        "take the nodes' corosync.conf over",
-        manual=f"`corotui pull --from {context.reference_nodes[0]}` does it. A rollout of the old file would undo what "
-        "was changed.",
-    )
+    pull = f"`corotui pull --from {context.reference_nodes[0]}`"
+    if newer:
+        what = "corosync.conf on the nodes is newer than the file in the cluster directory."
+        why = "The file was changed on the nodes."
+        manual = f"Run {pull}. Rolling out the older file would revert the changes made on the nodes."
+        fixes: tuple[Remedy, ...] = (Remedy("import corosync.conf from the nodes", manual=manual),)
+    else:
+        what = "corosync.conf on the nodes differs from the file in the cluster directory."
+        why = (
+            "Either a change in the cluster directory has not been applied, or the file was changed on the nodes. "
+            f"To keep changes made on the nodes, run {pull} first."
+        )
+        fixes = _roll_out(context)
     return Finding(
         Severity.WARNING,
         NOT_APPLIED,
-        f"The ring has {'a newer' if newer else 'another'} corosync.conf than the cluster directory.",
+        what,
         place="corosync.conf",
-        why="It was changed on the nodes."
-        if newer
-        else "It was changed here and not rolled out, or it was changed on the nodes. In that case adopt theirs first.",
-        evidence=tuple(Evidence(_compare(change, "in the directory"), holders, "corosync.conf") for change in changes),
-        remedies=(take,) if newer else _roll_out(context),
+        why=why,
+        evidence=tuple(
+            Evidence(_compare(change, "in the cluster directory"), holders, "corosync.conf") for change in changes
+        ),
+        remedies=fixes,
     )
 
 
 def _roll_out(context: DiagnosisContext) -> tuple[Remedy, ...]:
-    price = f"all {len(context.nodes)} nodes change together, or none does"
-    roll_out = Remedy("roll out the corosync.conf of the directory", consequence=price, action=RollOut())
+    impact = f"The change will be applied to all {len(context.nodes)} nodes, or to none if it fails"
+    roll_out = Remedy("roll out the cluster directory's corosync.conf", consequence=impact, action=RollOut())
     return () if context.is_proxmox else (roll_out,)
 
 
 def _list_names(names: Sequence[str]) -> str:
-    return format_list(names, most=3) or "the others"
+    return format_list(names, most=3) or "the other nodes"
 
 
 def encryption_enforced(context: DiagnosisContext) -> Iterator[Finding]:
-    """`encryption-enforced`: a node was upgraded to a corosync that always encrypts, and the ring does not."""
+    """`encryption-enforced`: a node was upgraded to a corosync that requires encryption, but the cluster has none."""
     strict = [node for node in context.nodes if node.facts.corosync.enforces_encryption]
     others = [node.name for node in context.nodes if node not in strict and node.facts.corosync.version]
     if not others or not find_need(context.reference_summary.cmap, context.release):
         return
+    manual = "Run `corotui ready --apply`. It shows the impact before making the change."
     for node in strict:
         logged = last_line(node.journal, "packet-undecrypted", "encryption-required", "knet-required")
         yield Finding(
             Severity.ERROR,
             "encryption-enforced",
-            f"corosync {node.facts.corosync.version} on {node.name} always encrypts, and the ring does not.",
+            f"corosync {node.facts.corosync.version} on {node.name} requires encryption, "
+            "but the cluster is unencrypted.",
             node=node.name,
-            why="They do not hear each other, and the others log nothing of it.",
+            why="The node cannot communicate with the other nodes, which do not log any error about it.",
             evidence=(
-                Evidence("it has no unencrypted ring", node.name, "corosync -v"),
+                Evidence("this build does not support unencrypted clusters", node.name, "corosync -v"),
                 *((Evidence(logged, node.name, "journal"),) if logged else ()),
             ),
-            remedies=(Remedy("encrypt the whole ring", manual="`corotui ready --apply` does it, and says the price."),),
+            remedies=(Remedy("enable encryption on all nodes", manual=manual),),
         )
 
 
 def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
-    """`authkey-differs`: the ring is encrypted, and a node has another key than the ring.
+    """`authkey-differs`: the cluster uses encryption, and a node has a different key.
 
-    `authkey-missing`: a node has no key. Its corosync may still run with the key that it read at its start.
+    `authkey-missing`: a node has no key. corosync may still be running with the key that it loaded at startup.
     """
     hashes = {node.name: key.sha256 for node in context.nodes if (key := context.authkey(node)) and key.sha256}
-    best = _key_of_ring(hashes, context.ring.members)
+    best = _cluster_key(hashes, context.ring.members)
     for node in context.nodes if best else ():
         others = [name for name, value in hashes.items() if value == best and name != node.name]
         if not context.needs_authkey(node.name):
@@ -284,22 +307,22 @@ def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
             yield Finding(
                 Severity.WARNING if running else Severity.ERROR,
                 "authkey-missing",
-                f"{node.name} has no authkey{' any more' if running else ''}; its corosync will not start.",
+                f"{node.name} has no authkey, so corosync cannot be {'restarted' if running else 'started'}.",
                 node=node.name,
                 place=AUTHKEY_PATH,
                 evidence=(
                     Evidence(f"{AUTHKEY_PATH} is missing", node.name, "stat"),
-                    Evidence("the configuration of the ring encrypts", source="corosync.conf"),
+                    Evidence("encryption is enabled", source="corosync.conf"),
                 ),
                 remedies=tuple(
-                    Remedy(f"copy the authkey of {name} to {node.name}", node.name, action=CopyAuthkey(name))
+                    Remedy(f"copy the authkey from {name} to {node.name}", node.name, action=CopyAuthkey(name))
                     for name in others[:1]
                 ),
             )
 
 
-def _key_of_ring(hashes: Mapping[str, str], members: Sequence[str]) -> str | None:
-    """The sha256 of the key that most members of the ring have, or without a ring most nodes."""
+def _cluster_key(hashes: Mapping[str, str], members: Sequence[str]) -> str | None:
+    """Return the SHA-256 of the key that most members have, or that most nodes have if there are no members."""
     inside = Counter(hashes[name] for name in members if name in hashes)
     most = max(inside.values(), default=0)
     return majority_value({name: value for name, value in hashes.items() if inside[value] == most}, members)
@@ -309,105 +332,116 @@ def _authkey_differs(
     context: DiagnosisContext, node: NodeEvidence, own: str, best: str, others: Sequence[str]
 ) -> Finding:
     evidence = [
-        Evidence(f"the sha256 of the key begins with {own[:12]}", node.name, f"sha256sum {AUTHKEY_PATH}"),
-        Evidence(f"that of the others begins with {best[:12]}", ", ".join(others), f"sha256sum {AUTHKEY_PATH}"),
+        Evidence(f"the SHA-256 of this node's key starts with {own[:12]}", node.name, f"sha256sum {AUTHKEY_PATH}"),
+        Evidence(
+            f"the SHA-256 of the cluster's key starts with {best[:12]}", ", ".join(others), f"sha256sum {AUTHKEY_PATH}"
+        ),
     ]
     seen = [other.name for other in (node, *context.nodes) if last_line(other.journal, "digest-differs") is not None]
-    evidence += [Evidence("packets arrive with the digest of another key", name, "journal") for name in seen[:1]]
+    evidence += [
+        Evidence("incoming packets fail authentication (digest mismatch)", name, "journal") for name in seen[:1]
+    ]
     inside = not context.is_outside_ring(node.name) and node.view.running
     needs_conf = bool(_splitting_changes(context, node.name, context.differences.get(node.name, ())))
-    price = "corosync there also needs the corosync.conf of the others" if needs_conf and not inside else ""
     source = min(others, key=context.is_outside_ring)
-    copy, title = CopyAuthkey(source), f"copy the authkey of {source} to {node.name}"
+    copy = CopyAuthkey(source)
+    title = f"copy the authkey from {source} to {node.name}"
+    why = "Nodes with different keys discard each other's packets."
+    if inside:
+        # A member has already loaded the correct key, so it needs no restart.
+        why = "corosync is still using the key that it loaded at startup. After a restart the node will be isolated."
+        remedy = Remedy(title, node.name, action=copy)
+    elif needs_conf:
+        impact = f"corosync will not be started, because {node.name} also needs the cluster's corosync.conf"
+        remedy = Remedy(title, node.name, consequence=impact, action=copy)
+    else:
+        remedy = remedies.start(context, node, title, action=copy)
     return Finding(
         Severity.WARNING if inside else Severity.ERROR,
         "authkey-differs",
-        f"{node.name} has another authkey than {format_list(others, most=3)}.",
+        f"The authkey on {node.name} differs from the key on {format_list(others, most=3)}.",
         node=node.name,
         place=AUTHKEY_PATH,
-        why="It still runs with the key that it read at its start; after its next start it will be alone."
-        if inside
-        else "Each side discards the packets of the other.",
+        why=why,
         evidence=tuple(evidence),
-        # A member runs with the ring's key already: only its next start needs the file.
-        remedies=(
-            Remedy(title, node.name, consequence=price, action=copy)
-            if inside or needs_conf
-            else remedies.start(context, node, title, action=copy),
-        ),
+        remedies=(remedy,),
     )
 
 
-def values_unread(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`running-differs`: the daemon runs with other values than its own file has.
+def running_conf_differs(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`running-differs`: the running configuration differs from the node's corosync.conf.
 
-    These values were set by hand, or the file was changed and not read since.
+    Either the values were changed at runtime, or the file was edited and not reloaded.
     """
-    changes = _unread_values(context, node)
+    changes = _unloaded_settings(context, node)
     if not changes:
         return
     splitting = _splitting_values(context, node) if node.name not in context.explained else []
-    why = "They were set by hand, or the file was changed and not read. The next start takes those of the file."
+    why = (
+        "The settings were changed at runtime, or the file was edited and not reloaded. "
+        "corosync will use the settings in the file after its next restart."
+    )
     yield Finding(
         Severity.ERROR if splitting else Severity.WARNING,
         "running-differs",
-        f"corosync on {node.name} runs with other values than its corosync.conf.",
-        why=f"With them it forms no ring with the others. {why}" if splitting else why,
+        f"The running configuration on {node.name} differs from its corosync.conf.",
+        why=f"The running settings prevent the node from joining the cluster. {why}" if splitting else why,
         evidence=tuple(
             Evidence(_compare(change, "in the file"), node.name, "corosync-cmapctl") for change in splitting or changes
         ),
-        remedies=(_read_again(context, node, changes),),
+        remedies=(_load_remedy(context, node, changes),),
     )
 
 
-def _unread_values(context: DiagnosisContext, node: NodeEvidence) -> Sequence[SettingChange]:
-    """The values in a node's file that its daemon has not read. None are told if the file itself is wrong."""
+def _unloaded_settings(context: DiagnosisContext, node: NodeEvidence) -> Sequence[SettingChange]:
+    """Return the settings in the node's file that corosync has not loaded. Empty if the file itself is wrong."""
     if node.conf is None or context.differences.get(node.name):
         return ()
-    return context.unread_changes(node, node.conf) or ()
+    return context.unloaded_changes(node, node.conf) or ()
 
 
 def _splitting_values(context: DiagnosisContext, node: NodeEvidence) -> list[SettingChange]:
-    """The values that keep a node out of the ring.
+    """Return the running settings that keep a node out of the cluster.
 
-    Values that the members have not read either do not count: the members run with the same earlier values.
+    Settings that the members have not loaded either are excluded, because all of them still use the same old value.
     """
     members = [other for other in context.nodes if other.name in context.ring.members]
-    own = [change for change in _unread_values(context, node) if _splits_link(change)]
+    own = [change for change in _unloaded_settings(context, node) if _splits_link(change)]
     if not own or not members or node in members:
         return []
-    shared = {change for member in members for change in _unread_values(context, member)}
+    shared = {change for member in members for change in _unloaded_settings(context, member)}
     return [change for change in own if change not in shared]
 
 
-def _read_again(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[SettingChange]) -> Remedy:
-    """The remedy that makes the daemons run with the values of their files. `changes`: the settings that change."""
+def _load_remedy(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[SettingChange]) -> Remedy:
+    """Return the remedy that makes corosync load the changed settings from its file."""
     if context.ring.members and context.is_outside_ring(node.name):
         return remedies.start(context, node, f"restart corosync on {node.name}")
     return remedies.roll_out(context, node, changes)
 
 
 def authkey_readable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`authkey-readable`: others than root can read the key of the ring."""
-    key, own = context.authkey(node), context.summaries.get(node.name)
+    """`authkey-readable`: users other than root can read the authkey."""
+    key = context.authkey(node)
+    own = context.summaries.get(node.name)
     if key is not None and own is not None and own.needs_key and key.mode & 0o044:
-        title = f"let only root read the authkey of {node.name}"
+        title = f"make the authkey on {node.name} readable only by root"
         yield Finding(
             Severity.WARNING,
             "authkey-readable",
-            f"Others than root can read the authkey of {node.name}.",
+            f"Users other than root can read the authkey on {node.name}.",
             place=key.path,
-            why="Who has the key can join the ring and read what it sends.",
+            why="Anyone who has the key can join the cluster and decrypt its traffic.",
             evidence=(Evidence(f"mode {key.mode:04o}, {key.owner}:{key.group}", node.name, f"ls -l {key.path}"),),
             remedies=(Remedy(title, node.name, (command("chmod", "0400", key.path),)),),
         )
 
 
 def pings_outdated(context: DiagnosisContext) -> Iterator[Finding]:
-    """`pings-outdated`: knet's timers are still computed from an earlier token timeout.
+    """`pings-outdated`: knet's ping timers are still derived from a previous token timeout.
 
-    A rollout corrects the timers itself, a reload by other means does not. Nodes whose daemon has not read its file are
-    left out: they have a finding of their own.
+    A corotui rollout updates the timers, but a single manual reload does not. Nodes that have not loaded their file are
+    skipped, because `running-differs` reports them.
     """
     nodes = [
         node
@@ -415,20 +449,23 @@ def pings_outdated(context: DiagnosisContext) -> Iterator[Finding]:
         if node.view.running
         and has_outdated_pings(node.view.settings)
         and node.conf is not None
-        and not context.unread_changes(node, node.conf)
+        and not context.unloaded_changes(node, node.conf)
     ]
     if nodes and context.can_reload():
         first = nodes[0]
         token = first.view.settings["runtime.config.totem.token"]
-        title, price = "let the ring read its configuration once more", "no node leaves the ring"
+        title = "reload the configuration"
+        impact = "No node will leave the cluster"
         yield Finding(
             Severity.WARNING,
             "pings-outdated",
-            f"On {joined([node.name for node in nodes])} links are still pinged by an earlier token time.",
-            why="After a change of the token corosync 3.1.0 to 3.1.10 needs a second reload for it. Until then a link "
-            "counts as down too early, or so late that the token is lost before another link takes over.",
+            f"The knet ping timers on {joined([node.name for node in nodes])} are based on a previous token timeout.",
+            why="corosync 3.1.0 to 3.1.10 needs a second reload after the token timeout changes. Until then, a link "
+            "is marked down too early, or so late that the token is lost before failover to another link.",
             evidence=(
-                Evidence(f"the token is {token} ms, knet's pings are for another", first.name, "corosync-cmapctl"),
+                Evidence(
+                    f"the ping timers do not match the token timeout of {token} ms", first.name, "corosync-cmapctl"
+                ),
             ),
-            remedies=(Remedy(title, first.name, (RELOAD,), consequence=price),),
+            remedies=(Remedy(title, first.name, (RELOAD,), consequence=impact),),
         )

@@ -1,4 +1,4 @@
-"""Causes that `corotui check` finds, too: errors where a node suffers from them, else what may harm later."""
+"""Checks shared with `corotui check`. A result is an error if it affects a node now, and otherwise a warning."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from corotui.conf.effects import effective_ip_version
 from corotui.conf.host import parse_address
 from corotui.conf.summary import ring_ports
 from corotui.doctor.causes.network import interfaces_of_links
-from corotui.doctor.context import DiagnosisContext, concerned, link_port
+from corotui.doctor.context import DiagnosisContext, affected_nodes, link_port
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import start
 from corotui.doctor.traffic import has_lost, other_nodes
@@ -24,8 +24,8 @@ from corotui.network.findings import findings as network_findings
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.ring.membership import SPLIT_BRAIN
 
-# Judged here with more evidence, or no fault.
-_LEFT_OUT = frozenset(
+# Findings that the doctor checks itself with more evidence, or that are not faults in a running cluster.
+_EXCLUDED = frozenset(
     {
         "host-firewall",
         "log-directory-missing",
@@ -42,33 +42,29 @@ _BROKEN = "corosync-broken"
 _INTERFACES = ("interface-down", "no-carrier")
 _LOOPBACK = "name-on-loopback"
 _NAMES = ("name-wrong", _LOOPBACK)
-"""Codes of findings about names: corosync asks for an address only when it starts."""
+"""Codes of findings about name resolution. corosync resolves names only when it starts."""
 _ON_LINKS = frozenset({"address-twice", _PORT, *_INTERFACES, *_NAMES})
-"""Codes of findings that can take links down."""
+"""Codes of findings that can take a link down."""
 _VOTES = frozenset({"conf-expected-votes", "conf-two-node-nodes", "conf-two-node-tie-breaker"})
-_HANGS_BY = "mtu-differs"  # corosync hangs at its search for the path's MTU (3.1.7 with knet 1.25)
-_WITHOUT_LINK = "corosync runs there without this link. Another one carries the ring; there is no redundancy left."
+_MTU_MISMATCH = "mtu-differs"  # corosync hangs during path MTU discovery (3.1.7 with knet 1.25)
+_WITHOUT_LINK = "corosync is running without this link. Another link carries the traffic, so redundancy is lost."
 _CORRECT = Remedy(
     "correct corosync.conf",
-    manual="Take the line out of corosync.conf in the cluster directory, then run `corotui apply`.",
+    manual="Remove the line from corosync.conf in the cluster directory, then run `corotui apply`.",
 )
-_LATER = "It harms nothing now; it may at the next start, or when something else fails."
+_NO_IMPACT_YET = "This has no effect now, but may cause an outage at the next start or when another component fails."
 
 
 def check(context: DiagnosisContext) -> Iterator[Finding]:
-    """The findings of `corotui check` for which the doctor has no check of its own.
+    """Yield the findings of `corotui check` for which the doctor has no check of its own.
 
-    A finding is an error only while a node that it names is outside the ring or does not answer.
+    A finding is an error only if an affected node is outside the cluster or does not respond.
     """
-    # A node without interfaces gave no full answer: its network may be fine.
+    # Skip nodes without interfaces: their facts are incomplete, and their network may be fine.
     facts = {node.name: _without_own_ports(context, node) for node in context.nodes if node.facts.interfaces}
     if not facts:
         return
-    # The doctor also has the addresses of the file resolved; what they mean is no matter of names.
-    named = {
-        name: replace(each, resolves={text: ips for text, ips in each.resolves.items() if parse_address(text) is None})
-        for name, each in facts.items()
-    }
+    named = {name: _without_literals(node_facts) for name, node_facts in facts.items()}
     conf = parse(context.reference_conf or b"")
     ip_version = effective_ip_version(conf.cmap(context.release), context.release)
     is_complete = len(facts) == len(context.nodes)
@@ -78,73 +74,78 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
         *network_findings(named, ring_addresses(conf), is_complete=is_complete, ip_version=ip_version),
     ):
         node = context.node(finding.node) if finding.node else None
-        if finding.severity.rank > Severity.WARNING.rank or finding.code in _LEFT_OUT:
+        if finding.severity.rank > Severity.WARNING.rank or finding.code in _EXCLUDED:
             continue
         if finding.code in _INTERFACES:
-            # Only those of the ring matter, and these as much as an address that is gone.
+            # Only interfaces that carry a link matter. They are as serious as a missing address.
             if node is None or finding.place not in {name for name, _ in interfaces_of_links(context, node).values()}:
                 continue
             finding = replace(finding, severity=Severity.ERROR)
         if finding.code == _LOOPBACK and finding.severity is not Severity.ERROR:
-            continue  # corosync.conf has no such name
+            continue  # corosync.conf does not use this name
         is_apart = node is not None and any(has_lost(node, peer) for peer in other_nodes(context, node.name))
-        harms = _harms(context, finding) or (is_apart and finding.code in _ON_LINKS)
+        has_impact = _affects_node(context, finding) or (is_apart and finding.code in _ON_LINKS)
         lacks_link = finding.code == _PORT or (node is not None and any(not link.connected for link in node.view.links))
-        needs_start = finding.code == _BROKEN or (finding.code in _NAMES and (harms or lacks_link))
+        needs_start = finding.code == _BROKEN or (finding.code in _NAMES and (has_impact or lacks_link))
         if node is not None and needs_start:
-            again = [
-                start(context, node, each.title, first=each.commands) for each in finding.remedies if each.commands
+            with_start = [
+                start(context, node, remedy.title, first=remedy.commands)
+                for remedy in finding.remedies
+                if remedy.commands
             ]
-            finding = replace(finding, remedies=tuple(again) or finding.remedies)
-        is_linked = node is not None and node.view.running and not harms
+            finding = replace(finding, remedies=tuple(with_start) or finding.remedies)
+        is_linked = node is not None and node.view.running and not has_impact
         if finding.code in _ON_LINKS and is_linked and lacks_link:
             yield replace(finding, severity=Severity.WARNING, why=_WITHOUT_LINK)
         else:
-            yield _weighed(finding, harms=harms)
+            yield _with_severity(finding, has_impact=has_impact)
     for finding in conf_diagnostics(conf, context.release, facts):
         if finding.code in _VOTES and finding.severity is Severity.ERROR:
-            # More than half of the nodes may see each other: then votes and not nodes are what is missing.
-            sees_enough = any(2 * len(node.view.members) > len(context.nodes) for node in context.nodes)
-            is_split = any(each.code == SPLIT_BRAIN for each in context.ring.findings)
-            harms = is_split or (not context.ring.quorate and sees_enough)
-            yield _weighed(replace(finding, remedies=(_CORRECT,)), harms=harms)
+            # If most nodes can reach each other and still have no quorum, the vote settings are the cause.
+            sees_majority = any(2 * len(node.view.members) > len(context.nodes) for node in context.nodes)
+            is_split = any(other.code == SPLIT_BRAIN for other in context.ring.findings)
+            has_impact = is_split or (not context.ring.quorate and sees_majority)
+            yield _with_severity(replace(finding, remedies=(_CORRECT,)), has_impact=has_impact)
 
 
-def on_links(context: DiagnosisContext) -> Iterator[Finding]:
-    """Findings of `corotui check` that can take links down."""
+def link_findings(context: DiagnosisContext) -> Iterator[Finding]:
+    """Return the findings of `corotui check` that can take a link down."""
     return (finding for finding in context.checked if finding.code in _ON_LINKS - {_PORT})
 
 
 def port_held(context: DiagnosisContext) -> Iterator[Finding]:
-    """`port-in-use`: another program has a port of the ring, with which corosync ends at its start or lacks a link."""
+    """`port-in-use`: another process holds a corosync port, so corosync fails to start or runs without that link."""
     return (finding for finding in context.checked if finding.code == _PORT)
 
 
 def disk_full(context: DiagnosisContext) -> Iterator[Finding]:
-    """`disk-room` where a node suffers from it."""
-    return (finding for finding in beside_links(context, Severity.ERROR) if finding.code == "disk-room")
+    """`disk-room`: a full disk that is affecting a node now."""
+    return (finding for finding in other_findings(context, Severity.ERROR) if finding.code == "disk-room")
 
 
-def hangs_by_mtu(context: DiagnosisContext) -> Iterator[Finding]:
-    """`mtu-differs` where a daemon hangs by it. A restart alone would end in the same way."""
-    for finding in filter(_hangs, context.checked):
+def mtu_hang(context: DiagnosisContext) -> Iterator[Finding]:
+    """`mtu-differs`: an MTU mismatch has caused corosync to hang. After a restart it would hang again."""
+    for finding in filter(_causes_hang, context.checked):
         names = format_list([node.name for node in context.nodes if node.view.hung])
-        why = f"Large packets get lost one way, and corosync on {names} hangs. Restart it once the MTU is the same."
+        why = (
+            f"Large packets are lost in one direction, and corosync is hung on {names}. "
+            "Set the same MTU on all nodes, then restart corosync."
+        )
         yield replace(finding, why=why)
 
 
-def _hangs(finding: Finding) -> bool:
-    return finding.code == _HANGS_BY and finding.severity is Severity.ERROR
+def _causes_hang(finding: Finding) -> bool:
+    return finding.code == _MTU_MISMATCH and finding.severity is Severity.ERROR
 
 
-def beside_links(context: DiagnosisContext, severity: Severity) -> Iterator[Finding]:
-    """Other findings of `corotui check` with this severity."""
-    others = (each for each in context.checked if each.code not in _ON_LINKS and not _hangs(each))
-    return (each for each in others if each.severity is severity)
+def other_findings(context: DiagnosisContext, severity: Severity) -> Iterator[Finding]:
+    """Return the remaining findings of `corotui check` that have the given severity."""
+    others = (finding for finding in context.checked if finding.code not in _ON_LINKS and not _causes_hang(finding))
+    return (finding for finding in others if finding.severity is severity)
 
 
-def unread(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """What is missing from the evidence: tools that did not end, and answers too long to be read."""
+def missing_evidence(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """Report gaps in the evidence: commands that timed out and output that was truncated."""
     yield from hung_tools(node.name, node.hung)
     yield from beyond_limits(node.name, dict.fromkeys((*node.view.left_out, *node.left_out)))
 
@@ -161,18 +162,24 @@ def _without_own_ports(context: DiagnosisContext, node: NodeEvidence) -> NodeFac
     return replace(node.facts, ports=foreign)
 
 
-def _weighed(finding: Finding, *, harms: bool) -> Finding:
-    if harms:
+def _without_literals(facts: NodeFacts) -> NodeFacts:
+    """Drop the lookups of IP literals from corosync.conf, which the checks would treat as host names."""
+    resolves = {text: ips for text, ips in facts.resolves.items() if parse_address(text) is None}
+    return replace(facts, resolves=resolves)
+
+
+def _with_severity(finding: Finding, *, has_impact: bool) -> Finding:
+    if has_impact:
         return replace(finding, severity=Severity.ERROR)
-    return replace(finding, severity=Severity.WARNING, why=f"{finding.why} {_LATER}".strip())
+    return replace(finding, severity=Severity.WARNING, why=f"{finding.why} {_NO_IMPACT_YET}".strip())
 
 
-def _harms(context: DiagnosisContext, finding: Finding) -> bool:
-    """Whether a node that the finding names suffers from what it says."""
-    named = [node for node in context.nodes if node.name in concerned(finding)]
-    if finding.code == _HANGS_BY:
+def _affects_node(context: DiagnosisContext, finding: Finding) -> bool:
+    """True if the fault is currently affecting one of the nodes that the finding is about."""
+    named = [node for node in context.nodes if node.name in affected_nodes(finding)]
+    if finding.code == _MTU_MISMATCH:
         return any(node.view.hung and not node.is_frozen for node in named)
-    members = {*context.ring.members}  # those of the others, who may not have noticed that the node is gone
+    members = {*context.ring.members}  # the other nodes may not have detected the failure yet
     return finding.severity is Severity.ERROR and any(
-        node.name not in members or not node.runs or not members <= {*node.view.members} for node in named
+        node.name not in members or not node.is_running or not members <= {*node.view.members} for node in named
     )

@@ -1,4 +1,4 @@
-"""Packets that get lost between the nodes, all of them or some, for which no node itself is the cause."""
+"""Checks for partial or total packet loss in the network between the nodes."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from itertools import combinations, product
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes.network import interfaces_of_links
-from corotui.doctor.context import DiagnosisContext, addresses_of, concerned, link_port, logged_at
+from corotui.doctor.context import DiagnosisContext, addresses_of, affected_nodes, link_port, logged_at
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import allow_udp, measure_loss
 from corotui.doctor.traffic import (
     STATS,
     PingCount,
-    answers,
-    are_apart,
+    are_disconnected,
     count_pings,
     describe_traffic,
+    exchange_replies,
     is_accounted_for,
     link_numbers,
     links_down,
@@ -34,27 +34,28 @@ from corotui.network.verdict import Cell, Region, explain
 from corotui.ring.links import LINK_DOWN, LINK_MISSING, Outage, link_outages
 from corotui.ring.model import LinkEnds, LinkView
 
-_LOSSY = 0.2  # share of pings without an answer that counts as loss; fewer may be late on a busy machine
-_MISSING = 4  # missing packets that count as loss; on a healthy link up to 3 are under way, or were lost by a restart
-_MANY = 50  # messages that are sent again within seconds
+_LOSS_RATIO = 0.2  # fraction of unanswered pings that counts as loss; fewer may just be delayed on a busy machine
+_MIN_LOST_PROBES = 4  # on a healthy link, up to 3 MTU probes can be in flight or lost in a restart
+_MAX_RETRANSMITS = 50  # retransmitted messages that are tolerated between two samples
 _HEADERS = 26  # bytes that knet adds to each packet (1.25)
-_BLOCK = _SALT = 16  # bytes that AES encrypts at once, and bytes of the salt in each encrypted packet
-_HASHES = {"md5": 16, "sha1": 20, "sha256": 32, "sha384": 48, "sha512": 64}  # bytes of the hash in each packet
-_SETTLED = 240  # pings on a link, one to four a second, after which its MTU is found
-_FIRST = 576  # bytes of the packets that knet begins with, headers included
-_SEARCH = 20.0  # seconds
-_SMALL = 0.6  # of the interface's MTU; headers and encryption take about 100 bytes
-_SMALLER = "Something between the nodes drops larger packets: a tunnel, a switch with a smaller MTU, a filter."
-_CUT = f"The ring cuts its messages to that size and works, but slower. {_SMALLER}"
-_LOST = f"While that lasts, the first long message of the ring gets lost and tears it. {_SMALLER}"
+_BLOCK = 16  # AES block size in bytes
+_SALT = 16  # bytes of salt in each encrypted packet
+_HASHES = {"md5": 16, "sha1": 20, "sha256": 32, "sha384": 48, "sha512": 64}  # digest size in bytes
+_DISCOVERY_PINGS = 240  # pings (one to four per second) after which path MTU discovery should be complete
+_INITIAL_MTU = 576  # knet's initial packet size in bytes, including headers
+_DISCOVERY_SECONDS = 20.0
+_MIN_MTU_RATIO = 0.6  # fraction of the interface MTU; headers and encryption take about 100 bytes
+_MTU_CAUSES = "A tunnel, a switch with a smaller MTU or a packet filter between the nodes is dropping larger packets."
+_FRAGMENTED = f"corosync splits its messages into smaller packets, so the cluster works but is slower. {_MTU_CAUSES}"
+_LOST = f"The next large message will be lost, which will break the cluster membership. {_MTU_CAUSES}"
 Pair = tuple[str, str]
-"""Names of two nodes, in order."""
+"""The names of two nodes, sorted."""
 
 
 def link_missing(context: DiagnosisContext) -> Iterator[Finding]:
-    """`link-missing`: daemons do not have a link of corosync.conf, with what they logged when knet refused it.
+    """`link-missing`: a link in corosync.conf does not exist in the running daemons, with knet's error message.
 
-    An error if a node has no other way into the ring.
+    This is an error if a node has no other link to the cluster.
     """
     lacking = [node for node in context.nodes if any(not link.enabled for link in node.view.links)]
     alone = any(context.is_outside_ring(n.name) and not any(link.enabled for link in n.view.links) for n in lacking)
@@ -67,49 +68,49 @@ def link_missing(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def packets_lost(context: DiagnosisContext) -> Iterator[Finding]:
-    """Why nodes that run have no link between them.
+    """Explain why running nodes have no link between them.
 
-    `silent-drop`: nothing arrives in a direction. `packet-loss`: only some of it does. `settling`: all of it does, so
-    that the ring only has to form.
+    `silent-drop`: no packets arrive in one or both directions. `packet-loss`: only some packets arrive. `settling`: all
+    packets arrive, and the membership has yet to form.
     """
-    names = _judged(context)
-    apart = {pair for pair in combinations(names, 2) if are_apart(context, *pair)}
+    names = _candidate_nodes(context)
+    apart = {pair for pair in combinations(names, 2) if are_disconnected(context, *pair)}
     lossy = _find_losses(context, names)
     yield from _describe_losses(context, lossy, apart)
     losing = {ends[1:] for ends in lossy}
-    silent = {cell for pair in apart - losing for cell in _unheard(context, pair)}
-    heard = {cell for pair in {*combinations(names, 2)} - apart for cell in (pair, pair[::-1])}
-    heard |= {cell[::-1] for cell in silent} - silent
-    for region in explain(names, silent, heard):
+    silent = {cell for pair in apart - losing for cell in _blocked_directions(context, pair)}
+    working = {cell for pair in {*combinations(names, 2)} - apart for cell in (pair, pair[::-1])}
+    working |= {cell[::-1] for cell in silent} - silent
+    for region in explain(names, silent, working):
         yield _silent_drop(context, region, sorted(region.cells(names) & silent))
     forming = {name for pair in apart for name in pair}
-    forming |= {name for name in names if _hears_all_outside(context, name, names)}
+    forming |= {name for name in names if _is_about_to_join(context, name, names)}
     forming -= {name for pair in (*silent, *losing) for name in pair}
     forming = {name for name in forming if not is_accounted_for(context, name)}
     if forming:
         yield _settling(context, sorted(forming))
 
 
-def _judged(context: DiagnosisContext) -> list[str]:
-    """The nodes whose corosync runs, and for which no error is known yet."""
+def _candidate_nodes(context: DiagnosisContext) -> list[str]:
+    """Return the nodes where corosync is running and no error has been found yet."""
     explained = context.explained
-    return sorted(node.name for node in context.nodes if node.runs and node.name not in explained)
+    return sorted(node.name for node in context.nodes if node.is_running and node.name not in explained)
 
 
-def _unheard(context: DiagnosisContext, pair: Pair) -> set[Cell]:
-    """The directions between two nodes, as sender and receiver, in which nothing arrives.
+def _blocked_directions(context: DiagnosisContext, pair: Pair) -> set[Cell]:
+    """Return the directions between two nodes in which no packets arrive, as (sender, receiver) pairs.
 
-    Empty while nothing is known of the traffic on their links. Where traffic is not counted, as with udpu, only the
-    membership is known.
+    The result is empty until there are two samples. With a transport that has no counters, such as udpu, both
+    directions are assumed to be blocked.
     """
-    heard = {cell: receives_from(context, cell[1], cell[0]) for cell in (pair, pair[::-1])}
-    if {*heard.values()} == {None} and any(node.counters for node in context.nodes):
+    receives = {cell: receives_from(context, cell[1], cell[0]) for cell in (pair, pair[::-1])}
+    if {*receives.values()} == {None} and any(node.counters for node in context.nodes):
         return set()
-    return {cell for cell, received in heard.items() if not received}
+    return {cell for cell, received in receives.items() if not received}
 
 
-def _hears_all_outside(context: DiagnosisContext, name: str, names: Sequence[str]) -> bool:
-    """Whether a node is in no ring with all others, though they hear each other."""
+def _is_about_to_join(context: DiagnosisContext, name: str, names: Sequence[str]) -> bool:
+    """True if the node exchanges packets with all others but has not formed a membership with them."""
     node = context.node(name)
     others = [other for other in names if other != name]
     return (
@@ -122,60 +123,67 @@ def _hears_all_outside(context: DiagnosisContext, name: str, names: Sequence[str
 
 
 def _silent_drop(context: DiagnosisContext, region: Region, cells: Sequence[Cell]) -> Finding:
-    """The finding for a fault that lets no packet through. `cells`: the (sender, receiver) pairs that show it."""
+    """Return the finding for total packet loss. `cells` are the affected (sender, receiver) pairs."""
     pairs = sorted({(min(cell), max(cell)) for cell in cells})
     nodes = sorted({name for pair in pairs for name in pair})
     ends = [node for node in context.nodes if node.name in nodes]
-    doubts = [Evidence(text, node.name, source) for node in ends for text, source in _doubts(context, node)]
+    suspects = [Evidence(text, node.name, source) for node in ends for text, source in _local_suspects(context, node)]
     port = link_port(context, 0)
-    evidence = describe_traffic(context, pairs) or [Evidence("links to others are down", name, STATS) for name in nodes]
-    rules, who = "the nodes themselves do not drop the packets", "Something"
-    if doubts:
-        rules, who = f"{doubts[0].node} itself may drop the packets: {doubts[0].text}", "If it does not, something"
+    traffic = describe_traffic(context, pairs) or [Evidence("links to peers are down", name, STATS) for name in nodes]
+    network_causes = "a cloud security group, a network ACL, a switch or a router"
+    if suspects:
+        local_cause = f"{suspects[0].node} may be dropping the packets itself: {suspects[0].text}."
+        why = f"If the node is not the cause, the packets are dropped in the network, by {network_causes}."
+        evidence = (*suspects[:3], *traffic)
+    else:
+        local_cause = "The nodes themselves do not drop the packets."
+        why = f"The packets are dropped in the network, by {network_causes}."
+        evidence = (*traffic, *(_no_local_cause(context, node) for node in ends[:4]))
     return Finding(
         Severity.ERROR,
         "silent-drop",
-        f"{describe(region)[0]}; {rules}.",
+        f"{describe(region)[0]}. {local_cause}",
         node=region.node,
         place="-".join(pairs[0]) if len(pairs) == 1 else f"UDP {port}",
-        why=f"{who} between the nodes drops them: a security group or network ACL of the cloud, a switch, a router. "
-        "Totem has no routing: while one pair is apart, the ring cannot contain both.",
-        evidence=(*doubts[:3], *evidence, *(_innocence(context, node) for node in ends[:4] if not doubts)),
+        why=f"{why} Two nodes that cannot reach each other directly cannot both be cluster members.",
+        evidence=evidence,
         remedies=(allow_udp(context, port),),
-        certain=not doubts and any(receives_from(context, cell[1], cell[0]) is False for cell in cells),
+        certain=not suspects and any(receives_from(context, cell[1], cell[0]) is False for cell in cells),
     )
 
 
-def _doubts(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[str, str]]:
-    """What on a node may drop the ring's packets and was not judged, each with the command that shows it."""
+def _local_suspects(context: DiagnosisContext, node: NodeEvidence) -> Iterator[tuple[str, str]]:
+    """Yield anything on the node that might drop packets but was not evaluated, with a command to inspect it."""
     facts = node.facts
     lacks_nft = "iptables" in facts.commands and "nft" not in facts.commands and not facts.firewalls
-    if not facts.root or facts.hung or lacks_nft or not all(each.is_whole for each in facts.firewalls):
-        yield "not all of its firewall was read", "nft list ruleset"
+    if not facts.root or facts.hung or lacks_nft or not all(firewall.is_whole for firewall in facts.firewalls):
+        yield "the firewall rules could not be read completely", "nft list ruleset"
     yield from ((text, "ssh") for text in node.hung)
     for finding in context.found:
         if finding.node == node.name and finding.code.startswith("host-firewall") and not finding.certain:
-            yield f"its firewall has `{finding.evidence[0].text}`", finding.place
+            yield f"the firewall has the rule `{finding.evidence[0].text}`", finding.place
     used = [interface for interface, _ in interfaces_of_links(context, node).values()]
-    yield from ((f"it has filters of tc on {each}", "tc filter") for each in node.filtered if each in used)
+    yield from ((f"{name} may have tc filters", "tc filter") for name in node.filtered if name in used)
     if node.has_ipsec:
-        yield "it has policies of IPsec", "ip xfrm policy"
+        yield "the node has outbound IPsec policies", "ip xfrm policy"
     if any("IPAddressDeny" in line for line in node.drop_ins):
-        yield "its unit has IPAddressDeny", "systemctl cat corosync"
+        yield "corosync.service sets IPAddressDeny", "systemctl cat corosync"
 
 
-def _innocence(context: DiagnosisContext, node: NodeEvidence) -> Evidence:
-    """What shows that a node sends the ring's packets to the right place, and takes those of others."""
+def _no_local_cause(context: DiagnosisContext, node: NodeEvidence) -> Evidence:
+    """Return the evidence that the node itself routes and accepts cluster traffic correctly."""
     interfaces = dict.fromkeys(interface for interface, _ in interfaces_of_links(context, node).values())
-    sent = f"it sends to the others by {format_list([*interfaces])}; " if node.ways else ""
-    return Evidence(f"{sent}no rule and no queue of its own drops them", node.name, "ip route get, nft, tc")
+    text = "no local firewall rule or queue drops cluster traffic"
+    if node.ways:
+        text += f", and the routes to the peers use {format_list([*interfaces])}"
+    return Evidence(text, node.name, "ip route get, nft, tc")
 
 
 def _find_losses(context: DiagnosisContext, names: Sequence[str]) -> dict[LinkEnds, PingCount]:
-    """Links on which nodes answer only some pings.
+    """Return the links on which only some pings are answered.
 
-    Where all links that lose packets have a node in common, it is no chance. Only then links count that are up, and
-    those on which that node gets no answer at all: a limit of the rate may leave one link nothing.
+    Links that are still up are included only if all lossy links share one node, which rules out chance. Links on which
+    that node gets no replies at all are then included too, because a rate limit can starve a link completely.
     """
     down = links_down(context)
     broken: dict[LinkEnds, PingCount] = {}
@@ -183,18 +191,22 @@ def _find_losses(context: DiagnosisContext, names: Sequence[str]) -> dict[LinkEn
     dead: dict[LinkEnds, PingCount] = {}
     for pair, number in product(combinations(names, 2), link_numbers(context)):
         count = count_pings(context, [pair], link=number)
-        if (number, *pair) in down and count.answered and count.is_lossy and not _unheard(context, pair):
+        if (number, *pair) in down and count.answered and count.is_lossy and not _blocked_directions(context, pair):
             broken[number, *pair] = count
-        elif count.is_certain and count.answered < count.sent * (1 - _LOSSY) and answers(context, *pair, number):
+        elif (
+            count.is_certain
+            and count.answered < count.sent * (1 - _LOSS_RATIO)
+            and exchange_replies(context, *pair, number)
+        ):
             losing[number, *pair] = count
-        elif count.is_certain and are_apart(context, *pair):
+        elif count.is_certain and are_disconnected(context, *pair):
             dead[number, *pair] = count
     candidates = (broken | losing | dead, broken | losing) if broken or losing else ()
-    return next((each for each in candidates if len(_common_nodes(ends[1:] for ends in each)) == 1), broken)
+    return next((links for links in candidates if len(_common_nodes(ends[1:] for ends in links)) == 1), broken)
 
 
 def _common_nodes(pairs: Iterable[Pair]) -> set[str]:
-    """The nodes that are in each of some pairs."""
+    """Return the nodes that appear in every pair."""
     sets = [{*pair} for pair in pairs]
     return set.intersection(*sets) if sets else set()
 
@@ -202,26 +214,26 @@ def _common_nodes(pairs: Iterable[Pair]) -> set[str]:
 def _describe_losses(
     context: DiagnosisContext, lossy: Mapping[LinkEnds, PingCount], apart: Collection[Pair]
 ) -> Iterator[Finding]:
-    """One finding for a node that loses packets with several others, else one for each pair."""
-    every = sorted({ends[1:] for ends in lossy})
-    common = _common_nodes(every)
+    """Yield one finding if a single node loses packets with several peers, and otherwise one finding per pair."""
+    all_pairs = sorted({ends[1:] for ends in lossy})
+    common = _common_nodes(all_pairs)
     node = common.pop() if len(common) == 1 else None
-    for pairs in [every] if node else [[pair] for pair in every]:
+    for pairs in [all_pairs] if node else [[pair] for pair in all_pairs]:
         counts = {ends: count for ends, count in lossy.items() if ends[1:] in pairs}
         links = {ends[0] for ends in counts}
-        lost = PingCount(sum(each.sent for each in counts.values()), sum(each.answered for each in counts.values()))
-        sides = f"{node} and the others" if node else format_list(pairs[0])
-        harms = any(pair in apart for pair in pairs) or (node is not None and context.is_outside_ring(node))
+        lost = PingCount(sum(count.sent for count in counts.values()), sum(count.answered for count in counts.values()))
+        sides = f"{node} and the other nodes" if node else format_list(pairs[0])
+        splits_cluster = any(pair in apart for pair in pairs) or (node is not None and context.is_outside_ring(node))
         on_link = f"on link {min(links)} " if len(links) == 1 < len(link_numbers(context)) else ""
         yield Finding(
-            Severity.ERROR if harms else Severity.WARNING,
+            Severity.ERROR if splits_cluster else Severity.WARNING,
             PACKET_LOSS,
-            f"Packets get lost {on_link}between {sides}: {lost.missing} of {lost.sent} pings got no answer.",
+            f"Packets are being lost {on_link}between {sides} ({lost.missing} of {lost.sent} pings unanswered).",
             node=node,
             place="" if node else "-".join(pairs[0]),
-            why="Enough arrive that the nodes hear each other, and too few for a ring."
-            if harms
-            else "The ring holds, and sends much of it again; its links go down now and then.",
+            why="Some packets arrive, but too few for the nodes to form a cluster."
+            if splits_cluster
+            else "The membership is intact, but corosync retransmits many messages and links fail intermittently.",
             evidence=tuple(describe_traffic(context, pairs)),
             remedies=(measure_loss(),),
             certain=lost.is_certain,
@@ -229,138 +241,145 @@ def _describe_losses(
 
 
 def _settling(context: DiagnosisContext, names: Sequence[str]) -> Finding:
-    """Nodes that hear each other, or of which nothing is known yet: the ring only has to form."""
+    """Return the `settling` finding for nodes that exchange packets, or that have no traffic data yet."""
     outside = [name for name in names if context.is_outside_ring(name)]
     shown = outside or names
     listed = format_list(shown, most=4)
     traffic = describe_traffic(context, [(name, peer) for name in shown for peer in other_nodes(context, name)])
-    what = f"{listed} {'is' if len(shown) == 1 else 'are'} not in the ring yet, but the nodes hear each other."
     if not traffic:
-        what = f"Links of {listed} are down, and nothing is known of the traffic on them yet."
-    elif not outside:
-        what = f"Links of {listed} are down, but the nodes hear each other, and the ring still has them."
+        what = f"Links to {listed} are down, and there is no traffic data for them yet."
+    elif outside:
+        verb = "has" if len(shown) == 1 else "have"
+        what = f"{listed} {verb} not joined the cluster yet, but packets arrive in both directions."
+    else:
+        what = f"Links to {listed} are marked down, but packets arrive and the membership is unchanged."
     return Finding(
         Severity.ERROR,
         SETTLING,
         what,
         node=shown[0] if len(shown) == 1 else None,
-        why="Links and ring form within seconds. If this lasts, large packets get lost: `corotui network --prove` "
-        "measures it.",
-        evidence=(*traffic, *(Evidence("it has links that are down", name, STATS) for name in names)),
+        why="Links and membership normally recover within seconds. If this persists, large packets may be lost. "
+        "Run `corotui network --prove` to check.",
+        evidence=(*traffic, *(Evidence("some links of the node are down", name, STATS) for name in names)),
         certain=False,
     )
 
 
 def links_lost(context: DiagnosisContext) -> Iterator[Finding]:
-    """`link-down`: a link between nodes that another one connects.
+    """`link-down`: a link is down, but another link still connects the nodes.
 
-    `settling`: knet still calls it down, though pings are answered: it waits for several in a row.
+    `settling`: pings are answered, but knet requires several consecutive replies before it marks the link as up.
     """
     down = links_down(context)
     rising = [ends for ends in down if count_pings(context, [ends[1:]], link=ends[0]).answered]
     if rising:
         listed = format_list([f"link {number} {first}-{second}" for number, first, second in sorted(rising)], most=8)
-        what = f"Pings are answered again, and links come up: {listed}."
+        what = f"These links answer pings again and are coming up: {listed}."
         yield Finding(Severity.WARNING, SETTLING, what, certain=False)
     for finding in context.ring.findings if len(rising) < len(down) else ():
-        if finding.code == LINK_DOWN and concerned(finding).isdisjoint(context.explained):
-            why = "There is no redundancy left: the next link that fails takes a node out of the ring."
+        if finding.code == LINK_DOWN and affected_nodes(finding).isdisjoint(context.explained):
+            why = "Link redundancy is lost. Another link failure will disconnect a node from the cluster."
             yield replace(finding, severity=Severity.WARNING, why=why, remedies=(measure_loss(),))
 
 
 _DOWN = re.compile(r"host: (\d+) link: (\d+) is down", re.ASCII)
-_SHORTLY = 60.0  # seconds
-_OFTEN = 3
+_FLAP_WINDOW = 60.0  # seconds
+_MIN_FLAPS = 3
 _INTERFACES = {"interface-down", "no-carrier"}
-_CHANGES = 2 * _OFTEN
-"""So many changes of its carrier has an interface that came and went _OFTEN times."""
+_MIN_CARRIER_CHANGES = 2 * _MIN_FLAPS
+"""The number of carrier changes on an interface that went down and up _MIN_FLAPS times."""
 
 
-def _comes_and_goes(node: NodeEvidence) -> bool:
-    """Whether the carrier of one of its interfaces changed much more often than that of another one."""
-    changes = [each.carrier_changes for each in node.facts.interfaces if each.carrier_changes]
-    return bool(changes) and max(changes) - min(changes) >= _CHANGES
+def _has_flapping_interface(node: NodeEvidence) -> bool:
+    """True if one interface of the node had many more carrier changes than another."""
+    changes = [interface.carrier_changes for interface in node.facts.interfaces if interface.carrier_changes]
+    return bool(changes) and max(changes) - min(changes) >= _MIN_CARRIER_CHANGES
 
 
 def links_flap(context: DiagnosisContext) -> Iterator[Finding]:
-    """`link-flaps`: a link went down several times within a minute, while the ring kept its members.
+    """`link-flaps`: a link went down several times within a minute without a membership change.
 
-    Where packets get lost and no interface comes and goes, that is why it did.
+    The check is skipped if packet loss was found and no interface is flapping, because the loss explains the failures.
     """
     codes = {finding.code for finding in context.found}
-    if PACKET_LOSS in codes and codes.isdisjoint(_INTERFACES) and not any(map(_comes_and_goes, context.nodes)):
+    if PACKET_LOSS in codes and codes.isdisjoint(_INTERFACES) and not any(map(_has_flapping_interface, context.nodes)):
         return
     names = {str(number): name for name, number in context.node_ids.items()}
-    falls: dict[LinkEnds, tuple[int, str]] = {}
+    failures: dict[LinkEnds, tuple[int, str]] = {}
     for node in context.nodes:
         counts = Counter[tuple[str, str]]()
         for line in node.journal:
             if "Members joined" in line or "Members left" in line:
-                counts.clear()  # a node came or went, and its links with it
-            elif (match := _DOWN.search(line)) and node.now - logged_at(line) < _SHORTLY:
+                counts.clear()  # the links changed because a node joined or left
+            elif (match := _DOWN.search(line)) and node.now - logged_at(line) < _FLAP_WINDOW:
                 counts[match[1], match[2]] += 1
         for (number, link), times in counts.items():
-            if number in names and times >= _OFTEN:
+            if number in names and times >= _MIN_FLAPS:
                 first, second = sorted((node.name, names[number]))
-                falls[int(link), first, second] = max(
-                    (times, node.name), falls.get((int(link), first, second), (0, ""))
+                failures[int(link), first, second] = max(
+                    (times, node.name), failures.get((int(link), first, second), (0, ""))
                 )
-    for outage in link_outages(falls, {node.view.ends(link) for node in context.nodes for link in node.view.links}):
-        told = {ends: falls[ends] for ends in sorted(outage.pairs)}
+    for outage in link_outages(failures, {node.view.ends(link) for node in context.nodes for link in node.view.links}):
+        flaps = {ends: failures[ends] for ends in sorted(outage.pairs)}
         yield Finding(
             Severity.WARNING,
             "link-flaps",
-            f"Link {outage.link} {outage.ends} goes down and comes up again and again: {max(told.values())[0]} times "
+            f"Link {outage.link} {outage.ends} is flapping. It went down {max(flaps.values())[0]} times "
             "in the last minute.",
             node=outage.node,
             place=outage.name,
-            why="A cable, a port of the switch or an interface fails, or what configures it.",
+            why="A cable, a switch port or an interface is faulty, or a tool keeps reconfiguring the interface.",
             evidence=tuple(
-                Evidence(f"link {ends[0]} {'-'.join(ends[1:])} went down {times} times", witness, "journal")
-                for ends, (times, witness) in told.items()
+                Evidence(f"link {ends[0]} {'-'.join(ends[1:])} went down {times} times", reporter, "journal")
+                for ends, (times, reporter) in flaps.items()
             ),
             remedies=(measure_loss(),),
         )
 
 
-def messages_stuck(context: DiagnosisContext) -> Iterator[Finding]:
-    """`retransmits`: the ring sends the same messages again and again, so that programs on it wait."""
-    again = {node.name: node.sent_again for node in context.nodes if node.sent_again > _MANY}
-    if again:
+def excessive_retransmits(context: DiagnosisContext) -> Iterator[Finding]:
+    """`retransmits`: corosync retransmits many messages, which delays the applications that use it."""
+    retransmits = {node.name: node.sent_again for node in context.nodes if node.sent_again > _MAX_RETRANSMITS}
+    if retransmits:
         yield Finding(
             Severity.WARNING,
             "retransmits",
-            f"The ring sends {max(again.values()):,} messages again within seconds.",
-            why="A node misses them: some packets get lost, the large ones mostly, or the node is too slow.",
-            evidence=tuple(Evidence(f"mcast_retx +{count}", name, "stats.srp") for name, count in again.items()),
+            f"corosync retransmitted {max(retransmits.values()):,} messages within a few seconds.",
+            why="A node is missing messages because packets (usually large ones) are lost, or because it is too slow.",
+            evidence=tuple(Evidence(f"mcast_retx +{count}", name, "stats.srp") for name, count in retransmits.items()),
             remedies=(measure_loss(),),
             certain=False,
         )
 
 
 def size_trials(context: DiagnosisContext) -> Mapping[str, list[SizeTrial]]:
-    """What each node has to send, by its name, to tell whether links that lost packets of full size still do.
+    """Return the test packets that each node must send to check whether a link still loses full-size packets.
 
-    Each end sends such a packet every half minute, and answers that of the other end: together they receive twice as
-    many as they send. The counters begin with the daemons, so what they miss may be over.
+    Each end sends a full-size probe every 30 seconds and replies to the peer's probe, so both ends together should
+    receive twice as many packets as they send. The counters start with the daemon, so a deficit may be from a past
+    fault.
     """
     trials: dict[str, list[SizeTrial]] = {}
     for node in context.nodes:
-        for link in node.view.links if node.runs else ():
+        for link in node.view.links if node.is_running else ():
             ends = ((node.name, link.peer), (link.peer, node.name))
-            held = [_counters(context, *end, link.link) for end in ends]
-            sent, came = (sum(each.get(name, 0) for each in held) for name in ("tx_pmtu_packets", "rx_pmtu_packets"))
+            counters = [_counters(context, *end, link.link) for end in ends]
+            sent, received = (
+                sum(item.get(name, 0) for item in counters) for name in ("tx_pmtu_packets", "rx_pmtu_packets")
+            )
             address = context.expected_address(link.peer, link.link)
-            loses = 2 * sent - came >= _MISSING or any(each.sent_again > _MANY for each in context.nodes)
-            if link.connected and link.mtu and all(held) and address is not None and loses:
-                # knet uses no port below that of a link, and firewalls let it in, since other transports do.
+            loses = 2 * sent - received >= _MIN_LOST_PROBES or any(
+                item.sent_again > _MAX_RETRANSMITS for item in context.nodes
+            )
+            if link.connected and link.mtu and all(counters) and address is not None and loses:
+                # The port below the link's port is unused by knet, and firewalls open it for other transports.
                 trial = SizeTrial(str(address), link_port(context, link.link) - 1, _full_size(context, link.mtu))
                 trials.setdefault(node.name, []).append(trial)
     return trials
 
 
 def _full_size(context: DiagnosisContext, message: int) -> int:
-    """Bytes of the largest packet that knet sends on a link, by the size of the messages that it found there."""
+    """Return the size in bytes of the largest packet that knet sends on a link with the given data MTU."""
     values = context.reference_summary.cmap
     size = message + _HEADERS
     if values.get("totem.crypto_cipher", "none") != "none":
@@ -374,9 +393,9 @@ def _counters(context: DiagnosisContext, name: str, peer: str, link: int) -> Map
 
 
 def path_mtu_small(context: DiagnosisContext) -> Iterator[Finding]:
-    """`path-mtu-small`: only packets much smaller than the interface's arrive on a link.
+    """`path-mtu-small`: the path MTU of a link is much smaller than the MTU of the interface.
 
-    knet found that size and keeps to it, or packets of full size were tried and got lost (`size_trials`).
+    Either knet has discovered the smaller MTU, or full-size test packets were lost (see `size_trials`).
     """
     if context.reference_summary.cmap.get("totem.knet_mtu", "0") != "0":
         return
@@ -384,43 +403,47 @@ def path_mtu_small(context: DiagnosisContext) -> Iterator[Finding]:
     found: dict[LinkEnds, list[Evidence]] = {}
     tried: dict[LinkEnds, list[Evidence]] = {}
     for node in context.nodes:
-        for link in node.view.links if node.runs else ():
+        for link in node.view.links if node.is_running else ():
             ends = node.view.ends(link)
             links.add(ends)
-            if link.connected and (size := _size_of_interface(context, node, link)):
+            if link.connected and (size := _interface_mtu(context, node, link)):
                 pings = _counters(context, node.name, link.peer, link.link).get("tx_ping_packets", 0)
-                answers = node.large_packets or {}
-                # knet begins with small packets and may take a minute to find the size.
-                if 0 < (link.mtu or 0) < size * _SMALL and (pings > _SETTLED or _finds_no_size(node)):
-                    text = f"{link.mtu} bytes to {link.peer}, the interface sends {size}"
+                results = node.large_packets or {}
+                # knet starts with small packets, and path MTU discovery can take a minute.
+                if 0 < (link.mtu or 0) < size * _MIN_MTU_RATIO and (
+                    pings > _DISCOVERY_PINGS or _is_discovery_stuck(node)
+                ):
+                    text = f"the MTU to {link.peer} is {link.mtu} bytes, but the interface MTU is {size}"
                     found.setdefault(ends, []).append(Evidence(text, node.name, STATS))
-                elif answers.get(str(context.expected_address(link.peer, link.link))) is False:
-                    text = f"of 4 packets to {link.peer} the small one arrived, and none of full size"
+                elif results.get(str(context.expected_address(link.peer, link.link))) is False:
+                    text = f"a small test packet reached {link.peer}, but 3 full-size packets did not"
                     port = f"UDP port {link_port(context, link.link) - 1}"
                     tried.setdefault(ends, []).append(Evidence(text, node.name, port))
-    yield from _findings("Only small packets arrive", _CUT, found, links)
-    yield from _findings("Large packets get lost", _LOST, tried, links)
+    yield from _mtu_findings("Only small packets arrive", _FRAGMENTED, found, links)
+    yield from _mtu_findings("Large packets are being lost", _LOST, tried, links)
 
 
-def _finds_no_size(node: NodeEvidence) -> bool:
-    """Whether knet is still at its first size on all links of a node, which are up.
+def _is_discovery_stuck(node: NodeEvidence) -> bool:
+    """True if all links of the node are up but path MTU discovery is still at its initial size.
 
-    knet searches link by link, and is done with the first one in seconds where no large packet is lost.
+    knet probes one link at a time, and completes the first link within seconds unless large packets are lost.
     """
     started = next((process.started for process in node.processes), None) or node.now
-    return node.now - started > _SEARCH and all(link.connected and (link.mtu or 0) < _FIRST for link in node.view.links)
+    return node.now - started > _DISCOVERY_SECONDS and all(
+        link.connected and (link.mtu or 0) < _INITIAL_MTU for link in node.view.links
+    )
 
 
-def _size_of_interface(context: DiagnosisContext, node: NodeEvidence, link: LinkView) -> int | None:
+def _interface_mtu(context: DiagnosisContext, node: NodeEvidence, link: LinkView) -> int | None:
     interfaces = addresses_of(node)
     own = context.own_ips(node.name).get(link.link, ())
     return next((interfaces[ip].mtu for ip in own if ip in interfaces), None)
 
 
-def _findings(
+def _mtu_findings(
     what: str, why: str, signs: Mapping[LinkEnds, list[Evidence]], links: Collection[LinkEnds]
 ) -> Iterator[Finding]:
-    """A finding for each group of links that show the same, as all links of a node."""
+    """Yield one finding for each group of links with the same symptom, such as all links of one node."""
     groups: dict[str, list[Outage]] = {}
     for outage in link_outages(signs, links):
         groups.setdefault(outage.ends, []).append(outage)

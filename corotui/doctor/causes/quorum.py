@@ -1,4 +1,4 @@
-"""Causes that concern the ring as a whole: two rings, no majority, a membership that nobody can explain."""
+"""Checks for the cluster as a whole: split brain, loss of quorum, membership changes and Pacemaker."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from corotui.doctor.causes.daemon import unit_changes
 from corotui.doctor.context import DiagnosisContext, logged_at
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, reload_remedy
-from corotui.doctor.traffic import ended_just_now, is_accounted_for
+from corotui.doctor.traffic import exited_recently, is_accounted_for
 from corotui.messages import last_line, says
 from corotui.ring.membership import (
     DEVICE_SILENT,
@@ -41,26 +41,26 @@ from corotui.ring.qdevice import find_qdevice_faults
 from corotui.ring.resources import STOPPED, pacemaker_findings
 
 _MANY_LOSSES = 3
-"""So many losses of a node in half an hour are more than one accident with its consequences."""
+"""The number of failures of one node within 30 minutes that indicates a recurring fault."""
 _HOSTS = re.compile(
     r"leave message\. failed: (?P<lost>[\d ]+)|host: (?P<silent>\d+) has no active links"
-    r"|because host (?P<heard>\d+) joined| Members\[\d+\]: (?P<members>[\d ]+)",
+    r"|because host (?P<rejoined>\d+) joined| Members\[\d+\]: (?P<members>[\d ]+)",
     re.ASCII,
 )
-"""Messages of a daemon about other nodes, which it names by their ids."""
+"""Matches corosync's messages about other nodes, which it identifies by node ID."""
 _LEFT = re.compile(r" was formed\. Members.* left: ([\d ]+)", re.ASCII)
-_SHORTLY = 60.0  # seconds
-_NOTICED = 10.0  # seconds within which the others miss a node, with a usual token
+_RESTART_WINDOW = 60.0  # seconds
+_DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
 LOST_LATELY = "lost-lately"
-"""Code of the finding for a node that was lost and is back."""
-_MAX_AGE = 30 * 60  # seconds, of a pause
+"""Code of the finding that a node failed recently and has rejoined."""
+_MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
-_WAIT_FOR_ALL = "With wait_for_all, a ring that was started or lost its quorum has it only once every node is there."
-"""Seen with corosync 3.1.9: runtime.votequorum.wait_for_all_status is 1 again after a loss of quorum."""
+_WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
+"""Observed on corosync 3.1.9: runtime.votequorum.wait_for_all_status returns to 1 after a loss of quorum."""
 
 
-def rings_apart(context: DiagnosisContext) -> Iterator[Finding]:
-    """`split-brain` and `separate-rings`, as merging the views of all nodes found them."""
+def split_brain(context: DiagnosisContext) -> Iterator[Finding]:
+    """`split-brain`, `separate-rings`: the merged views of the nodes show more than one quorate partition."""
     configured = not all(own.is_package_sample for own in context.summaries.values())
     for finding in context.ring.findings:
         if finding.code == SEPARATE_RINGS and configured:
@@ -68,39 +68,42 @@ def rings_apart(context: DiagnosisContext) -> Iterator[Finding]:
         if finding.code == SPLIT_BRAIN:
             rings = dict.fromkeys(view.members for view in context.ring.nodes if view.quorate)
             stops = " or ".join(f"`corotui stop {' '.join(members)}`" for members in rings)
-            manual = f"Stop one side, the one whose changes may be lost, and only that one: {stops}. Then repair what "
-            manual += "keeps them apart, and start it again."
-            yield replace(finding, remedies=(Remedy("stop one side", privileged=False, manual=manual),))
+            manual = (
+                f"Stop only the partition whose changes you can afford to lose: {stops}. "
+                "Then fix the cause of the split and start the stopped nodes again."
+            )
+            yield replace(finding, remedies=(Remedy("stop one partition", privileged=False, manual=manual),))
 
 
-def surplus(context: DiagnosisContext) -> Iterator[Finding]:
-    """`not-expected` and `votes-differ`: the ring has members or votes that the cluster directory does not give it.
+def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
+    """`not-expected`, `votes-differ`: the cluster has members or votes that the cluster directory does not define.
 
-    While links are down the members change, and the votes may be those of an earlier ring. Then other errors say why.
+    While links are down, the membership is changing and the vote counts may be stale. `votes-differ` is then omitted if
+    another error explains the state.
     """
     settled = all(link.connected for node in context.nodes for link in node.view.links)
     for finding in context.ring.findings:
         if finding.code == SURPLUS_MEMBER:
             manual = (
-                f"If {finding.node} was taken out of the cluster, stop and disable corosync there. "
-                "If it belongs to the cluster, add it to cluster.toml and to the nodelist."
+                f"If {finding.node} was removed from the cluster, stop and disable corosync on it. "
+                "If it belongs in the cluster, add it to cluster.toml and to the nodelist."
             )
-            remedy = Remedy(f"take {finding.node} out of the ring, or add it here", manual=manual)
+            remedy = Remedy(f"remove {finding.node} from the cluster, or add it to cluster.toml", manual=manual)
             yield replace(finding, remedies=(remedy,))
         elif finding.code == VOTES_DIFFER and (settled or not context.has_error):
-            yield replace(finding, certain=settled, remedies=_count_again(context))
+            yield replace(finding, certain=settled, remedies=_reload_votes(context))
 
 
-def _count_again(context: DiagnosisContext) -> tuple[Remedy, ...]:
-    """A reload, after which the ring counts the votes of its files: it forgets what corosync-quorumtool has set."""
-    member = next((node.name for node in context.nodes if node.runs), None)
+def _reload_votes(context: DiagnosisContext) -> tuple[Remedy, ...]:
+    """Return a reload, which restores the votes from corosync.conf and discards corosync-quorumtool's changes."""
+    member = next((node.name for node in context.nodes if node.is_running), None)
     if member is None or not context.can_reload():
         return ()
-    return (reload_remedy("count the votes of corosync.conf", member),)
+    return (reload_remedy("reload the votes from corosync.conf", member),)
 
 
-def device_silent(context: DiagnosisContext) -> Iterator[Finding]:
-    """`qnetd-unreachable`, `qdevice-…`: why the quorum device does not vote, or will not much longer."""
+def qdevice_faults(context: DiagnosisContext) -> Iterator[Finding]:
+    """`qnetd-unreachable`, `qdevice-…`: the quorum device is not voting, or is about to lose its vote."""
     reports = [node.qdevice for node in context.nodes if node.qdevice is not None]
     findings = find_qdevice_faults(reports, context.reference_summary.cluster_name or "", context.ring.members)
     yield from findings
@@ -109,90 +112,98 @@ def device_silent(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`unknown`: a node is outside the ring for no known cause; with the last lines of its log.
+    """`unknown`: a node is outside the cluster for no known reason. The evidence is the end of its log.
 
-    Without quorum every node is outside; a node that only waits for the others has nothing wrong.
+    Without quorum every node counts as outside, so a node that is only waiting for the others is not reported.
     """
     if not context.is_outside_ring(node.name) or is_accounted_for(context, node.name):
         return
     if context.ring.quorate or not node.view.members:
-        lines = (node.journal or node.log)[-6:] or ("it logged nothing",)
+        lines = (node.journal or node.log)[-6:] or ("the log is empty",)
         yield Finding(
             Severity.ERROR,
             UNEXPLAINED,
-            f"{node.name} is not in the ring, and no known cause explains why.",
-            why="The last lines of its log may say more.",
+            f"{node.name} is not a cluster member, and the cause is unknown.",
+            why="The last lines of the node's log may show the cause.",
             evidence=(*unit_changes(node), *(Evidence(line, node.name, "journal") for line in lines)),
             certain=False,
         )
 
 
 def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`answer-unusable`: the own tools of a member do not report the ring that the others report."""
-    members, view = {*context.ring.members}, node.view
+    """`answer-unusable`: the tools on a member report a different membership than the other members do."""
+    members = {*context.ring.members}
+    view = node.view
     if node.name not in members - context.explained or (view.running and view.quorate and {*view.members} == members):
         return
     if view.members and context.has_error:
-        return  # its tools work, and the membership changes by that error
+        return  # the tools work, and the known error is changing the membership
     yield Finding(
         Severity.ERROR,
         ANSWER_UNUSABLE,
-        f"{node.name} is in the ring of the others, but what its own tools say of it cannot be used.",
-        why="A tool there is broken or was replaced, or the membership changes just now.",
+        f"The other nodes list {node.name} as a member, but its own corosync tools do not confirm this.",
+        why="A tool on the node is broken or was replaced, or the membership is changing.",
         evidence=(
-            Evidence(_own_answer(node), node.name, _TOOL),
-            Evidence(f"the ring has the members {joined(context.ring.members, '+')}"),
+            Evidence(_describe_own_view(node), node.name, _TOOL),
+            Evidence(f"the cluster members are {joined(context.ring.members, '+')}"),
         ),
     )
 
 
-def ring_not_whole(context: DiagnosisContext) -> Iterator[Finding]:
-    """What `status` says of a ring that is not healthy, where no cause was found: the doctor never calls it well.
+def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
+    """Repeat the findings of `corotui status` if no cause was found, so an unhealthy cluster never passes.
 
-    Without quorum `with_majority` says so.
+    A loss of quorum is reported by `with_quorum_loss` instead.
     """
     ring = context.ring
     if ring.healthy or not ring.quorate or context.has_error:
         return
-    errors = [each for each in ring.findings if each.severity is Severity.ERROR and each.code != "daemon-hung"]
-    incomplete = (TOOL_HUNG, BEYOND_LIMITS)  # say that an answer is missing, and not what is wrong
-    if errors or any(each.severity is Severity.WARNING and each.code not in incomplete for each in context.found):
+    errors = [
+        finding for finding in ring.findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"
+    ]
+    incomplete = (TOOL_HUNG, BEYOND_LIMITS)  # these report missing data, not a cause
+    if errors or any(
+        finding.severity is Severity.WARNING and finding.code not in incomplete for finding in context.found
+    ):
         yield from errors
         return
     yield from (replace(finding, severity=Severity.ERROR) for finding in ring.findings)
 
 
-def _own_answer(node: NodeEvidence) -> str:
+def _describe_own_view(node: NodeEvidence) -> str:
     if not node.view.running or not node.view.members:
-        return node.view.error or "its tools name no members"
+        return node.view.error or "the tools list no members"
     return f"members {joined(node.view.members, '+')}, {'quorate' if node.view.quorate else 'not quorate'}"
 
 
-def above_ring(context: DiagnosisContext) -> Iterator[Finding]:
-    """What is wrong with Pacemaker. A fault of the ring explains resources that do not run."""
+def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
+    """Yield Pacemaker's problems. Resource findings are omitted if a corosync fault explains them."""
     state = next((node.pacemaker for node in context.nodes if node.pacemaker), None)
-    is_sound = context.ring.quorate and not context.has_error
+    is_healthy = context.ring.quorate and not context.has_error
     for finding in pacemaker_findings(state, context.ring) if state else ():
         if finding.code == STOPPED:
             remedies = tuple(replace(remedy, verify=WAIT_FOR_PACEMAKER) for remedy in finding.remedies)
             yield replace(finding, remedies=remedies)
-        elif (is_sound or not finding.code.startswith("resource-")) and (
+        elif (is_healthy or not finding.code.startswith("resource-")) and (
             finding.remedies or finding.severity is not Severity.INFO
         ):
             yield finding
 
 
-def forms_anew(context: DiagnosisContext) -> Iterator[Finding]:
-    """`settling`: nodes try to form a ring, while their tools still name the members of the last one."""
+def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
+    """`settling`: the nodes are forming a new membership, while their tools still list the previous members."""
     forming = [node for node in context.nodes if node.is_forming and node.view.running]
     if forming and not context.has_error:
         yield Finding(
             Severity.ERROR,
             SETTLING,
-            "The nodes have lost the token of the ring and are forming it anew.",
-            why="That takes seconds. If it lasts, packets get lost: `corotui network --prove` measures it.",
+            "The token was lost, and the nodes are forming a new membership.",
+            why="This normally takes a few seconds. If it persists, check for packet loss with "
+            "`corotui network --prove`.",
             evidence=tuple(
-                Evidence("gather_entered grew, operational_entered did not", node.name, "corosync-cmapctl -m stats")
+                Evidence(
+                    "gather_entered increased, operational_entered did not", node.name, "corosync-cmapctl -m stats"
+                )
                 for node in forming
             ),
             certain=False,
@@ -200,110 +211,121 @@ def forms_anew(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`scheduling-pause`: the daemon recorded that it was not scheduled for longer than its token allows.
+    """`scheduling-pause`: corosync recorded that it was not scheduled for longer than the token timeout allows.
 
-    A virtual machine was paused, or a machine is overloaded. The daemon records its own start as a pause, too (3.1.7).
-    A pause older than the first line of the log is ignored: nobody can tell what it was.
+    This happens if a virtual machine is paused or a machine is overloaded. corosync also records its own startup as a
+    pause (3.1.7), so a pause from before the first log line is ignored: it cannot be distinguished from a startup.
     """
     if node.view.last_pause is None:
         return
     at, seconds = node.view.last_pause
     lines = node.journal or node.log
-    known_from = logged_at(lines[0]) + 1 if lines else 0.0  # its times are whole seconds
-    if at / 1000 < max(known_from, node.now - _MAX_AGE) or _is_of_start(lines, f"(@{at})"):
+    known_from = logged_at(lines[0]) + 1 if lines else 0.0  # log timestamps have a resolution of 1 s
+    if at / 1000 < max(known_from, node.now - _MAX_AGE) or _is_during_startup(lines, f"(@{at})"):
         return
-    manual = "Raise totem.token in corosync.conf above the longest pause, or avoid the pauses: snapshots, "
-    manual += "migration, overcommitted hosts."
+    manual = (
+        "Set totem.token in corosync.conf higher than the longest pause, or remove the cause of the pauses. "
+        "Common causes are snapshots, live migration and overcommitted hosts."
+    )
     logged = [logged_at(line) - node.clock_offset for line in node.journal if says(line, "not-scheduled")]
-    often = f", the last of {len(logged)} pauses since {format_clock(logged[0])}" if logged[1:] else ""
+    often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
     yield Finding(
         Severity.WARNING,
         "scheduling-pause",
-        f"corosync on {node.name} did not run for {seconds:.1f} s{often}.",
-        why="The machine was paused or overloaded; the other nodes take such a node for dead.",
+        f"corosync on {node.name} was not scheduled for {seconds:.1f} s{often}.",
+        why="The machine was paused or overloaded. The other nodes declare a node dead if it pauses for too long.",
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
-        remedies=(Remedy("raise the token timeout", manual=manual),),
+        remedies=(Remedy("increase the token timeout", manual=manual),),
         certain=seconds > 1,
     )
 
 
-def paused_meanwhile(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`scheduling-pause` between two looks: the pings that got no answer meanwhile say nothing of the network."""
+def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`scheduling-pause` between two samples. It explains unanswered pings, so the network is not the cause."""
     if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
         yield from scheduling_pause(context, node)
 
 
-def _is_of_start(lines: tuple[str, ...], mark: str) -> bool:
-    """Whether corosync loaded its services after the line with this mark, before it was ready."""
-    place = next((place for place, line in enumerate(lines) if mark in line), len(lines))
-    after = takewhile(lambda line: not says(line, "ready"), lines[place:])
+def _is_during_startup(lines: tuple[str, ...], mark: str) -> bool:
+    """True if the line containing `mark` was logged during startup, before corosync loaded its services."""
+    index = next((index for index, line in enumerate(lines) if mark in line), len(lines))
+    after = takewhile(lambda line: not says(line, "ready"), lines[index:])
     return any(says(line, "services") for line in after)
 
 
-def lost_lately(context: DiagnosisContext) -> Iterator[Finding]:
-    """`lost-lately`: a ring that is whole again was hurt lately: a member vanished without a word and came back."""
+def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
+    """`lost-lately`: the cluster is healthy now, but a member recently failed without a clean leave and rejoined."""
     if not context.ring.quorate or context.has_error:
         return
-    for name, (witness, told) in _told_by(context, _losses).items():
-        if not (times := [at for at in told if not _was_stopped(context.node(name), at)]):
+    for name, (reporter, logged) in _departures(context, _losses).items():
+        if not (times := [at for at in logged if not _was_stopped(context.node(name), at)]):
             continue
-        last, count = format_clock(max(times)), len(times)
-        often = f"{count} times in the last half hour, last" if count > 1 else "in the last half hour,"
+        last = format_clock(max(times))
+        count = len(times)
+        when = f"{count} times in the last 30 minutes, most recently at {last}," if count > 1 else f"at {last}"
+        manual = f"Run `corotui doctor --at {last[:5]}` to diagnose the cluster at that time."
         yield Finding(
             Severity.WARNING if count >= _MANY_LOSSES else Severity.INFO,
             LOST_LATELY,
-            f"{name} was lost {often} at {last}. It is back.",
+            f"{name} dropped out of the cluster {when} and has rejoined.",
             node=name,
-            why="It vanished for longer than the token allows: its network, its machine or its corosync.",
-            evidence=(Evidence(f"no leave message from {name}, {format_count(count, 'time')}", witness, "journal"),),
-            remedies=(Remedy(f"look at {last}", manual=f"`corotui doctor --at {last[:5]}` says what was wrong then."),),
+            why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
+            evidence=(
+                Evidence(f"{name} left without a leave message {format_count(count, 'time')}", reporter, "journal"),
+            ),
+            remedies=(Remedy(f"investigate the failure at {last}", manual=manual),),
         )
 
 
 def _was_stopped(node: NodeEvidence | None, at: float) -> bool:
-    """Whether a daemon ended in order about then. While all nodes restart, nobody may hear its leave message."""
+    """True if corosync shut down cleanly at about that time. Its leave message can be lost if all nodes restart."""
     return node is not None and any(
-        abs(at - logged_at(line) + node.clock_offset) < _NOTICED and says(line, "exiting-normally")
+        abs(at - logged_at(line) + node.clock_offset) < _DETECTION_TIME and says(line, "exiting-normally")
         for line in node.journal
     )
 
 
-def comes_and_goes(context: DiagnosisContext) -> Iterator[Finding]:
-    """`restarts`: a node leaves the ring in order and joins it again, several times within a minute."""
-    for name, (witness, times) in _told_by(context, _leaves).items():
-        recent = [at for at in times if max(times) - at < _SHORTLY]
+def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
+    """`restarts`: a node left the cluster cleanly and rejoined several times within a minute."""
+    for name, (reporter, times) in _departures(context, _leaves).items():
+        recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         node = context.node(name)
-        if node is None or (node.is_down and not ended_just_now(node)):
-            continue  # it does not come back, and `daemon-stopped` says why it went
-        if len(recent) >= _MANY_LOSSES and node.view.taken_at - max(times) < _SHORTLY:
+        if node is None or (node.is_down and not exited_recently(node)):
+            continue  # the node stayed down, which `daemon-stopped` reports
+        if len(recent) >= _MANY_LOSSES and node.view.taken_at - max(times) < _RESTART_WINDOW:
             yield Finding(
                 Severity.WARNING,
                 "restarts",
-                f"corosync on {name} stops and starts again and again: {len(recent)} times since "
-                f"{format_clock(min(recent))}.",
+                f"corosync on {name} is restarting repeatedly ({len(recent)} times since {format_clock(min(recent))}).",
                 node=name,
-                why="A script, a timer or a tool that manages configurations restarts it, or it fails each time.",
-                evidence=(Evidence(f"{name} left the ring {len(recent)} times", witness, "journal"),),
-                remedies=(Remedy("find what restarts it", name, manual="Its journal says who asks for it."),),
-                certain=node.view.running,  # else a second look shows whether it comes back
+                why="A script, timer or configuration management tool is restarting corosync, or it keeps failing.",
+                evidence=(Evidence(f"{name} left the cluster {len(recent)} times", reporter, "journal"),),
+                remedies=(
+                    Remedy(
+                        "find the cause of the restarts",
+                        name,
+                        manual=f"Check the journal on {name} for the stop requests.",
+                    ),
+                ),
+                certain=node.view.running,  # otherwise a second sample shows whether the node returns
             )
 
 
-def _told_by(
+def _departures(
     context: DiagnosisContext, events: Callable[[Sequence[str]], Iterable[tuple[str, set[str]]]]
 ) -> dict[str, tuple[str, list[float]]]:
-    """Name of a node -> the node whose journal tells most often that it was gone, and when by the operator's clock.
+    """For each node that left, return the peer that logged the most departures and their times on the local clock.
 
-    `events`: the lines of a journal that tell of it, with the ids of the nodes that were gone.
+    `events` extracts the relevant journal lines, each with the IDs of the nodes that left.
     """
     names = {str(number): name for name, number in context.node_ids.items()}
     seen: dict[tuple[str, str], list[float]] = {}
     for node in context.nodes:
         for line, gone in events(node.journal):
-            if 2 * len(gone) <= len(context.nodes):  # else it was cut off itself
+            if 2 * len(gone) <= len(context.nodes):  # otherwise the reporting node was the isolated one
                 for number in gone & names.keys():
                     seen.setdefault((names[number], node.name), []).append(logged_at(line) - node.clock_offset)
-    return {name: (witness, seen[name, witness]) for name, witness in sorted(seen, key=lambda pair: len(seen[pair]))}
+    return {name: (reporter, seen[name, reporter]) for name, reporter in sorted(seen, key=lambda pair: len(seen[pair]))}
 
 
 def _leaves(lines: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
@@ -311,17 +333,20 @@ def _leaves(lines: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
 
 
 def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
-    """Lines that show which nodes had been lost, with their ids.
+    """Yield the journal lines that record a node failure, each with the IDs of the failed nodes.
 
-    No line names one that is back before the others have formed a ring without it: it had no link when they began.
+    corosync does not log the ID of a node that returns before the new membership is formed. Such a node is recognized
+    by having no active link when the membership change began.
     """
-    silent, failed = set[str](), set[str]()
+    silent: set[str] = set()
+    failed: set[str] = set()
     for line in lines:
         if match := _HOSTS.search(line):
-            kind, ids = match.lastgroup, {*match[match.lastindex or 0].split()}
+            kind = match.lastgroup
+            ids = {*match[match.lastindex or 0].split()}
             if kind == "silent":
                 silent |= ids
-            elif kind == "heard":
+            elif kind == "rejoined":
                 silent -= ids
             else:
                 yield line, ids if kind == "lost" else ids & failed
@@ -331,19 +356,19 @@ def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
 
 
 def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
-    """Whether a finding of these severities says that the ring is still forming, and no error is a lasting one."""
+    """True if a finding with one of these severities shows a membership change, and all errors are transient."""
     changes = (SETTLING, VIEWS_DISAGREE)
     return any(finding.code in changes and finding.severity in severities for finding in findings) and all(
         finding.code in TRANSIENT_CODES for finding in findings if finding.severity is Severity.ERROR
     )
 
 
-def with_majority(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
-    """Returns the findings: the first cause says that the ring has no quorum, or else `majority-lost` comes first.
+def with_quorum_loss(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
+    """Add the loss of quorum to the first persistent error, or put `majority-lost` first if there is none.
 
-    Where nodes that may have quorum were not heard, `quorum-unknown` comes last.
+    If unreachable nodes might have quorum, `quorum-unknown` is appended instead.
     """
-    running = [node for node in context.nodes if node.runs]
+    running = [node for node in context.nodes if node.is_running]
     unknown = [finding for finding in context.ring.findings if finding.code == QUORUM_UNKNOWN]
     lost = next((finding for finding in context.ring.findings if finding.code == MAJORITY_LOST), None)
     if unknown:
@@ -352,23 +377,24 @@ def with_majority(context: DiagnosisContext, findings: Sequence[Finding]) -> lis
         return list(findings)
     findings = [*_too_many_votes(context, running), *findings]
     why = _WAIT_FOR_ALL if any(_waits_for_all(node) for node in running) else ""
-    for place, cause in enumerate(findings):
+    for index, cause in enumerate(findings):
         if cause.severity is Severity.ERROR and cause.code not in TRANSIENT_CODES:
-            told = " ".join(filter(None, (cause.why, lost.what, why)))
-            folded = replace(cause, why=told, evidence=(*cause.evidence, *lost.evidence[:2]))
-            return [*findings[:place], folded, *findings[place + 1 :]]
+            explanation = " ".join(filter(None, (cause.why, lost.what, why)))
+            merged = replace(cause, why=explanation, evidence=(*cause.evidence, *lost.evidence[:2]))
+            return [*findings[:index], merged, *findings[index + 1 :]]
     return [replace(lost, why=why), *findings]
 
 
 def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
-    """`waits-for-all`: nodes that have votes enough, and get quorum only once they have seen the others."""
+    """`waits-for-all`: nodes have enough votes, but get quorum only after they have seen all other nodes."""
     waiting = [
         node
         for node in running
         if not node.view.quorate and _waits_for_all(node) and (node.view.total_votes or 0) >= (node.view.quorum or 0)
     ]
     if waiting:
-        name, missing = waiting[0].name, joined(context.ring.unheard)
+        name = waiting[0].name
+        missing = joined(context.ring.unheard)
         votes = (
             (f"{format_count(node.view.total_votes or 0, 'vote')}, {node.view.quorum} needed", node.name)
             for node in waiting
@@ -376,34 +402,37 @@ def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> 
         yield Finding(
             Severity.ERROR,
             "waits-for-all",
-            f"{joined([node.name for node in waiting])} {'waits' if len(waiting) == 1 else 'wait'} for {missing} "
-            "(wait_for_all).",
+            f"{joined([node.name for node in waiting])} {'is' if len(waiting) == 1 else 'are'} waiting for "
+            f"{missing} (wait_for_all).",
             node=name if len(waiting) == 1 else None,
             why=_WAIT_FOR_ALL,
             evidence=tuple(Evidence(text, node, _TOOL) for text, node in votes),
             remedies=(
                 Remedy(
                     f"start {missing}",
-                    manual=f"Start {missing}. Only if that is certainly off, and stays off: `corosync-cmapctl -s "
-                    f"quorum.cancel_wait_for_all u8 1` on {name} gives quorum without it.",
+                    manual=f"Start {missing}. To gain quorum without waiting, run `corosync-cmapctl -s "
+                    f"quorum.cancel_wait_for_all u8 1` on {name}. Do this only if you are certain that every "
+                    "missing node is powered off and will stay off.",
                 ),
             ),
         )
 
 
 def _too_many_votes(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
-    """`votes-differ`: the ring has no quorum as it expects votes that corosync.conf does not give."""
+    """`votes-differ`: the cluster has no quorum because it expects more votes than corosync.conf defines."""
     configured = context.effects.expected_votes
-    surplus = [node for node in running if configured is not None and (node.view.expected_votes or 0) > configured]
-    if surplus:
+    affected = [node for node in running if configured is not None and (node.view.expected_votes or 0) > configured]
+    if affected:
         yield Finding(
             Severity.ERROR,
             VOTES_DIFFER,
-            f"The ring expects {surplus[0].view.expected_votes} votes, and corosync.conf gives {configured}.",
-            why="Quorum is computed from what the daemons expect: `corosync-quorumtool -e` sets it, or a node that is "
-            "gone still counts.",
-            evidence=tuple(Evidence(f"expects {node.view.expected_votes} votes", node.name, _TOOL) for node in surplus),
-            remedies=_count_again(context),
+            f"The cluster expects {affected[0].view.expected_votes} votes, but corosync.conf defines {configured}.",
+            why="Quorum is calculated from the expected votes of the running daemons. Either the value was changed "
+            "with `corosync-quorumtool -e`, or a removed node is still counted.",
+            evidence=tuple(
+                Evidence(f"expected votes: {node.view.expected_votes}", node.name, _TOOL) for node in affected
+            ),
+            remedies=_reload_votes(context),
         )
 
 

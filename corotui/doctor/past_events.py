@@ -1,7 +1,8 @@
-"""Judges what is known without the nodes as they are now: an archive of `sos report` or `crm report`, or a past moment.
+"""Diagnosis from historical data: an archive from `sos report` or `crm report`, or the logs around a given time.
 
-Such evidence is incomplete: it has no second sample and no firewall, and often only one node of several. So nothing is
-concluded from what is missing. Layouts: sos/report/plugins/corosync.py (4.x), crmsh/report/collect.py (5.x).
+This evidence is incomplete. It has no second sample and no firewall rules, and often covers only one node. Missing data
+is therefore never treated as a fault. The archive layouts come from sos/report/plugins/corosync.py (4.x) and
+crmsh/report/collect.py (5.x).
 """
 
 from __future__ import annotations
@@ -39,11 +40,11 @@ from corotui.ring.tools import parse_int
 from corotui.ssh.remote_script import OutputSection
 
 _MAX_FILE = 4 << 20
-"""How many bytes are read of a file that is no log: `corosync-cmapctl -m stats` of 384 nodes has as many."""
+"""Maximum bytes read from a file other than a log. `corosync-cmapctl -m stats` has this size with 384 nodes."""
 _MAX_LINES = 20_000
-"""How many lines of a log are kept, the last ones."""
+"""Number of lines kept from the end of a log."""
 _MAX_LINE = 600
-"""How many characters of such a line are kept."""
+"""Maximum length of a log line, in characters."""
 _CONF = "conf"
 _LOG = "log"
 _JOURNAL = "journal"
@@ -66,7 +67,7 @@ SOS_FILES = {
     "sos_commands/corosync/corosync-cmapctl_-m_stats": "stats",
     "sos_commands/corosync/corosync-objctl_-a": "objects",
 }
-"""Path below the top folder of an sos archive -> kind of the file: _CONF …, or a section of the ring script."""
+"""The kind of each file, by path in an sos archive. The kind of a tool's output is its section in the ring script."""
 _CRM_FILES = {
     "corosync.conf": _CONF,
     "journal_corosync.log": _LOG,
@@ -75,65 +76,65 @@ _CRM_FILES = {
     "sysinfo.txt": _PACKAGES,
     "corosync_status.txt": "cmap",
 }
-"""Path below the folder of a node in an archive of crm -> kind of the file, as in SOS_FILES."""
+"""The kind of each file, by path in a node's directory of a crm archive. The kinds are the same as in SOS_FILES."""
 _PACKAGE = re.compile(r"^[^\w\n]{0,16}(?:corosync[-_ ]+|ii +corosync +)(\d{1,3}\.\d{1,3}\.\d{1,3})", re.MULTILINE)
 
 
 @dataclass(slots=True)
 class ArchivedNode:
-    """A node in an archive."""
+    """The data about one node in an archive."""
 
     name: str
-    """Its name."""
+    """The host name, or the name of the node's directory in the archive."""
     conf: bytes | None = None
-    """Its corosync.conf."""
+    """The node's corosync.conf."""
     log: tuple[str, ...] = ()
-    """Lines of the log that has most about corosync, oldest first. Other logs have the same messages."""
+    """The log with the most lines about corosync, oldest first. The other logs duplicate its messages."""
     version: str = ""
-    """Version of its package of corosync, "" where the archive does not say."""
-    answers: Mapping[str, OutputSection] = field(default_factory=dict)
-    """What corosync's tools said, by section of the ring script."""
+    """The version of the corosync package, or "" if the archive does not include it."""
+    outputs: Mapping[str, OutputSection] = field(default_factory=dict)
+    """The output of corosync's tools, by section name of the ring script."""
 
 
 def is_archive(data: bytes) -> bool:
-    """Whether a file is a tar archive, compressed or not."""
+    """True if the data is the start of a tar archive or of a compressed file."""
     return data.startswith((b"\x1f\x8b", b"BZh", b"\xfd7zXZ\0")) or data[257:262] == b"ustar"
 
 
 def read_archive(file: BinaryIO, path: str) -> tuple[ArchivedNode, ...]:
-    """The nodes in an archive. `path` names it in errors.
+    """Return the nodes in an archive. `path` is used in error messages.
 
-    Raises FileError if the archive cannot be read, or has nothing about corosync.
+    Raises FileError if the archive cannot be read or contains no corosync data.
     """
     nodes: dict[str, ArchivedNode] = {}
     try:
         with tarfile.open(fileobj=file, mode="r|*") as archive:
             for member in archive:
-                folder, kind = _recognise(member.name)
+                folder, kind = _classify_path(member.name)
                 content = archive.extractfile(member) if kind and member.isreg() and member.size else None
                 if content is not None:
                     node = nodes.setdefault(folder, ArchivedNode(folder.rpartition("/")[2]))
                     if kind in (_LOG, _JOURNAL):
                         node.log = max(node.log, _read_log(content, "" if kind == _LOG else "corosync"), key=len)
                     else:
-                        _add(node, kind, content.read(_MAX_FILE))
+                        _add_file(node, kind, content.read(_MAX_FILE))
     except (tarfile.TarError, EOFError, OSError, zlib.error, lzma.LZMAError) as error:
         raise FileError(path, f"the archive cannot be read ({error})") from error
-    found = tuple(node for node in nodes.values() if node.conf is not None or node.log or node.answers)
+    found = tuple(node for node in nodes.values() if node.conf is not None or node.log or node.outputs)
     if not found:
-        raise FileError(path, "it holds nothing about corosync; `sos report` and `crm report` write what is understood")
+        raise FileError(path, "the archive contains no corosync data; use one from `sos report` or `crm report`")
     return found
 
 
 def _read_log(log: IO[bytes], wanted: str) -> tuple[str, ...]:
-    """The last lines of a log that hold the word `wanted`."""
+    """Return the last lines of a log that contain `wanted`."""
     word = wanted.encode()
     lines = deque((line for line in log if word in line and line.strip()), maxlen=_MAX_LINES)
     return tuple(one_line(line, limit=_MAX_LINE).strip() for line in lines)
 
 
-def _recognise(name: str) -> tuple[str, str]:
-    """The folder of the node to which a path belongs, and the kind of the file; "" for a file that is not needed."""
+def _classify_path(name: str) -> tuple[str, str]:
+    """Return the node directory and the file kind for a path in an archive. The kind is "" for an irrelevant file."""
     top, _, rest = name.removeprefix("./").partition("/")
     if rest in SOS_FILES:
         return top, SOS_FILES[rest]
@@ -141,7 +142,7 @@ def _recognise(name: str) -> tuple[str, str]:
     return f"{top}/{node}", _CRM_FILES.get(file, "")
 
 
-def _add(node: ArchivedNode, kind: str, data: bytes) -> None:
+def _add_file(node: ArchivedNode, kind: str, data: bytes) -> None:
     if kind == _CONF:
         node.conf = bounded_conf(data)[0]
         return
@@ -152,28 +153,29 @@ def _add(node: ArchivedNode, kind: str, data: bytes) -> None:
         match = _PACKAGE.search(text)
         node.version = match[1] if match else ""
     else:
-        node.answers = {**node.answers, kind: OutputSection(text, 0)}
+        node.outputs = {**node.outputs, kind: OutputSection(text, 0)}
 
 
-_OF_RING = ("daemon-stopped", "majority-lost", LINK_DOWN)
-"""Codes of findings about the ring that are certain even if the archive lacks some nodes."""
-_MOST = 20
-"""How many messages of a node's log become findings, the last ones."""
+_CLUSTER_CODES = ("daemon-stopped", "majority-lost", LINK_DOWN)
+"""Codes of cluster findings that are valid even if the archive does not include all nodes."""
+_MAX_ARCHIVE_MESSAGES = 20
+"""Maximum number of findings from one node's log. The most recent messages are used."""
 
 
 def judge_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
-    """What is wrong with these nodes, errors first."""
-    findings = _ring(nodes)
+    """Return the findings for the archived nodes, errors first."""
+    findings = _cluster_findings(nodes)
     for node in nodes:
-        findings += _conf(node)
+        findings += _conf_findings(node)
     findings += _conf_differences(nodes)
     for node in nodes:
-        findings += [logged_finding(node.name, message) for message in summarise_log(node.log).trouble[-_MOST:]]
+        messages = summarise_log(node.log).trouble[-_MAX_ARCHIVE_MESSAGES:]
+        findings += [logged_finding(node.name, message) for message in messages]
     return tuple(group_by_cause(sorted(findings, key=lambda finding: finding.severity.rank)))
 
 
 def _release(node: ArchivedNode) -> Version | None:
-    """The release of a node's package of corosync, else the release that its log names at the last start."""
+    """Return the node's corosync release, from its package list or else from the last start in its log."""
     if node.version:
         return version_or_none(node.version)
     for line in reversed(node.log):
@@ -183,16 +185,16 @@ def _release(node: ArchivedNode) -> Version | None:
     return None
 
 
-def _ring(nodes: Sequence[ArchivedNode]) -> list[Finding]:
-    """What is wrong with the ring, by the output of corosync's tools on these nodes. Other nodes are not judged."""
+def _cluster_findings(nodes: Sequence[ArchivedNode]) -> list[Finding]:
+    """Return the cluster findings that the tool output in the archive supports. Absent nodes are not evaluated."""
     names = {number: name for node in nodes for number, name in names_from_conf(node.conf).items()}
-    asked = [parse_report(node.name, node.answers, 0.0) for node in nodes if "quorumtool" in node.answers]
-    ring = merge_views(named_views(asked, names), ExpectedRing(tuple(names.values())))
-    return [finding for finding in ring.findings if finding.code in _OF_RING] if asked else []
+    reports = [parse_report(node.name, node.outputs, 0.0) for node in nodes if "quorumtool" in node.outputs]
+    ring = merge_views(named_views(reports, names), ExpectedRing(tuple(names.values())))
+    return [finding for finding in ring.findings if finding.code in _CLUSTER_CODES] if reports else []
 
 
-def _conf(node: ArchivedNode) -> Iterator[Finding]:
-    """What `corotui conf check` says of a node's file, if the release of its corosync is known."""
+def _conf_findings(node: ArchivedNode) -> Iterator[Finding]:
+    """Yield the `corotui conf check` findings for a node's corosync.conf, if its corosync release is known."""
     release = _release(node)
     if node.conf is None or release is None:
         return
@@ -213,56 +215,57 @@ def _conf_differences(nodes: Sequence[ArchivedNode]) -> Iterator[Finding]:
             yield Finding(
                 Severity.WARNING,
                 "conf-differs",
-                f"{name} has another corosync.conf than {format_list(holders, most=3)}.",
+                f"corosync.conf on {name} differs from the file on {format_list(holders, most=3)}.",
                 node=name,
                 evidence=tuple(Evidence(change.phrase, name, "corosync.conf") for change in changes[:4]),
             )
 
 
 def logged_finding(node: str, logged: LoggedMessage) -> Finding:
-    """The finding for a message of a node's log. The trouble may be over, so it is never an error."""
+    """Return the finding for a log message. It is never an error, because the problem may have been resolved."""
     message = logged.explanation.message
     times = f", {logged.count:,} times" if logged.count > 1 else ""
-    often = f"Often: {'; '.join(message.causes)}." if message.causes else ""
-    look = f"Next: {'; '.join(message.next_steps)}." if message.next_steps else ""
+    causes = f"Common causes: {'; '.join(message.causes)}." if message.causes else ""
+    next_steps = f"Next steps: {'; '.join(message.next_steps)}." if message.next_steps else ""
     return Finding(
         Severity.WARNING,
         message.key,
         message.means,
         node=node,
-        why=" ".join(filter(None, (often, look))),
+        why=" ".join(filter(None, (causes, next_steps))),
         evidence=(Evidence(logged.line, node, f"log{times}"),),
         certain=False,
     )
 
 
 BEFORE = 300.0
-"""Seconds before a past moment that are examined."""
+"""Number of seconds examined before the requested time."""
 AFTER = 120.0
-"""Seconds after it that are examined."""
-_MOST_PAST = 6
-"""How many messages of each node become findings, those that name a cause first."""
-_ENDS = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
-"""Messages of an orderly end. They are no failure, but they explain why a node left."""
-_FOLLOWS = frozenset(
+"""Number of seconds examined after the requested time."""
+_MAX_PAST_MESSAGES = 6
+"""Maximum number of findings from one node's log. Messages that identify a cause are preferred."""
+_SHUTDOWN_MESSAGES = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
+"""Messages of a clean shutdown. They are not failures, but they explain why a node left."""
+_SYMPTOM_MESSAGES = frozenset(
     {"quorum-lost", "link-down", "token-late", "processor-failed", "leave-unheard", "no-active-links", "link-not-taken"}
 )
-"""Messages that tell of a loss, and not of its cause."""
+"""Messages that report a symptom and not its cause."""
 
 
 def judge_past(
     at: float, events: Sequence[RingEvent], logs: Mapping[str, Sequence[str]], names: Mapping[int, str] | None = None
 ) -> tuple[Finding, ...]:
-    """Returns the change for the worse that is nearest to `at`, then messages in the nodes' logs that may explain it.
+    """Return the adverse cluster event closest to `at`, followed by log messages that may explain it.
 
-    `events`: the changes of the ring from BEFORE to AFTER that moment, oldest first. If none of them is a loss, losses
-    are taken from the logs. `logs`: node -> its lines of that time. `names`: node id -> name.
+    `events` are the cluster events from BEFORE to AFTER seconds around `at`, oldest first. If none of them is adverse,
+    events are reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names` maps
+    node IDs to node names.
     """
-    bad = [*filter(_is_loss, events)] or [*filter(_is_loss, _replayed(logs, names or {}))]
+    adverse = [*filter(_is_adverse, events)] or [*filter(_is_adverse, _replayed(logs, names or {}))]
     findings: list[Finding] = []
-    if bad:
-        nearest = min(bad, key=lambda event: abs(event.at - at))
-        around = sorted(bad, key=lambda event: (event.node != nearest.node, abs(event.at - nearest.at)))[:8]
+    if adverse:
+        nearest = min(adverse, key=lambda event: abs(event.at - at))
+        around = sorted(adverse, key=lambda event: (event.node != nearest.node, abs(event.at - nearest.at)))[:8]
         findings.append(
             Finding(
                 Severity.INFO if nearest.severity is Severity.INFO else Severity.WARNING,
@@ -276,15 +279,17 @@ def judge_past(
                 ),
             )
         )
-    said = [
+    messages = [
         (logged, _finding(node, logged))
         for node, lines in logs.items()
-        for logged in sorted([*summarise_log(lines).trouble, *_end(node, lines, names or {})], key=_rank)[:_MOST_PAST]
+        for logged in sorted([*summarise_log(lines).trouble, *_last_shutdown(node, lines, names or {})], key=_rank)[
+            :_MAX_PAST_MESSAGES
+        ]
     ]
-    return (*findings, *group_by_cause([finding for _, finding in sorted(said, key=lambda pair: _rank(pair[0]))]))
+    return (*findings, *group_by_cause([finding for _, finding in sorted(messages, key=lambda pair: _rank(pair[0]))]))
 
 
-def _is_loss(event: RingEvent) -> bool:
+def _is_adverse(event: RingEvent) -> bool:
     return event.severity in (Severity.ERROR, Severity.WARNING) or event.kind is EventKind.NODE_LEFT
 
 
@@ -293,21 +298,21 @@ def _source(event: RingEvent) -> str:
 
 
 def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Sequence[RingEvent]:
-    """How the ring changed by the nodes' logs, in the words of the history. The ring is assumed to begin whole."""
+    """Reconstruct the cluster events from the nodes' logs, assuming that the cluster was healthy at the start."""
     members = tuple(names.values())
     views = [
         NodeView(name, True, 0.0, running=True, node_id=number, quorate=True, members=members, token_losses=0)
         for number, name in names.items()
     ]
     expected = ExpectedRing(members, names)
-    lines = {node: [LoggedLine(logged_at(line), node, line) for line in each] for node, each in logs.items()}
+    lines = {node: [LoggedLine(logged_at(line), node, line) for line in log] for node, log in logs.items()}
     return replay(merge_views(views, expected), lines, expected, float("inf"))[0]
 
 
-def _end(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[LoggedMessage]:
-    """The last message that the node's own daemon was told to end. All nodes log such a message of one node."""
+def _last_shutdown(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[LoggedMessage]:
+    """Return the last message about a shutdown of this node. Every node logs the shutdown of any member."""
     for line in reversed(lines):
-        found = explain_line(line, lambda message: message.key in _ENDS)
+        found = explain_line(line, lambda message: message.key in _SHUTDOWN_MESSAGES)
         if found is not None and node == names.get(parse_int(found.values.get("node")) or 0, node):
             return [LoggedMessage(found, line.strip(), 1)]
     return []
@@ -315,10 +320,10 @@ def _end(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[Logg
 
 def _finding(node: str, logged: LoggedMessage) -> Finding:
     found = logged_finding(node, logged)
-    return replace(found, severity=Severity.INFO) if logged.explanation.message.key in _ENDS else found
+    return replace(found, severity=Severity.INFO) if logged.explanation.message.key in _SHUTDOWN_MESSAGES else found
 
 
 def _rank(logged: LoggedMessage) -> tuple[bool, bool, bool, bool]:
-    """Sorts messages: those that name a cause first, those that only follow from other messages last."""
+    """Return a sort key that puts messages about causes first and symptoms last."""
     message = logged.explanation.message
-    return message.key in _FOLLOWS, not message.is_telling, not message.findings, message.severity != "error"
+    return message.key in _SYMPTOM_MESSAGES, not message.is_telling, not message.findings, message.severity != "error"

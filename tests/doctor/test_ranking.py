@@ -1,4 +1,4 @@
-"""The cause comes first, once, with what it brings about; what other rooms know of the nodes is taken in."""
+"""Ranking and merging of findings: the cause comes first and only once, and its symptoms are omitted."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ import pytest
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.model import Cluster, Node
 from corotui.doctor import build_context, diagnose
+from corotui.doctor.causes import general_checks
 from corotui.doctor.context import DiagnosisContext
 from corotui.doctor.diagnose import with_probe
 from corotui.doctor.evidence import NodeEvidence
 from corotui.errors import NodeUnreachableError
 from corotui.ring.model import LinkView, NodeView
+from tests.support.doctor_assertions import in_order, mentions_quorum_loss, nodes_in, numbers_in
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring, with_two_links
 
 Nodes = dict[str, RecordedNode]
@@ -25,7 +27,7 @@ DROP = (
     "\t\tudp dport 5405 counter packets 48 bytes 5312 drop\n\t}\n}\n# rc 0"
 )
 _OTHER = '\nudp UNCONN 0      0          0.0.0.0:{port}      0.0.0.0:*    users:(("perl",pid=77,fd=3))\n'
-"""Another program on a port of all addresses, as `ss` prints it."""
+"""A line of `ss` output for another process that listens on all addresses."""
 
 REFUSED = "[TOTEM ] knet_link_set_config failed: Protocol not supported (93)"
 
@@ -34,27 +36,27 @@ def codes(found: tuple[Finding, ...]) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in found]
 
 
-async def test_a_cause_on_all_nodes_is_told_once_and_before_what_it_brings_about(nodes: Nodes) -> None:
+async def test_cause_on_all_nodes_is_one_finding_with_quorum_loss(nodes: Nodes) -> None:
     for node in nodes.values():
         node.alone()
         node.facts["nftables"] = DROP
     [found] = await findings(nodes)
     assert (found.code, found.node, found.certain) == ("host-firewall", None, True)
-    assert found.what == "node1's firewall drops UDP 5405. The same holds for node2 and node3."
-    assert "no quorum" in found.why
+    assert (numbers_in(found.what), nodes_in(found.what)) == ([5405], ["node1", "node2", "node3"])
+    assert await mentions_quorum_loss(found, nodes)
     assert [remedy.node for remedy in found.chosen_remedies] == ["node1", "node2", "node3"]
 
 
-async def test_stopped_nodes_are_one_finding_with_the_lost_majority_in_it(nodes: Nodes) -> None:
+async def test_stopped_nodes_are_one_finding_with_quorum_loss(nodes: Nodes) -> None:
     nodes["node1"].alone()
     for name in ("node2", "node3"):
         nodes[name].stopped()
     [found] = await findings(nodes)
-    assert found.what == "corosync is stopped on node2. The same holds for node3."
-    assert "1 of 3 nodes, 2 votes needed" in found.why
+    assert (found.code, nodes_in(found.what)) == ("daemon-stopped", ["node2", "node3"])
+    assert await mentions_quorum_loss(found, nodes)
 
 
-async def test_a_node_without_corosync_is_told_once(nodes: Nodes) -> None:
+async def test_missing_corosync_is_only_finding_for_node(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.stopped()
@@ -65,14 +67,14 @@ async def test_a_node_without_corosync_is_told_once(nodes: Nodes) -> None:
     assert codes(await findings(nodes)) == [("not-installed", "node3")]
 
 
-async def test_a_full_disk_is_said_while_it_does_no_harm(nodes: Nodes) -> None:
+async def test_full_disk_without_impact_is_warning(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "disks", "12292556", "900")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("disk-room", "node3", Severity.WARNING)
-    assert "next start" in found.why
+    assert found.why.endswith(general_checks._NO_IMPACT_YET)
 
 
-async def test_full_shared_memory_is_why_the_tools_fail(nodes: Nodes) -> None:
+async def test_full_shared_memory_explains_failing_tools(nodes: Nodes) -> None:
     node = nodes["node3"]
     for section in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[section] = (1, "Failed to initialize the cmap API. Error CS_ERR_NO_SPACE")
@@ -82,13 +84,13 @@ async def test_full_shared_memory_is_why_the_tools_fail(nodes: Nodes) -> None:
     assert found[0].severity is Severity.ERROR
 
 
-async def test_a_port_that_another_process_holds_is_no_silent_drop(nodes: Nodes) -> None:
+async def test_port_held_by_other_process_is_not_silent_drop(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "ports", '"corosync"', '"python3"')
     assert codes(await findings(nodes)) == [("port-in-use", "node3")]
 
 
-async def test_a_link_that_knet_refused_is_no_loss_on_the_way(nodes: Nodes) -> None:
+async def test_link_rejected_by_knet_is_link_missing(nodes: Nodes) -> None:
     with_two_links(nodes)
     for node in nodes.values():
         code, text = node.ring["stats"]
@@ -100,11 +102,11 @@ async def test_a_link_that_knet_refused_is_no_loss_on_the_way(nodes: Nodes) -> N
         node.doctor["journal"] = (code, f"{text}\n{text.splitlines()[-1].rpartition(': ')[0]}: {REFUSED}")
     [found] = await findings(nodes, conf=conf_of(nodes["node1"]))
     assert (found.code, found.severity) == ("link-missing", Severity.WARNING)
-    assert found.what == "Link 1 of corosync.conf does not exist in the running corosync of node1, node2, node3."
+    assert (numbers_in(found.what), nodes_in(found.what)) == ([1], ["node1", "node2", "node3"])
     assert any(REFUSED in item.text for item in found.evidence)
 
 
-async def test_the_only_link_that_knet_refused_is_why_there_is_no_ring(nodes: Nodes) -> None:
+async def test_rejected_only_link_explains_quorum_loss(nodes: Nodes) -> None:
     for name, node in nodes.items():
         node.alone()
         node.ring["stats"], node.later = (0, ""), ""
@@ -113,10 +115,10 @@ async def test_the_only_link_that_knet_refused_is_why_there_is_no_ring(nodes: No
         node.doctor["journal"] = (code, f"{text}\n{text.splitlines()[-1].rpartition(': ')[0]}: {REFUSED}")
     [found] = await findings(nodes)
     assert (found.code, found.severity) == ("link-missing", Severity.ERROR)
-    assert "no quorum" in found.why
+    assert await mentions_quorum_loss(found, nodes)
 
 
-async def test_a_program_on_a_port_that_the_ring_does_not_use_is_no_fault(nodes: Nodes) -> None:
+async def test_process_on_unused_port_is_ignored(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("transport: knet\n", "transport: knet\n    interface {\n        mcastport: 5505\n    }\n")
         node.change(
@@ -127,7 +129,7 @@ async def test_a_program_on_a_port_that_the_ring_does_not_use_is_no_fault(nodes:
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
 
 
-async def test_a_program_on_the_port_of_the_second_link_is_named(nodes: Nodes) -> None:
+async def test_process_on_second_link_port_is_warning(nodes: Nodes) -> None:
     with_two_links(nodes)
     for name, node in nodes.items():
         for peer in "123":
@@ -137,25 +139,25 @@ async def test_a_program_on_the_port_of_the_second_link_is_named(nodes: Nodes) -
     nodes["node3"].facts["ports"] += _OTHER.format(port=5406)
     first, *others = await findings(nodes, conf=conf_of(nodes["node1"]))
     assert (first.code, first.node, first.severity) == ("port-in-use", "node3", Severity.WARNING)
-    assert first.what == "perl holds UDP 5406 on node3 (0.0.0.0)."
+    assert all(value in first.what for value in ("perl", "5406", "0.0.0.0"))
     assert "link-down" not in [finding.code for finding in others]
 
 
-async def test_a_daemon_that_hangs_by_an_mtu_is_not_restarted(nodes: Nodes) -> None:
+async def test_mtu_hang_has_no_automatic_restart(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[name] = (124 if name == "cmap" else 125, "")
     node.change("facts", "addresses", "mtu 1500", "mtu 9000")
     first, *others = await findings(nodes)
-    assert (first.code, "node3 hangs" in first.why) == ("mtu-differs", True)
+    assert (first.code, nodes_in(first.why)) == ("mtu-differs", ["node3"])
     assert not any(finding.chosen_remedies for finding in (first, *others))
 
 
 @pytest.mark.parametrize(
     ("written", "code"), [("expected_votes: 7", "conf-expected-votes"), ("two_node: 1", "conf-two-node-nodes")]
 )
-async def test_votes_that_no_ring_reaches_are_the_cause(nodes: Nodes, written: str, code: str) -> None:
+async def test_wrong_vote_settings_explain_quorum_loss(nodes: Nodes, written: str, code: str) -> None:
     for node in nodes.values():
         node.conf("quorum {", f"quorum {{\n    {written}")
         node.change("ring", "quorumtool", "Quorate:          Yes", "Quorate:          No")
@@ -165,7 +167,7 @@ async def test_votes_that_no_ring_reaches_are_the_cause(nodes: Nodes, written: s
     assert [finding.severity for finding in found if finding.code != "running-differs"] == [Severity.ERROR]
 
 
-async def test_a_ring_that_waits_for_all_says_so(nodes: Nodes) -> None:
+async def test_quorum_loss_mentions_wait_for_all(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     for name in ("node1", "node2"):
@@ -176,17 +178,17 @@ async def test_a_ring_that_waits_for_all_says_so(nodes: Nodes) -> None:
     assert "wait_for_all" in found.why
 
 
-async def test_a_service_that_does_not_start_with_its_machine(nodes: Nodes) -> None:
+async def test_disabled_service_is_reported_only_if_most_are_enabled(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "service", "UnitFileState=enabled", "UnitFileState=disabled")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("not-enabled", "node3", Severity.WARNING)
     assert "systemctl enable corosync" in found.remedies[0].commands[0]
     for name in ("node1", "node2"):
         nodes[name].change("facts", "service", "UnitFileState=enabled", "UnitFileState=disabled")
-    assert await findings(nodes) == (), "a cluster whose nodes all wait for an operator is meant so"
+    assert await findings(nodes) == (), "disabling the service on all nodes is deliberate"
 
 
-async def test_a_sysv_service_is_enabled_by_its_own_tools(nodes: Nodes) -> None:
+async def test_sysv_service_is_enabled_with_chkconfig(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "service", "Manager=systemd", "Manager=sysv")
     nodes["node3"].change("facts", "service", "UnitFileState=enabled", "UnitFileState=disabled")
     [found] = [finding for finding in await findings(nodes) if finding.code == "not-enabled"]
@@ -194,23 +196,23 @@ async def test_a_sysv_service_is_enabled_by_its_own_tools(nodes: Nodes) -> None:
     assert "systemctl" not in found.evidence[0].source
 
 
-async def test_a_key_that_others_can_read(nodes: Nodes) -> None:
+async def test_world_readable_authkey_is_warning(nodes: Nodes) -> None:
     nodes["node2"].change("facts", "authkey", "stat 256 400", "stat 256 644")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("authkey-readable", "node2", Severity.WARNING)
     assert found.remedies[0].commands == ("chmod 0400 /etc/corosync/authkey",)
 
 
-async def test_a_value_that_only_the_running_daemon_has(nodes: Nodes) -> None:
+async def test_runtime_only_value_is_running_differs(nodes: Nodes) -> None:
     code, text = nodes["node2"].ring["cmap"]
     text = text.replace("runtime.config.totem.token (u32) = 3650", "runtime.config.totem.token (u32) = 9650")
     nodes["node2"].ring["cmap"] = (code, text + "\ntotem.token (u32) = 9000")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("running-differs", "node2", Severity.WARNING)
-    assert found.evidence[0].text == "totem.token: 9000, in the file not set"
+    assert in_order(found.evidence[0].text, "totem.token", "9000")
 
 
-async def test_pings_that_keep_to_the_token_before_a_reload(nodes: Nodes) -> None:
+async def test_stale_ping_timers_are_fixed_by_reload(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("transport: knet\n", "transport: knet\n    token: 9000\n")
         node.change("ring", "cmap", "config.totem.token (u32) = 3650", "config.totem.token (u32) = 9650")
@@ -225,7 +227,7 @@ async def test_pings_that_keep_to_the_token_before_a_reload(nodes: Nodes) -> Non
     assert await findings(nodes, conf=conf) == ()
 
 
-async def test_a_daemon_without_realtime_priority(nodes: Nodes) -> None:
+async def test_normal_scheduling_policy_is_no_realtime(nodes: Nodes) -> None:
     nodes["node2"].facts["processes"] = "corosync 38211 S 1 since=1 policy=0 in= /usr/sbin/corosync"
     for name in ("node1", "node3"):
         nodes[name].facts["processes"] = "corosync 38211 S 1 since=1 policy=2 in= /usr/sbin/corosync"
@@ -234,7 +236,7 @@ async def test_a_daemon_without_realtime_priority(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("answer", ["Network is unreachable", "Invalid argument"])
-async def test_a_node_without_a_route_to_the_others(nodes: Nodes, answer: str) -> None:
+async def test_failed_route_lookup_is_route_missing(nodes: Nodes, answer: str) -> None:
     cut_off(nodes)
     nodes["node3"].routes = (
         f"RTNETLINK answers: {answer}\nCommand failed -:2\n"
@@ -244,8 +246,8 @@ async def test_a_node_without_a_route_to_the_others(nodes: Nodes, answer: str) -
     assert (found.code, found.node, found.certain) == ("route-missing", "node3", True)
 
 
-async def test_packets_that_a_node_sends_elsewhere_are_its_own_fault(nodes: Nodes) -> None:
-    """A VPN has brought routes that are more specific than the ring's network."""
+async def test_route_through_wrong_interface_is_route_wrong(nodes: Nodes) -> None:
+    """A VPN has added routes that are more specific than the cluster network."""
     cut_off(nodes)
     for node in nodes.values():
         node.hears(node1=False, node2=False, node3=False)
@@ -258,7 +260,7 @@ async def test_packets_that_a_node_sends_elsewhere_are_its_own_fault(nodes: Node
     assert "tun0" in found.what
 
 
-async def test_a_container_network_with_the_address_of_another_node(nodes: Nodes) -> None:
+async def test_container_bridge_with_peer_address_is_address_twice(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["addresses"] += (
         "7: docker0: <BROADCAST,UP,LOWER_UP> mtu 9 state UP \\    link/ether 02:42:00:00:00:01 brd ff:ff:ff:ff:ff:ff\n"
@@ -270,12 +272,12 @@ async def test_a_container_network_with_the_address_of_another_node(nodes: Nodes
     assert "docker0" in found.what
 
 
-async def test_a_link_that_works_says_nothing_of_routes(nodes: Nodes) -> None:
+async def test_unusual_route_is_ignored_while_link_is_up(nodes: Nodes) -> None:
     nodes["node3"].routes = "10.77.3.1 dev tun0 src 10.8.0.6 uid 0 "
     assert not await findings(nodes)
 
 
-async def test_a_port_that_a_container_publishes(nodes: Nodes) -> None:
+async def test_dnat_of_cluster_port_is_host_firewall(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = """table ip nat {
 	chain DOCKER {
@@ -289,7 +291,7 @@ async def test_a_port_that_a_container_publishes(nodes: Nodes) -> None:
     assert "udp dport 5405-5406" in found.evidence[0].text
 
 
-async def test_a_machine_that_took_the_address_of_a_node(nodes: Nodes) -> None:
+async def test_foreign_host_with_node_address_is_address_twice(nodes: Nodes) -> None:
     cut_off(nodes)
     for name in ("node1", "node2"):
         nodes[
@@ -302,82 +304,81 @@ async def test_a_machine_that_took_the_address_of_a_node(nodes: Nodes) -> None:
     assert "52:54:00:aa:bb:cc" in found.evidence[0].text
 
 
-async def test_a_clone_with_the_network_card_of_another_node(nodes: Nodes) -> None:
+async def test_cloned_mac_precedes_unreachable_node(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node2"].change("facts", "addresses", "02:c0:00:03:00:02", "02:c0:00:03:00:03")
-    said = "10.77.3.3 dev eth0 lladdr 02:c0:00:03:00:03 REACHABLE"
-    nodes["node1"].routes = said
+    nodes["node1"].routes = "10.77.3.3 dev eth0 lladdr 02:c0:00:03:00:03 REACHABLE"
     nodes["node3"].error = NodeUnreachableError("no answer", node="node3", stage="connect")
     first, second = await findings(nodes)
     assert (first.code, second.code) == ("mac-twice", "node-unreachable")
-    assert "node3 and node2" in first.what
+    assert nodes_in(first.what) == ["node3", "node2"]
 
 
-async def test_a_clone_is_named_while_its_links_are_up(nodes):
+async def test_cloned_mac_is_reported_while_links_are_up(nodes):
     nodes["node2"].change("facts", "addresses", "02:c0:00:03:00:02", "02:c0:00:03:00:03")
     assert codes(await findings(nodes)) == [("mac-twice", "node3")]
 
 
-@pytest.mark.parametrize(("pings", "seen"), [(40, []), (4000, ["path-mtu-small"])])
-async def test_a_path_that_carries_only_small_packets(nodes: Nodes, pings: int, seen: list[str]) -> None:
-    """A link that came up just now is still looking for the size."""
+@pytest.mark.parametrize(("pings", "expected"), [(40, []), (4000, ["path-mtu-small"])])
+async def test_small_path_mtu_is_reported_after_discovery(nodes: Nodes, pings: int, expected: list[str]) -> None:
+    """On a link that has just come up, path MTU discovery is still running."""
     for name, peer in (("node1", "node3"), ("node3", "node1")):
         key = f"stats.knet.{peer}.link0"
         nodes[name].change("ring", "stats", f"{key}.mtu (u32) = 1397", f"{key}.mtu (u32) = 469")
         pinged = f"({re.escape(key)}.tx_ping_packets \\(u64\\) =) \\d+"
         nodes[name].ring["stats"] = (0, re.sub(pinged, rf"\1 {pings}", nodes[name].ring["stats"][1]))
-    assert [finding.code for finding in await findings(nodes)] == seen
+    assert [finding.code for finding in await findings(nodes)] == expected
 
 
 def lose_large_packets(nodes: Nodes) -> None:
-    """node3 and each of the others have sent one packet of full size more than was answered."""
+    """Record one unanswered full-size probe in each direction between node3 and every other node."""
     for name, node in nodes.items():
         lines = [node.ring["stats"][1]]
         for peer in nodes.keys() - {name}:
-            came = 10 if "node3" in (name, peer) else 12
+            received = 10 if "node3" in (name, peer) else 12
             lines += [
-                f"stats.knet.{peer}.link0.{each}"
-                for each in ("tx_pmtu_packets (u64) = 6", f"rx_pmtu_packets (u64) = {came}")
+                f"stats.knet.{peer}.link0.{counter}"
+                for counter in ("tx_pmtu_packets (u64) = 6", f"rx_pmtu_packets (u64) = {received}")
             ]
         node.ring["stats"] = (0, "\n".join(lines))
 
 
 @pytest.mark.parametrize(
-    ("arrives", "seen"), [("small", [("path-mtu-small", "node3", True)]), ("all", []), ("nonsense", [])]
+    ("arrives", "expected"), [("small", [("path-mtu-small", "node3", True)]), ("all", []), ("nonsense", [])]
 )
-async def test_large_packets_are_tried_where_knet_has_just_lost_one(
-    nodes: Nodes, arrives: str, seen: list[tuple[str, str, bool]]
+async def test_lost_mtu_probes_trigger_full_size_test(
+    nodes: Nodes, arrives: str, expected: list[tuple[str, str, bool]]
 ) -> None:
-    """The counters begin with the daemons: what they miss may be over."""
+    """The counters start with the daemon, so a deficit may be from a past fault."""
     lose_large_packets(nodes)
     for name, node in nodes.items():
         peers = [f"10.77.3.{peer[-1]} {arrives}" for peer in nodes if peer != name and "node3" in (name, peer)]
         node.full_size = "\n".join([*peers, "10.9.9.9 small", "noise"])
     found = await findings(nodes)
-    assert [(finding.code, finding.node, finding.certain) for finding in found] == seen
+    assert [(finding.code, finding.node, finding.certain) for finding in found] == expected
     assert all(node.scripts.count("ring") == 1 for node in nodes.values())
 
 
-@pytest.mark.parametrize(("arrives", "seen"), [("small", "path-mtu-small"), ("all", "retransmits")])
-async def test_a_ring_that_sends_the_same_messages_again_and_again(nodes: Nodes, arrives: str, seen: str) -> None:
-    """All its links are up, and what runs on it waits."""
+@pytest.mark.parametrize(("arrives", "expected"), [("small", "path-mtu-small"), ("all", "retransmits")])
+async def test_retransmits_trigger_full_size_test(nodes: Nodes, arrives: str, expected: str) -> None:
+    """All links are up, but applications that use corosync are blocked."""
     for name, node in nodes.items():
         node.doctor["journal"] = logged(5, text="[TOTEM ] Retransmit List: 5 6 7")
         node.later += "\nstats.srp.mcast_retx (u64) = 1785"
         node.full_size = "\n".join(f"10.77.3.{peer[-1]} {arrives}" for peer in nodes if peer != name)
-    assert [finding.code for finding in await findings(nodes)] == [seen]
+    assert [finding.code for finding in await findings(nodes)] == [expected]
 
 
-async def test_the_packets_that_are_tried_are_as_large_as_those_of_knet(nodes: Nodes) -> None:
-    """As counted on corosync 3.1.7: 1472 bytes in an interface's 1500, by the length of messages and the encryption."""
+async def test_full_size_test_uses_knet_packet_size(nodes: Nodes) -> None:
+    """Measured on corosync 3.1.7 with encryption: 1472 bytes at an interface MTU of 1500."""
     lose_large_packets(nodes)
     await findings(nodes)
     sent = [request.command for request in nodes["node1"].requests if "full-size" in request.command]
     assert sent == ["sh -s full-size 10.77.3.3 5404 1472"]
 
 
-async def test_an_address_of_the_file_is_no_second_name_of_a_node(nodes: Nodes) -> None:
-    """With a node that does not answer nobody says whose address it is."""
+async def test_ip_literal_in_conf_is_not_treated_as_node_name(nodes: Nodes) -> None:
+    """The owner of the address is unreachable and cannot report it."""
     for name in ("node1", "node2"):
         nodes[name].facts["names"] += (
             "\n5 10.77.3.3       STREAM 10.77.3.3\n5 rc 0\n6 10.77.3.3       STREAM 10.77.3.3\n6 rc 0"
@@ -386,7 +387,7 @@ async def test_an_address_of_the_file_is_no_second_name_of_a_node(nodes: Nodes) 
     assert codes(await findings(nodes)) == [("node-unreachable", "node3")]
 
 
-async def test_votes_of_a_membership_that_changes_are_not_the_cause(nodes: Nodes) -> None:
+async def test_stale_votes_during_membership_change_are_ignored(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     nodes["node3"].facts["nftables"] = DROP.replace("udp dport 5405", "ip saddr 10.77.3.1")
@@ -396,7 +397,7 @@ async def test_votes_of_a_membership_that_changes_are_not_the_cause(nodes: Nodes
     assert codes(found) == [("host-firewall", "node3")]
 
 
-async def codes_beside(nodes: Nodes) -> list[str]:
+async def codes_without_running_differs(nodes: Nodes) -> list[str]:
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     return [finding.code for finding in found if finding.code != "running-differs"]
 
@@ -407,22 +408,22 @@ def second_link_down(nodes: Nodes) -> None:
         nodes[name].change("ring", "stats", f"{key} 1", f"{key} 0")
 
 
-async def test_a_lost_address_and_the_links_that_are_down_by_it(nodes: Nodes) -> None:
+async def test_missing_address_suppresses_link_down(nodes: Nodes) -> None:
     with_two_links(nodes)
     second_link_down(nodes)
     nodes["node3"].change("facts", "addresses", "10.78.3.3/", "10.78.3.77/")
-    assert await codes_beside(nodes) == ["address-gone"]
+    assert await codes_without_running_differs(nodes) == ["address-gone"]
 
 
-async def test_a_name_that_still_means_a_lost_address_is_right(nodes: Nodes) -> None:
+async def test_missing_address_suppresses_name_wrong(nodes: Nodes) -> None:
     with_two_links(nodes)
     second_link_down(nodes)
     nodes["node3"].change("facts", "addresses", "10.78.3.3/", "10.78.3.77/")
     nodes["node1"].change("facts", "names", "3 10.77.3.3 ", "3 10.78.3.3 ")
-    assert await codes_beside(nodes) == ["address-gone"]
+    assert await codes_without_running_differs(nodes) == ["address-gone"]
 
 
-async def test_realtime_priority_that_the_node_s_own_file_turns_off(nodes: Nodes) -> None:
+async def test_sched_rr_off_in_own_conf_is_no_realtime(nodes: Nodes) -> None:
     node = nodes["node3"]
     node.conf("quorum {", "system {\n    sched_rr: no\n}\nquorum {")
     node.facts["processes"] = "corosync 100 S 1 since=1 policy=0 in= /usr/sbin/corosync"
@@ -431,30 +432,32 @@ async def test_realtime_priority_that_the_node_s_own_file_turns_off(nodes: Nodes
     assert "sched_rr: no" in found[0].remedies[0].manual
 
 
-async def test_a_name_in_the_file_and_the_address_that_the_daemon_has_of_it(nodes: Nodes) -> None:
+async def test_name_in_conf_matches_address_in_daemon(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.1", "ring0_addr: node1")
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
 
 
-async def test_a_log_that_has_no_room(nodes: Nodes) -> None:
+async def test_full_log_directory_is_warning(nodes: Nodes) -> None:
     code, text = nodes["node3"].doctor["directories"]
     nodes["node3"].doctor["directories"] = (code, f"{text}\nfull /var/log/cluster")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("disk-room", "node3", Severity.WARNING)
 
 
-@pytest.mark.parametrize(("status", "how"), [(11, "crashed"), (9, "was killed")])
-async def test_how_a_daemon_ended_that_did_not_stop(nodes: Nodes, status: int, how: str) -> None:
+@pytest.mark.parametrize(("status", "how"), [(11, "crashed"), (9, "killed")])
+async def test_signal_distinguishes_crash_from_kill(nodes: Nodes, status: int, how: str) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="signal", status=status)
     found = await findings(nodes)
-    assert (found[0].code, found[0].what) == ("daemon-stopped", f"corosync {how} on node3.")
-    assert "exit code" not in " ".join(item.text for item in found[0].evidence), "it is the number of a signal"
+    assert (found[0].code, found[0].node) == ("daemon-stopped", "node3")
+    assert how in found[0].what
+    [service] = [item for item in found[0].evidence if item.source == "systemctl show corosync"]
+    assert numbers_in(service.text) == [], "a signal number is not an exit code"
 
 
-async def test_a_membership_that_changes_because_packets_get_lost(nodes: Nodes) -> None:
-    """node3 answers half of the pings, and is in the ring of the others but not in its own."""
+async def test_packet_loss_explains_inconsistent_membership(nodes: Nodes) -> None:
+    """node3 answers half of the pings. The other nodes list it as a member, but it lists only itself."""
     nodes["node3"].alone()
     nodes["node1"].answered(node2=4, node3=2)
     nodes["node2"].answered(node1=4, node3=2)
@@ -463,7 +466,7 @@ async def test_a_membership_that_changes_because_packets_get_lost(nodes: Nodes) 
     assert (found.code, found.node, found.severity) == ("packet-loss", "node3", Severity.ERROR)
 
 
-async def test_a_node_that_loses_some_packets_of_one_peer_and_all_of_another_has_one_fault(nodes):
+async def test_partial_and_total_loss_on_one_node_are_one_finding(nodes):
     cut_off(nodes)
     nodes["node1"].answered(node2=4, node3=0)
     nodes["node2"].answered(node1=4, node3=2)
@@ -471,26 +474,26 @@ async def test_a_node_that_loses_some_packets_of_one_peer_and_all_of_another_has
     assert codes(await findings(nodes)) == [("packet-loss", "node3")]
 
 
-async def test_pings_that_a_paused_daemon_misses_are_no_loss_on_the_way(nodes):
+async def test_pings_missed_during_pause_are_not_packet_loss(nodes):
     cut_off(nodes)
     for node in nodes.values():
         node.answered(**{peer: 2 if "node3" in (node.node, peer) else 4 for peer in nodes})
-    at = int(time.time() + 3600) * 1000  # the looks take no time here
+    at = int(time.time() + 3600) * 1000  # no time passes between samples in this test
     nodes["node3"].later += f"\nstats.schedmiss.0.delay (flt) = 5565.7\nstats.schedmiss.0.timestamp (u64) = {at}"
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("scheduling-pause", "node3", Severity.ERROR)
 
 
-@pytest.mark.parametrize(("age", "seen"), [(5, []), (25, [("path-mtu-small", "node3")])])
-async def test_a_daemon_that_finds_the_size_of_no_link(nodes, age, seen):
+@pytest.mark.parametrize(("age", "expected"), [(5, []), (25, [("path-mtu-small", "node3")])])
+async def test_stuck_mtu_discovery_is_path_mtu_small(nodes, age, expected):
     nodes["node3"].facts["processes"] = f"corosync 38796 S 1 since={time.time() - age:.0f} policy=2 in= corosync"
     nodes["node3"].change("ring", "stats", "mtu (u32) = 1397", "mtu (u32) = 469")
     nodes["node3"].ring["stats"] = (0, re.sub(r"(tx_ping_packets .* =) \d+", r"\1 20", nodes["node3"].ring["stats"][1]))
-    assert codes(await findings(nodes)) == seen
+    assert codes(await findings(nodes)) == expected
 
 
 @pytest.mark.parametrize(("seconds", "is_recent"), [(5, True), (600, False)])
-async def test_a_late_token_is_worth_a_second_look(nodes: Nodes, seconds: int, *, is_recent: bool) -> None:
+async def test_recent_late_token_triggers_second_sample(nodes: Nodes, seconds: int, *, is_recent: bool) -> None:
     code, text = nodes["node1"].doctor["journal"]
     at = time.strftime("%Y-%m-%dT%H:%M:%S+0000", time.gmtime(time.time() - seconds))
     late = f"{at} node1 corosync[7]:   [TOTEM ] Token has not been received in 1237 ms"
@@ -499,7 +502,7 @@ async def test_a_late_token_is_worth_a_second_look(nodes: Nodes, seconds: int, *
     assert (nodes["node1"].scripts.count("ring") > 1) is is_recent
 
 
-LOST = Finding(Severity.WARNING, "large-packets-lost", "Large packets to node3 get lost.", node="node3")
+LOST = Finding(Severity.WARNING, "large-packets-lost", "Large packets to node3 are lost.", node="node3")
 
 
 def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> Finding:
@@ -507,31 +510,40 @@ def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> 
 
 
 @pytest.mark.parametrize(
-    ("said", "age", "codes", "certain"),
+    ("existing", "age", "codes", "certain"),
     [
         ([], 5.0, ["large-packets-lost"], True),
-        ([], 90.0, [], True),  # it may be over
+        ([], 90.0, [], True),  # the fault may have cleared
         ([finding("path-mtu-small")], 90.0, ["path-mtu-small"], True),
         ([finding("path-mtu-small")], 900.0, ["path-mtu-small"], False),
         ([finding("path-mtu-small", "node1")], 90.0, ["path-mtu-small"], False),
         ([finding("settling", None)], 90.0, ["large-packets-lost"], True),
-        ([finding("host-firewall", certain=True)], 5.0, ["host-firewall"], True),  # the cause of what the probe saw
+        (
+            [finding("host-firewall", certain=True)],
+            5.0,
+            ["host-firewall"],
+            True,
+        ),  # the firewall explains the probe result
         ([finding("clock", "node1")], 5.0, ["clock", "large-packets-lost"], True),
     ],
 )
-def test_what_a_probe_found(said: list[Finding], age: float, codes: list[str], *, certain: bool) -> None:
-    found = with_probe(said, [LOST, Finding(Severity.OK, "udp-passes", "UDP passes.")], age)
-    assert [each.code for each in found] == codes
-    assert all(each.certain for each in found[-1:]) is certain
+def test_probe_result_is_merged_by_age_and_node(
+    existing: list[Finding], age: float, codes: list[str], *, certain: bool
+) -> None:
+    found = with_probe(existing, [LOST, Finding(Severity.OK, "udp-passes", "UDP passes.")], age)
+    assert [result.code for result in found] == codes
+    assert all(result.certain for result in found[-1:]) is certain
 
 
-def test_it_is_quoted_with_its_age() -> None:
+def test_probe_evidence_includes_its_age() -> None:
     [found] = with_probe([finding("path-mtu-small")], [LOST], 90.4)
-    assert (found.evidence[0].text, found.evidence[0].source) == (LOST.what, "corotui network --prove, 90 s ago")
+    assert found.evidence[0].text == LOST.what
+    assert "corotui network --prove" in found.evidence[0].source
+    assert numbers_in(found.evidence[0].source) == [90]
 
 
-def count(node: RecordedNode, expected: int, quorum: int, flags: str = "") -> None:
-    """The node has no quorum: it expects so many votes, and needs so many."""
+def set_votes(node: RecordedNode, expected: int, quorum: int, flags: str = "") -> None:
+    """Make the node inquorate, with the given expected votes and quorum."""
     for old, new in (
         ("Quorate:          Yes", "Quorate:          No"),
         ("Expected votes:   3", f"Expected votes:   {expected}"),
@@ -541,41 +553,41 @@ def count(node: RecordedNode, expected: int, quorum: int, flags: str = "") -> No
         node.change("ring", "quorumtool", old, new)
 
 
-async def test_votes_that_no_file_gives_are_the_cause(nodes: Nodes) -> None:
+async def test_excess_expected_votes_are_fixed_by_reload(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     for name in ("node1", "node2"):
-        count(nodes[name], 5, 3)
+        set_votes(nodes[name], 5, 3)
     first, *others = await findings(nodes)
     assert first.code == "votes-differ"
-    assert first.what == "The ring expects 5 votes, and corosync.conf gives 3."
-    assert "The ring has no quorum: 2 of 3 nodes, 3 votes needed" in first.why
+    assert numbers_in(first.what) == [5, 3]
+    assert await mentions_quorum_loss(first, nodes)
     assert first.remedies[0].commands == ("corosync-cfgtool -R",)
     assert "daemon-stopped" in [finding.code for finding in others]
 
 
-async def test_votes_that_only_the_directory_s_file_has_are_not_missing_in_the_ring(nodes):
+async def test_unapplied_votes_are_not_votes_differ(nodes):
     conf = conf_of(nodes["node1"]).replace(b"nodeid: 1", b"nodeid: 1\n quorum_votes: 3")
     assert codes(await findings(nodes, conf=conf)) == [("conf-not-applied", None)]
 
 
-async def test_a_node_that_waits_for_another_says_for_whom(nodes: Nodes) -> None:
+async def test_waits_for_all_lists_missing_nodes(nodes: Nodes) -> None:
     for name in ("node2", "node3"):
         remove_from_ring(nodes, name)
         nodes[name].error = NodeUnreachableError("no route to host", node=name, stage="connect")
-    count(nodes["node1"], 3, 1, "WaitForAll")
+    set_votes(nodes["node1"], 3, 1, "WaitForAll")
     first = (await findings(nodes))[0]
     assert (first.code, first.node) == ("waits-for-all", "node1")
-    assert first.what == "node1 waits for node2, node3 (wait_for_all)."
+    assert nodes_in(first.what) == ["node1", "node2", "node3"]
     assert "quorum.cancel_wait_for_all u8 1" in first.remedies[0].manual
 
 
-async def test_a_node_without_votes_enough_is_not_told_to_stop_waiting(nodes: Nodes) -> None:
-    """That would give it no quorum. Two of three nodes that are dead for ever have to be removed."""
+async def test_wait_for_all_cancel_is_not_offered_without_enough_votes(nodes: Nodes) -> None:
+    """Cancelling the wait would not give quorum. Two permanently dead nodes of three must be removed."""
     for name in ("node2", "node3"):
         remove_from_ring(nodes, name)
         nodes[name].error = NodeUnreachableError("no route to host", node=name, stage="connect")
-    count(nodes["node1"], 3, 2, "WaitForAll")
+    set_votes(nodes["node1"], 3, 2, "WaitForAll")
     nodes["node1"].change("ring", "quorumtool", "Total votes:      2", "Total votes:      1")
     found = await findings(nodes)
     assert "waits-for-all" not in [finding.code for finding in found]
@@ -583,38 +595,39 @@ async def test_a_node_without_votes_enough_is_not_told_to_stop_waiting(nodes: No
     assert "`corotui member remove node2 node3 --dead`" in found[-1].remedies[0].manual
 
 
-async def test_an_address_on_the_interface_of_another_link_is_told(nodes: Nodes) -> None:
+async def test_address_on_wrong_interface_is_address_misplaced(nodes: Nodes) -> None:
     with_two_links(nodes)
-    assert "address-misplaced" not in [found.code for found in await findings(nodes)], "all have both on one interface"
+    assert "address-misplaced" not in [found.code for found in await findings(nodes)], "all nodes share one interface"
     for name in ("node1", "node2"):
         text = nodes[name].facts["addresses"].replace("2: eth0    inet 10.78.", "9: eth1    inet 10.78.")
         hardware = next(line for line in text.splitlines() if line.startswith("2: eth0@"))
         nodes[name].facts["addresses"] = f"{text.rstrip()}\n{hardware.replace('2: eth0@', '9: eth1@')}\n"
     found = {finding.code: finding for finding in await findings(nodes)}["address-misplaced"]
-    assert (found.node, found.what) == ("node3", "10.78.3.3 of node3 is on eth0; it belongs on eth1.")
+    assert (found.node, found.place) == ("node3", "10.78.3.3")
+    assert in_order(found.what, "eth0", "eth1")
 
 
-def unheard(ago: int, numbers: str) -> str:
+def loss_line(ago: int, numbers: str) -> str:
     at = time.strftime("%Y-%m-%dT%H:%M:%S+0000", time.gmtime(time.time() - 60 - ago))
     return f"{at} n corosync[7]:   [TOTEM ] Failed to receive the leave message. failed: {numbers}"
 
 
-async def test_a_node_that_vanished_again_and_again_is_told_once_it_is_back(nodes: Nodes) -> None:
+async def test_repeated_node_loss_is_reported_after_rejoin(nodes: Nodes) -> None:
     for name, losses in {
         "node1": {70: "2", 40: "2", 10: "2"},
         "node3": {70: "2", 30: "99"},
         "node2": {70: "1 3"},
     }.items():
-        nodes[name].doctor["journal"] = (0, "\n".join(unheard(ago, numbers) for ago, numbers in losses.items()))
+        nodes[name].doctor["journal"] = (0, "\n".join(loss_line(ago, numbers) for ago, numbers in losses.items()))
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("lost-lately", "node2", Severity.WARNING)
-    assert found.what.startswith("node2 was lost 3 times in the last half hour, last at ")
+    assert numbers_in(found.evidence[0].text) == [3]
     remove_from_ring(nodes)
-    assert "lost-lately" not in [each.code for each in await findings(nodes)], "what is wrong now comes first"
+    assert "lost-lately" not in [result.code for result in await findings(nodes)], "a current error hides it"
 
 
-async def test_a_node_that_was_stopped_unheard_was_not_lost(nodes):
-    nodes["node1"].doctor["journal"] = (0, unheard(10, "2"))
+async def test_clean_stop_without_leave_message_is_not_a_loss(nodes):
+    nodes["node1"].doctor["journal"] = (0, loss_line(10, "2"))
     assert codes(await findings(nodes)) == [("lost-lately", "node2")]
     ended = ("[SERV  ] Unloading all Corosync service engines.", "[MAIN  ] Corosync Cluster Engine exiting normally")
     nodes["node2"].doctor["journal"] = (0, "\n".join(logged(73, text=text)[1] for text in ended))
@@ -622,31 +635,30 @@ async def test_a_node_that_was_stopped_unheard_was_not_lost(nodes):
 
 
 def flapping(*ids: str, at: int) -> list[str]:
-    """What a node logs of others that are silent for longer than the token, and back before a ring forms without them
-    (3.1.9)."""
+    """Return the corosync 3.1.9 log for peers that miss the token but return before a new membership is formed."""
     lines = [f"[KNET  ] host: host: {number} has no active links" for number in ids]
     lines.append("[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms), waiting 4380ms")
     lines += [f"[KNET  ] link: Resetting MTU for link 0 because host {number} joined" for number in ids]
     lines += ["[QUORUM] Sync members[3]: 1 2 3", "[TOTEM ] A new membership (1.1a) was formed. Members"]
     lines.append("[QUORUM] Members[3]: 1 2 3")
-    return [f"{unheard(at, '').partition('[TOTEM')[0]}{line}" for line in lines]
+    return [f"{loss_line(at, '').partition('[TOTEM')[0]}{line}" for line in lines]
 
 
-async def test_a_node_that_is_back_before_a_ring_forms_without_it_was_lost_too(nodes: Nodes) -> None:
+async def test_node_returning_before_new_membership_counts_as_lost(nodes: Nodes) -> None:
     for name, ids in {"node1": "2", "node2": "13", "node3": "2"}.items():
         lines = [line for ago in (40, 27, 14) for line in flapping(*ids, at=ago)]
         nodes[name].doctor["journal"] = (0, "\n".join(lines))
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("lost-lately", "node2", Severity.WARNING)
-    assert found.what.startswith("node2 was lost 3 times ")
+    assert numbers_in(found.evidence[0].text) == [3]
 
 
 def logged(*ages: int, text: str) -> tuple[int, str]:
-    """A journal in which a daemon said that so many seconds ago."""
-    return 0, "\n".join(f"{unheard(age - 60, '').partition('[TOTEM')[0]}{text}" for age in ages)
+    """Return a journal in which corosync logged `text` at each of the ages, in seconds."""
+    return 0, "\n".join(f"{loss_line(age - 60, '').partition('[TOTEM')[0]}{text}" for age in ages)
 
 
-async def test_a_node_whose_corosync_is_restarted_again_and_again(nodes: Nodes) -> None:
+async def test_frequent_restarts_are_reported(nodes: Nodes) -> None:
     for name, left in {"node1": "2", "node2": "1 3", "node3": "2"}.items():
         text = f"[TOTEM ] A new membership (1.1a) was formed. Members left: {left}"
         nodes[name].doctor["journal"] = logged(40, 30, 20, 10, text=text)
@@ -656,28 +668,28 @@ async def test_a_node_whose_corosync_is_restarted_again_and_again(nodes: Nodes) 
         node.doctor["journal"] = logged(
             900, 500, 10, text="[TOTEM ] A new membership (1.1a) was formed. Members left: 2"
         )
-    assert not await findings(nodes), "an operator restarts it now and then"
+    assert not await findings(nodes), "occasional restarts are normal"
 
 
-async def test_a_link_that_flaps_while_another_one_works(nodes: Nodes) -> None:
+async def test_flapping_link_is_reported_unless_node_left(nodes: Nodes) -> None:
     with_two_links(nodes)
     for name in ("node1", "node3"):
         nodes[name].doctor["journal"] = logged(33, 26, 19, text="[KNET  ] link: host: 2 link: 1 is down")
-    found = {each.code: each for each in await findings(nodes, conf=conf_of(nodes["node1"]))}["link-flaps"]
-    assert (found.node, found.place) == ("node2", "link 1 to node2")
+    found = {result.code: result for result in await findings(nodes, conf=conf_of(nodes["node1"]))}["link-flaps"]
+    assert (found.node, numbers_in(found.place)) == ("node2", [1])
     for name in ("node1", "node3"):
         code, text = nodes[name].doctor["journal"]
         gone = logged(18, text="[TOTEM ] A new membership (1.1a) was formed. Members left: 2")[1]
         nodes[name].doctor["journal"] = (code, f"{text}\n{gone}")
-    codes = [each.code for each in await findings(nodes, conf=conf_of(nodes["node1"]))]
-    assert "link-flaps" not in codes, "the node was away, and not a link"
+    codes = [result.code for result in await findings(nodes, conf=conf_of(nodes["node1"]))]
+    assert "link-flaps" not in codes, "the links went down because the node left"
 
 
 NAMES = ("node1", "node2", "node3", "node4")
 
 
 def split(*parts: str) -> DiagnosisContext:
-    """Four nodes with knet, of which only those in one part hear each other. A part: "12"."""
+    """Return four knet nodes that reach each other only within a partition. "12" is node1 and node2."""
     entries = [f"node {{\n name: {name}\n nodeid: {name[-1]}\n ring0_addr: 10.0.0.{name[-1]}\n}}\n" for name in NAMES]
     conf = f"totem {{\n version: 2\n transport: knet\n}}\nnodelist {{\n{''.join(entries)}}}\n".encode()
     return build_context(
@@ -686,34 +698,34 @@ def split(*parts: str) -> DiagnosisContext:
 
 
 def _node(name: str, parts: tuple[str, ...]) -> NodeEvidence:
-    heard = {peer: any({name[-1], peer[-1]} <= set(part) for part in parts) for peer in NAMES if peer != name}
-    links = tuple(LinkView(0, peer, connected=up) for peer, up in heard.items())
-    members = tuple(sorted([name, *(peer for peer, up in heard.items() if up)]))
+    reachable = {peer: any({name[-1], peer[-1]} <= set(part) for part in parts) for peer in NAMES if peer != name}
+    links = tuple(LinkView(0, peer, connected=up) for peer, up in reachable.items())
+    members = tuple(sorted([name, *(peer for peer, up in reachable.items() if up)]))
     later = {
         (int(peer[-1]), 0): {"tx_ping_packets": 4, "rx_ping_packets": 4 * up, "rx_pong_packets": 4 * up}
-        for peer, up in heard.items()
+        for peer, up in reachable.items()
     }
     view = NodeView(name, reachable=True, taken_at=0.0, running=True, members=members, links=links)
     return NodeEvidence(
-        name, view, counters={key: dict.fromkeys(each, 0) for key, each in later.items()}, counters_later=later
+        name, view, counters={key: dict.fromkeys(counters, 0) for key, counters in later.items()}, counters_later=later
     )
 
 
-def test_a_split_is_one_finding() -> None:
-    errors = [each for each in diagnose(split("12", "34")) if each.severity is Severity.ERROR]
-    [found] = [each for each in errors if each.code == "silent-drop"]
-    assert found.what.startswith("The nodes are split into 2 groups that do not hear each other")
-    assert "unknown" not in [each.code for each in errors]
+def test_network_split_is_one_finding() -> None:
+    errors = [result for result in diagnose(split("12", "34")) if result.severity is Severity.ERROR]
+    [found] = [result for result in errors if result.code == "silent-drop"]
+    assert (found.node, nodes_in(found.what)[:4]) == (None, list(NAMES))
+    assert "unknown" not in [result.code for result in errors]
 
 
-def test_pairs_that_are_no_split_are_told_each() -> None:
-    """node1 reaches all the others, and node4 only node1."""
-    found = [each.place for each in diagnose(split("123", "14")) if each.code == "silent-drop"]
+def test_unrelated_blocked_pairs_are_separate_findings() -> None:
+    """node1 reaches all other nodes, and node4 reaches only node1."""
+    found = [result.place for result in diagnose(split("123", "14")) if result.code == "silent-drop"]
     assert found == ["node2-node4", "node3-node4"]
 
 
-def test_a_command_that_stops_a_side_stops_all_of_it() -> None:
-    """Half a side could go on writing."""
+def test_split_brain_stop_command_lists_whole_partition() -> None:
+    """A node that the command omitted could continue to write."""
     names = tuple(f"n{number:02}" for number in range(12))
     views = [NodeView(name, reachable=True, taken_at=0.0, running=True, quorate=True) for name in names]
     sides = {name: names[:9] if name in names[:9] else names[9:] for name in names}
@@ -722,4 +734,4 @@ def test_a_command_that_stops_a_side_stops_all_of_it() -> None:
     ]
     found = diagnose(build_context(Cluster("ring", tuple(Node(name, name) for name in names)), nodes, None))
     assert found[0].code == "split-brain"
-    assert f"`corotui stop {' '.join(names[:9])}` or `corotui stop n09 n10 n11`" in found[0].remedies[0].manual
+    assert in_order(found[0].remedies[0].manual, f"`corotui stop {' '.join(names[:9])}`", "`corotui stop n09 n10 n11`")

@@ -1,4 +1,4 @@
-"""What `corotui doctor` prints, chooses and returns; the diagnosis itself is tested in tests/doctor."""
+"""Output, fix selection and exit codes of `corotui doctor` and `corotui report`. tests/doctor covers diagnosis."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from corotui.cli.output import Output
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.cluster.model import Node
+from corotui.cluster.phrasing import format_moment
 from corotui.directory import Directory
 from corotui.doctor import Examination
 from corotui.doctor.report import read_document
@@ -24,12 +25,13 @@ from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import HistoryEntry, RingHistory, Watched
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
+from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.fake_shell import FakeShell, always
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes
 from tests.support.states import facts
 
-FIREWALL = Finding(Severity.ERROR, "host-firewall", "node3's firewall drops UDP 5405.", node="node3")
+FIREWALL = Finding(Severity.ERROR, "host-firewall", "The firewall on node3 drops UDP 5405.", node="node3")
 OTHER = replace(FIREWALL, node="node1")
 STOPPED = Finding(
     Severity.ERROR, "daemon-stopped", "x", remedies=tuple(Remedy("start", name, ("x",)) for name in ("node1", "node2"))
@@ -41,17 +43,22 @@ def printed(capsys: pytest.CaptureFixture[str], *findings: Finding) -> str:
     return capsys.readouterr().out
 
 
-def test_what_is_less_urgent_stands_apart(capsys: pytest.CaptureFixture[str]) -> None:
+def test_warnings_are_printed_after_errors_under_a_heading(capsys: pytest.CaptureFixture[str]) -> None:
     text = printed(capsys, FIREWALL, Finding(Severity.WARNING, "not-enabled", "corosync does not start.", node="node1"))
-    assert text.index("drops UDP 5405") < text.index("\n\nLess urgent:\n") < text.index("not-enabled")
+    errors, _, warnings = text.partition("\n\n")
+    heading, first_warning = warnings.splitlines()[:2]
+    assert FIREWALL.what in errors
+    assert heading.endswith(":")
+    assert "not-enabled" in first_warning
 
 
-def test_nothing_is_wrong(capsys: pytest.CaptureFixture[str]) -> None:
-    assert printed(capsys).startswith("✓ Nothing is wrong: ")
+def test_no_findings_prints_success_line(capsys: pytest.CaptureFixture[str]) -> None:
+    [line] = printed(capsys).splitlines()
+    assert line.startswith("✓ ")
 
 
 @pytest.mark.parametrize(
-    ("code", "node", "mended"),
+    ("code", "node", "selected"),
     [
         ("host-firewall", None, [("node3", []), ("node1", [])]),
         ("host-firewall", "node1", [("node1", [])]),
@@ -59,22 +66,24 @@ def test_nothing_is_wrong(capsys: pytest.CaptureFixture[str]) -> None:
         ("daemon-stopped", "node2", [(None, ["node2"])]),
     ],
 )
-def test_a_fix_is_for_a_code_and_a_node(
-    code: str, node: str | None, mended: list[tuple[str | None, list[str]]]
+def test_fix_selects_findings_by_code_and_node(
+    code: str, node: str | None, selected: list[tuple[str | None, list[str]]]
 ) -> None:
     chosen = doctor._select_findings((FIREWALL, STOPPED, OTHER), code, node)
-    assert [(each.node, [remedy.node for remedy in each.chosen_remedies]) for each in chosen] == mended
+    assert [(finding.node, [remedy.node for remedy in finding.chosen_remedies]) for finding in chosen] == selected
 
 
 @pytest.mark.parametrize(("code", "node"), [("nonsense", None), ("daemon-stopped", "node3")])
-def test_a_finding_that_is_not_there_is_a_wrong_argument(code: str, node: str | None) -> None:
-    with pytest.raises(UsageError, match=f"no finding {code}.*; the findings are: host-firewall, daemon-stopped"):
+def test_fix_with_absent_code_is_usage_error(code: str, node: str | None) -> None:
+    with pytest.raises(UsageError, match=f"{code}.*host-firewall.*daemon-stopped"):
         doctor._select_findings((FIREWALL, STOPPED), code, node)
 
 
-def test_a_node_is_chosen_for_a_fix_only(capsys: pytest.CaptureFixture[str]) -> None:
+def test_node_option_without_fix_is_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["doctor", "--node", "node2"]) == exit_codes.USAGE
-    assert "--node is for --fix" in capsys.readouterr().err
+    error = capsys.readouterr().err
+    assert "--node" in error
+    assert "--fix" in error
 
 
 @pytest.mark.parametrize(
@@ -86,13 +95,13 @@ def test_a_node_is_chosen_for_a_fix_only(capsys: pytest.CaptureFixture[str]) -> 
         ((FIREWALL, Finding(Severity.ERROR, "node-unreachable", "x", node="node1")), 3),
     ],
 )
-def test_exit_codes(findings: tuple[Finding, ...], code: int) -> None:
+def test_exit_code_reflects_worst_finding(findings: tuple[Finding, ...], code: int) -> None:
     assert doctor._exit_code(findings) == code
 
 
 @dataclass
 class Cluster:
-    """A cluster directory whose nodes are doubles; `rollouts` counts the rollouts."""
+    """A cluster directory with fake nodes. `rollouts` counts the rollouts that were started."""
 
     path: Path
     shells: dict[str, FakeShell]
@@ -101,7 +110,7 @@ class Cluster:
 
     @property
     def commands(self) -> list[tuple[str, str]]:
-        """What ran on the nodes: (node, command)."""
+        """The commands that ran on the nodes, as (node, command) pairs."""
         return [(name, command) for name, shell in self.shells.items() for command in shell.commands]
 
 
@@ -125,36 +134,36 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     return made
 
 
-def test_fix_runs_the_first_remedy_only(cluster: Cluster) -> None:
+def test_fix_runs_only_first_remedy(cluster: Cluster) -> None:
     remedies = (Remedy("first", "node1", ("one",)), Remedy("second", "node1", ("two",)))
     cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == 0
     assert cluster.commands == [("node1", "one")]
 
 
-def test_fix_rolls_out_where_that_is_the_remedy(cluster: Cluster) -> None:
+def test_fix_with_rollout_remedy_runs_rollout(cluster: Cluster) -> None:
     remedies = (Remedy("roll out", action=RollOut()),)
     cluster.findings.append(Finding(Severity.ERROR, "conf-outdated", "x", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "conf-outdated", "--yes"]) == 0
     assert cluster.rollouts == 1
 
 
-def test_a_rollout_changes_all_nodes_and_is_refused_for_one(
+def test_fix_with_rollout_remedy_is_refused_for_single_node(
     cluster: Cluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     remedies = (Remedy("roll out", action=RollOut()),)
-    outdated = Finding(Severity.WARNING, "conf-differs", "node2 has another one", node="node2", remedies=remedies)
+    outdated = Finding(
+        Severity.WARNING, "conf-differs", "corosync.conf on node2 differs.", node="node2", remedies=remedies
+    )
     assert [remedy.node for remedy in outdated.chosen_remedies] == [None]
     cluster.findings[:] = [outdated]
     arguments = ["doctor", str(cluster.path), "--fix", "conf-differs", "--node", "node2", "--yes"]
     assert main(arguments) == exit_codes.REFUSED
     assert cluster.rollouts == 0
-    assert "changes all nodes" in capsys.readouterr().err
+    assert "--node" in capsys.readouterr().err
 
 
-def test_fix_leaves_a_directory_alone_where_another_corotui_works(
-    cluster: Cluster, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_fix_is_refused_while_directory_is_locked(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     remedies = (Remedy("first", "node1", ("one",)),)
     cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
     with Directory.open(str(cluster.path)).lock():
@@ -162,9 +171,7 @@ def test_fix_leaves_a_directory_alone_where_another_corotui_works(
     assert cluster.commands == []
 
 
-def test_a_finding_that_only_an_operator_can_fix_is_refused(
-    cluster: Cluster, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_fix_with_only_manual_remedy_is_refused(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     remedies = (Remedy("open it", manual="Open UDP 5405 in the security group."),)
     cluster.findings.append(Finding(Severity.ERROR, "silent-drop", "x", node="node1", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "silent-drop", "--yes"]) == exit_codes.REFUSED
@@ -173,7 +180,7 @@ def test_a_finding_that_only_an_operator_can_fix_is_refused(
 
 @pytest.fixture
 def recorded(tmp_path: Path) -> Path:
-    """The cluster directory of the recorded nodes."""
+    """A cluster directory for the recorded nodes."""
     directory = Directory.create(str(tmp_path / "ring"), "ring")
     for node in CLUSTER.nodes:
         directory.add_node(Node(node.name, node.host))
@@ -182,13 +189,13 @@ def recorded(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("name", ["report.html", "report.json"])
-def test_a_report_is_written_and_judged_without_nodes(
+def test_report_is_written_privately_and_diagnosed_offline(
     name: str, recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     nodes = recorded_nodes()
     nodes["node3"].stopped(active="failed", result="exit-code", status=18)
     use(connect=FakeConnections(nodes))
-    shared = tmp_path / "shared"  # as /tmp
+    shared = tmp_path / "shared"  # world-writable, like /tmp
     shared.mkdir()
     shared.chmod(0o1777)
     (shared / name).symlink_to(tmp_path / "elsewhere")
@@ -197,37 +204,38 @@ def test_a_report_is_written_and_judged_without_nodes(
     written = json.loads(capsys.readouterr().out)
     assert (written["bytes"], written["missing"]) == (file.stat().st_size, [])
     assert file.lstat().st_mode & 0o777 == 0o600
-    assert [each.name for each in shared.iterdir()] == [name]
+    assert [entry.name for entry in shared.iterdir()] == [name]
     assert not (tmp_path / "elsewhere").exists()
     use(connect=FakeConnections(down=nodes))
     assert main(["doctor", "--from", str(file), "--json"]) == 1
     found = json.loads(capsys.readouterr().out)["findings"]
     assert (found[0]["code"], found[0]["node"]) == ("daemon-stopped", "node3")
     assert main(["doctor", "--from", str(file)]) == 1
-    assert capsys.readouterr().out.startswith("ring, 3 nodes, as of 20")
+    made_at = read_document(file.read_bytes(), name).made_at
+    assert in_order(capsys.readouterr().out.splitlines()[0], "ring", "3", format_moment(made_at))
 
 
-def test_a_report_names_the_nodes_that_it_lacks(
+def test_report_lists_unreachable_nodes(
     recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     use(connect=FakeConnections(recorded_nodes(), down=["node2"]))
     assert main(["report", str(recorded), "-o", str(tmp_path / "x.json")]) == 3
-    assert "could not be reached: node2." in capsys.readouterr().err
+    assert nodes_in(capsys.readouterr().err.splitlines()[-1]) == ["node2"]
 
 
 @pytest.mark.parametrize("option", [["--fix", "y"], ["--prove"], ["--at", "03:12"]])
-def test_what_needs_the_nodes_is_refused_for_a_report(option: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_live_options_are_rejected_with_from(option: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["doctor", "--from", "x", *option]) == 2
-    assert f"{option[0]} needs the nodes" in capsys.readouterr().err
+    assert option[0] in capsys.readouterr().err
 
 
-def test_a_report_has_what_was_changed_and_how_the_ring_went(
+def test_report_includes_rollouts_generations_and_events(
     recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     directory, now = Directory.open(str(recorded)), time.time()
     with Journal(directory) as journal:
         run = journal.begin("Rollout to 3 nodes", {})
-        journal.add_entries(run, "test", ProgressState.FAILED, ["node2"], "corosync refuses it")
+        journal.add_entries(run, "test", ProgressState.FAILED, ["node2"], "corosync rejected the file")
         journal.end(run, RunState.UNDONE)
         GenerationStore(directory, journal).add((recorded / "corosync.conf").read_bytes())
     with RingHistory(directory) as history:
@@ -236,16 +244,17 @@ def test_a_report_has_what_was_changed_and_how_the_ring_went(
     use(connect=FakeConnections(recorded_nodes()))
     file = tmp_path / "x.json"
     assert main(["report", str(recorded), "-o", str(file)]) == 0
-    told = read_document(file.read_bytes(), "x").history
-    assert {change.what: change.details for change in told} == {
-        "Rollout to 3 nodes: undone": ("test failed on node2: corosync refuses it",),
-        "corosync.conf, generation 1: the first one: 3 nodes": (),
-        "node3 left": ("2 members, quorum kept",),
-    }
-    assert told[-1].what == "node3 left"
+    *changes, event = read_document(file.read_bytes(), "x").history
+    [rollout] = [change for change in changes if change.details]
+    [generation] = [change for change in changes if not change.details]
+    assert in_order(rollout.what, "Rollout to 3 nodes", RunState.UNDONE.value)
+    [failure] = rollout.details
+    assert in_order(failure, "test", "node2", "corosync rejected the file")
+    assert numbers_in(generation.what) == [1, 3]
+    assert (event.what, event.details) == (left.text, (left.detail,))
 
 
-def test_a_file_that_cannot_be_written_is_said(
+def test_report_to_missing_directory_prints_os_error(
     recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     use(connect=FakeConnections(recorded_nodes()))

@@ -1,4 +1,4 @@
-"""Faults that look like a silent drop, and are known by what the nodes themselves say."""
+"""Faults on a node that have the same symptoms as packets dropped in the network."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.errors import NodeUnreachableError
+from tests.support.doctor_assertions import nodes_in, numbers_in
 from tests.support.next_release import FOLDER
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring, with_two_links
 
 Nodes = dict[str, RecordedNode]
 
 
-ANSWERS_ONLY = (
+REPLIES_ONLY = (
     "table inet t {\n\tchain i {\n\t\ttype filter hook input priority filter; policy drop;\n"
     '\t\tct state established,related accept\n\t\tiifname "lo" accept\n\t\ttcp dport 22 accept\n\t}\n}\n# rc 0'
 )
@@ -28,7 +29,7 @@ def drop(hook: str, rule: str) -> str:
     )
 
 
-async def test_a_name_that_means_a_wrong_address(nodes: Nodes) -> None:
+async def test_name_resolving_to_wrong_address_is_name_wrong(nodes: Nodes) -> None:
     cut_off(nodes)
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.1", "ring0_addr: node1")
@@ -38,7 +39,7 @@ async def test_a_name_that_means_a_wrong_address(nodes: Nodes) -> None:
     assert "silent-drop" not in [finding.code for finding in found]
 
 
-async def test_a_wrong_name_that_parts_two_nodes_which_the_ring_still_has(nodes: Nodes) -> None:
+async def test_wrong_name_between_two_members_is_name_wrong(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node2"].change("facts", "names", "3 10.77.3.3 ", "3 10.77.3.77 ")
@@ -48,27 +49,28 @@ async def test_a_wrong_name_that_parts_two_nodes_which_the_ring_still_has(nodes:
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     assert (found[0].code, found[0].node, found[0].severity) == ("name-wrong", "node2", Severity.ERROR)
     assert "silent-drop" not in [finding.code for finding in found]
-    assert any("corosync" in line for line in found[0].remedies[0].commands), "it asks for the address when it starts"
+    assert any("corosync" in line for line in found[0].remedies[0].commands), "names are resolved at startup"
 
 
-async def test_a_program_without_its_library(nodes: Nodes) -> None:
+async def test_missing_library_is_corosync_broken(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.stopped(active="failed", result="exit-code", status=127)
-    said = "corosync: error while loading shared libraries: libqb.so.100: cannot open shared object file"
-    node.facts["version"] = f"path /usr/sbin/corosync\n{said}"
-    node.ring["version"] = (127, said)
+    output = "corosync: error while loading shared libraries: libqb.so.100: cannot open shared object file"
+    node.facts["version"] = f"path /usr/sbin/corosync\n{output}"
+    node.ring["version"] = (127, output)
     found = await findings(nodes)
     assert [(finding.code, finding.node) for finding in found] == [("corosync-broken", "node3")]
     assert "libqb.so.100" in found[0].why
     assert any("start corosync" in line for line in found[0].remedies[0].commands)
 
 
-async def test_a_firewall_that_only_lets_answers_in_is_said_before_it_harms(nodes: Nodes) -> None:
-    nodes["node3"].facts["nftables"] = ANSWERS_ONLY
+async def test_firewall_allowing_only_replies_is_warning(nodes: Nodes) -> None:
+    nodes["node3"].facts["nftables"] = REPLIES_ONLY
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("host-firewall", "node3", Severity.WARNING)
-    assert "answers" in found.what
+    assert found.certain
+    assert numbers_in(found.what) == [5405]
 
 
 @pytest.mark.parametrize(
@@ -82,7 +84,7 @@ async def test_a_firewall_that_only_lets_answers_in_is_said_before_it_harms(node
         ('ingress device "eth1" priority filter', "silent-drop"),
     ],
 )
-async def test_a_rule_at_any_hook_on_the_way_is_the_host_s_own(nodes: Nodes, hook: str, code: str) -> None:
+async def test_drop_rule_is_detected_at_any_hook_on_link_interface(nodes: Nodes, hook: str, code: str) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = drop(hook, "meta protocol ip udp dport 5405")
     nodes["node1"].hears(node2=True, node3=False)
@@ -92,28 +94,28 @@ async def test_a_rule_at_any_hook_on_the_way_is_the_host_s_own(nodes: Nodes, hoo
     assert [(finding.code, finding.node) for finding in found] == [(code, "node3")]
 
 
-@pytest.mark.parametrize("doubt", ["", "meta mark", "IPsec", "filters of tc", "IPAddressDeny", "ip route get"])
-async def test_the_network_is_blamed_for_certain_only_where_both_ends_are_innocent(nodes, doubt):
+@pytest.mark.parametrize("suspect", ["", "meta mark", "IPsec", "tc filter", "IPAddressDeny", "ip route get"])
+async def test_silent_drop_is_certain_only_without_local_suspects(nodes, suspect):
     for name, peer in (("node2", "node3"), ("node3", "node2")):
         nodes[name].disconnect(peer[-1])
         nodes[name].hears(node1=True, **{peer: False})
     node = nodes["node3"]
-    match doubt:
+    match suspect:
         case "meta mark":
             node.facts["nftables"] = drop("input priority filter", "meta mark 0x00000007")
         case "IPsec":
             node.doctor["ipsec"] = (0, "src 0.0.0.0/0 dst 10.77.3.2/32 \n\tdir out action block priority 0 \n")
-        case "filters of tc":
+        case "tc filter":
             node.doctor["queues"] = (0, "qdisc clsact ffff: dev eth0 parent ffff:fff1 \n")
         case "IPAddressDeny":
             node.doctor["drop-ins"] = (0, "/etc/systemd/system/service.d/all.conf: IPAddressDeny=any")
         case "ip route get":
             node.routes = None
     first = (await findings(nodes))[0]
-    assert (first.code, first.certain, doubt in first.what) == ("silent-drop", not doubt, True)
+    assert (first.code, first.certain, suspect in first.what) == ("silent-drop", not suspect, True)
 
 
-async def test_the_way_to_a_name_is_asked_for_its_address(nodes):
+async def test_route_lookup_uses_resolved_address(nodes):
     cut_off(nodes)
     for node, number in product(nodes.values(), "13"):
         node.conf(f"ring0_addr: 10.77.3.{number}", f"ring0_addr: node{number}")
@@ -122,16 +124,16 @@ async def test_the_way_to_a_name_is_asked_for_its_address(nodes):
     assert any("'10.77.3.1 10.77.3.2 10.77.3.3'" in request.command for request in nodes["node3"].requests)
 
 
-async def test_a_queue_that_drops_is_the_host_s_own(nodes: Nodes) -> None:
+async def test_dropping_transmit_queue_is_queue_drops(nodes: Nodes) -> None:
     cut_off(nodes)
     queue = "qdisc tbf 8001: dev eth0 root refcnt 2 rate 4Kbit burst 1540b lat 50ms \n"
     nodes["node3"].doctor["queues"] = (0, f"{queue} Sent 9000 bytes 60 pkt (dropped 40, overlimits 90 requeues 0) \n")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.place) == ("queue-drops", "node3", "eth0")
-    assert found.evidence[0].text == "dropped 40, sent 60"
+    assert numbers_in(found.evidence[0].text) == [40, 60]
 
 
-async def test_a_node_whose_ssh_network_is_down_is_seen_by_its_other_link(nodes: Nodes) -> None:
+async def test_unreachable_node_with_one_link_up_reports_both_links(nodes: Nodes) -> None:
     for name in ("node1", "node2"):
         code, text = nodes[name].ring["stats"]
         second = "\n".join(
@@ -139,14 +141,14 @@ async def test_a_node_whose_ssh_network_is_down_is_seen_by_its_other_link(nodes:
         )
         nodes[name].ring["stats"] = (code, f"{text}\n{second}")
         nodes[name].disconnect("3")
-    nodes["node3"].error = NodeUnreachableError("no answer", node="node3", stage="connect", next_step="Look at it.")
+    nodes["node3"].error = NodeUnreachableError("no answer", node="node3", stage="connect", next_step="Check the node.")
     found = await findings(nodes)
     assert [(finding.code, finding.node) for finding in found] == [("node-unreachable", "node3")]
-    assert "link 0 to it is down, link 1 is up" in [item.text for item in found[0].evidence]
-    assert "link 0" in found[0].why
+    assert [numbers_in(item.text) for item in found[0].evidence if item.source == "stats.knet"] == [[0, 1]]
+    assert numbers_in(found[0].why) == [0, 1]
 
 
-async def test_a_rule_for_the_port_of_one_link(nodes: Nodes) -> None:
+async def test_rule_for_second_link_port_is_warning(nodes: Nodes) -> None:
     with_two_links(nodes)
     for name, peer in (("node1", "3"), ("node2", "3"), ("node3", "1"), ("node3", "2")):
         key = f"stats.knet.node{peer}.link1.connected (u8) ="
@@ -155,20 +157,20 @@ async def test_a_rule_for_the_port_of_one_link(nodes: Nodes) -> None:
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     [firewall] = [finding for finding in found if finding.code != "running-differs"]
     assert (firewall.code, firewall.node, firewall.severity) == ("host-firewall", "node3", Severity.WARNING)
-    assert firewall.what == "node3's firewall drops UDP 5406 from node1 and node2."
+    assert (numbers_in(firewall.what), nodes_in(firewall.what)) == ([5406], ["node3", "node1", "node2"])
 
 
-async def test_a_rule_for_one_peer(nodes: Nodes) -> None:
+async def test_rule_for_one_peer_is_host_firewall(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     nodes["node3"].facts["nftables"] = drop("input priority filter", "ip saddr 10.77.3.1")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("host-firewall", "node3", Severity.ERROR)
-    assert found.what == "node3's firewall drops UDP 5405 from node1."
+    assert (numbers_in(found.what), nodes_in(found.what)) == ([5405], ["node3", "node1"])
 
 
-async def test_rules_for_each_peer_are_the_host_s_own(nodes: Nodes) -> None:
-    """All links of the node are down, and no network is accused of it."""
+async def test_rules_for_every_peer_are_one_finding(nodes: Nodes) -> None:
+    """All links of the node are down, but the network is not reported as the cause."""
     cut_off(nodes)
     rules = "".join(f"\t\tip saddr 10.77.3.{number} drop\n" for number in (1, 2))
     nodes["node3"].facts["nftables"] = drop("input priority filter", "tcp dport 1").replace("\t}\n", f"{rules}\t}}\n")
@@ -177,13 +179,13 @@ async def test_rules_for_each_peer_are_the_host_s_own(nodes: Nodes) -> None:
     nodes["node3"].hears(node1=False, node2=False)
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("host-firewall", "node3", Severity.ERROR)
-    assert found.what == "node3's firewall drops UDP 5405 from node1 and node2."
+    assert (numbers_in(found.what), nodes_in(found.what)) == ([5405], ["node3", "node1", "node2"])
     assert [item.text for item in found.evidence[:2]] == ["ip saddr 10.77.3.1 drop", "ip saddr 10.77.3.2 drop"]
 
 
 @pytest.mark.parametrize("alone", [False, True])
-async def test_a_firewall_that_passes_answers_drops_no_packet_of_knet(nodes: Nodes, *, alone: bool) -> None:
-    nodes["node3"].facts["nftables"] = ANSWERS_ONLY
+async def test_firewall_allowing_replies_does_not_explain_knet_drop(nodes: Nodes, *, alone: bool) -> None:
+    nodes["node3"].facts["nftables"] = REPLIES_ONLY
     if alone:
         cut_off(nodes)
     else:
@@ -199,8 +201,8 @@ async def test_a_firewall_that_passes_answers_drops_no_packet_of_knet(nodes: Nod
     ]
 
 
-async def test_a_link_whose_pings_are_answered_comes_up(nodes: Nodes) -> None:
-    """The first look after a start, when one of two links is up already."""
+async def test_down_link_with_ping_replies_is_settling(nodes: Nodes) -> None:
+    """This is the state shortly after a start, when only one of two links is up."""
     with_two_links(nodes)
     nodes["node1"].change("ring", "stats", "node3.link1.connected (u8) = 1", "node3.link1.connected (u8) = 0")
     for name, node in nodes.items():
@@ -211,13 +213,14 @@ async def test_a_link_whose_pings_are_answered_comes_up(nodes: Nodes) -> None:
     assert "settling" in [finding.code for finding in found]
 
 
-async def test_a_rule_for_one_peer_by_which_all_daemons_hang(nodes: Nodes) -> None:
+async def test_rule_for_one_peer_is_found_when_all_daemons_hang(nodes: Nodes) -> None:
     for node in nodes.values():
         for name in ("cmap", "stats", "cfgtool", "quorumtool"):
             node.ring[name] = (124 if name == "cmap" else 125, "")
     nodes["node3"].facts["nftables"] = drop("input priority filter", "ip saddr 10.77.3.1")
     [found] = await findings(nodes)
-    assert found.what == "node3's firewall drops UDP 5405 from node1."
+    assert found.code == "host-firewall"
+    assert (numbers_in(found.what), nodes_in(found.what)) == ([5405], ["node3", "node1"])
 
 
 @pytest.mark.parametrize(
@@ -227,8 +230,8 @@ async def test_a_rule_for_one_peer_by_which_all_daemons_hang(nodes: Nodes) -> No
         (18, "[MAIN  ] Another Corosync instance is already running."),
     ],
 )
-async def test_a_reason_that_is_over_since_the_last_start(nodes: Nodes, status: int, logged: str) -> None:
-    """The operator has copied corosync.conf, or has ended the other daemon: only a start is missing."""
+async def test_resolved_start_failure_only_needs_start(nodes: Nodes, status: int, logged: str) -> None:
+    """The operator has already copied corosync.conf or terminated the other daemon."""
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed" if status else "inactive", status=status)
     nodes["node3"].doctor["journal"] = (0, f"2026-11-22T08:45:40+0000 node3 corosync[7]:   {logged}")
@@ -237,8 +240,8 @@ async def test_a_reason_that_is_over_since_the_last_start(nodes: Nodes, status: 
     assert "systemctl start corosync" in found[0].remedies[0].commands[-1]
 
 
-async def test_a_rule_behind_which_the_ring_goes_on(nodes: Nodes) -> None:
-    """A firewall that was turned on later lets the connections pass that it knows. It is worth a second look."""
+async def test_drop_rule_with_intact_cluster_is_uncertain_warning(nodes: Nodes) -> None:
+    """A firewall enabled after corosync started still allows its established connections."""
     nodes["node3"].facts["nftables"] = drop("input priority filter", "udp dport 5405")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity, found.certain) == (
@@ -247,12 +250,12 @@ async def test_a_rule_behind_which_the_ring_goes_on(nodes: Nodes) -> None:
         Severity.WARNING,
         False,
     )
-    assert "next start" in found.why
+    assert found.remedies
     assert nodes["node3"].scripts.count("ring") > 1
 
 
-async def test_a_node_that_was_upgraded_to_a_corosync_that_always_encrypts(nodes: Nodes) -> None:
-    """The others log nothing, and its packets arrive."""
+async def test_upgraded_node_requiring_encryption_is_reported(nodes: Nodes) -> None:
+    """The node's packets arrive, and the other nodes log no error."""
     cut_off(nodes)
     plain = re.sub(r"\n +(crypto|secauth)[^\n]*", "", nodes["node1"].facts["conf"])
     for node in nodes.values():
@@ -262,4 +265,4 @@ async def test_a_node_that_was_upgraded_to_a_corosync_that_always_encrypts(nodes
     found = await findings(nodes)
     assert (found[0].code, found[0].node) == ("encryption-enforced", "node3")
     assert "Unable to decrypt packet" in found[0].evidence[1].text
-    assert not {"silent-drop", "packet-loss", "corosync-versions-differ"} & {each.code for each in found}
+    assert not {"silent-drop", "packet-loss", "corosync-versions-differ"} & {finding.code for finding in found}

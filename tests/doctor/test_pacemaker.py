@@ -1,4 +1,4 @@
-"""What the doctor says of Pacemaker, from recorded answers of it."""
+"""The doctor's findings about Pacemaker, based on recorded crm_mon output."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from corotui.doctor.remedies import WAIT_FOR_PACEMAKER
 from tests.support.recorded_evidence import RecordedNode, findings, remove_from_ring
 
 Nodes = dict[str, RecordedNode]
-ANSWERS = Path(__file__).parent.parent / "fixtures" / "pacemaker"
+RECORDINGS = Path(__file__).parent.parent / "fixtures" / "pacemaker"
 
 
-def with_pacemaker(nodes: Nodes, answer: str) -> None:
+def with_pacemaker(nodes: Nodes, recording: str) -> None:
     for node in nodes.values():
         node.ring["pacemaker"] = (0, "")
         node.pacemaker = {
             "tools": (0, "crm_mon\nresources"),
-            "status": (0, (ANSWERS / f"{answer}.xml").read_text()),
+            "status": (0, (RECORDINGS / f"{recording}.xml").read_text()),
         }
 
 
@@ -31,12 +31,12 @@ def with_pacemaker(nodes: Nodes, answer: str) -> None:
         ("failed-resource", ["resource-failed-once"]),
     ],
 )
-async def test_a_whole_ring_with_a_fault_above_it(nodes: Nodes, answer: str, codes: list[str]) -> None:
+async def test_pacemaker_fault_in_healthy_cluster_is_reported(nodes: Nodes, answer: str, codes: list[str]) -> None:
     with_pacemaker(nodes, answer)
-    assert [each.code for each in await findings(nodes)] == codes
+    assert [finding.code for finding in await findings(nodes)] == codes
 
 
-async def test_pacemaker_is_started_and_waited_for(nodes: Nodes) -> None:
+async def test_stopped_pacemaker_fix_starts_it_and_waits(nodes: Nodes) -> None:
     with_pacemaker(nodes, "stopped-on-one-3.0")
     [found] = await findings(nodes)
     assert found.code == "pacemaker-stopped"
@@ -45,10 +45,10 @@ async def test_pacemaker_is_started_and_waited_for(nodes: Nodes) -> None:
     assert remedy.verify == WAIT_FOR_PACEMAKER
 
 
-async def test_a_fault_of_the_ring_explains_what_does_not_run(nodes: Nodes) -> None:
+async def test_corosync_fault_suppresses_stopped_resource(nodes: Nodes) -> None:
     with_pacemaker(nodes, "no-quorum")
     nodes["node3"].stopped()
     remove_from_ring(nodes)
-    codes = [each.code for each in await findings(nodes)]
+    codes = [finding.code for finding in await findings(nodes)]
     assert codes[0] == "daemon-stopped"
     assert "resource-stopped" not in codes

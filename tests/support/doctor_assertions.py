@@ -1,0 +1,41 @@
+"""Helpers that let the doctor's tests check the values in a finding without depending on its wording."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from corotui.cluster.finding import Finding
+from corotui.doctor.context import DiagnosisContext, build_context
+from corotui.doctor.gather import gather
+from corotui.ring.membership import MAJORITY_LOST
+from corotui.ssh.fanout import Shells
+from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of
+
+
+def numbers_in(text: str) -> list[int]:
+    """Return the integers in a text, except those that are part of a name, an address or a decimal number."""
+    return [int(number) for number in re.findall(r"(?<![\w.])\d+(?!\w|\.\d)", text)]
+
+
+def nodes_in(text: str) -> list[str]:
+    """Return the node names in a text, in order."""
+    return re.findall(r"\bnode\d\b", text)
+
+
+def in_order(text: str, *values: str) -> bool:
+    """True if the text contains all values in the given order."""
+    return re.search(".*".join(map(re.escape, values)), text) is not None
+
+
+async def context_of(nodes: Mapping[str, RecordedNode]) -> DiagnosisContext:
+    """Return the diagnosis context of the recorded nodes, with node1's corosync.conf in the cluster directory."""
+    conf = conf_of(nodes["node1"])
+    return build_context(CLUSTER, await gather(Shells(nodes), cluster=CLUSTER, conf=conf), conf)
+
+
+async def mentions_quorum_loss(finding: Finding, nodes: Mapping[str, RecordedNode]) -> bool:
+    """True if the finding includes the `majority-lost` message that `corotui status` reports for the nodes."""
+    context = await context_of(nodes)
+    [lost] = [status for status in context.ring.findings if status.code == MAJORITY_LOST]
+    return lost.what in f"{finding.what} {finding.why}"
