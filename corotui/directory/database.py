@@ -17,12 +17,22 @@ from typing import Any, Final
 
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.redaction import redact_json
-from corotui.directory.files import check_file, check_folder, make_folder, open_file, write_atomic, write_error
-from corotui.errors import FileError, WorkError
+from corotui.directory.files import (
+    LocalWriteError,
+    check_file,
+    check_folder,
+    make_folder,
+    open_file,
+    write_atomic,
+    write_error,
+)
+from corotui.directory.read_only import copy_into, is_writable
+from corotui.errors import FileError
 
 SCHEMA = 1
 BUSY_SECONDS = 5.0
 CHECK_UP_TO = 8 << 20  # bytes; reading every page of a larger file would delay the first screen
+_CANNOT_WRITE = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY)
 Tables = Mapping[str, Sequence[str]]
 """Parts of a file, each with its SQL scripts in order. A semicolon stands only between statements."""
 
@@ -47,58 +57,92 @@ class StateDatabase:
     as one line, and lose its end. Bytes belong in a file, since no secret can be found in them.
     As a context manager it commits, or rolls back on an exception. A full disk is a WorkError.
 
-    The file of an earlier corotui is read as a copy in memory, which has today's tables. The file itself gets them by
-    the first change, after it was copied. So a corotui that only reads leaves the file usable for the earlier one.
+    If the file cannot be written, or an earlier corotui wrote it, it is read from a copy in memory that has the current
+    tables. The first `with` block then opens the file itself, and migrates it after making a backup. So read-only
+    commands work on a read-only mount, and leave the file usable for the earlier corotui.
     """
 
-    def __init__(
-        self, connection: sqlite3.Connection, path: Path, update: Callable[[], sqlite3.Connection] | None = None
-    ) -> None:
-        """`update`: brings the file up to date and opens it, where `connection` is the copy in memory."""
-        self._connection = connection
+    def __init__(self, path: Path, tables: Tables, *, durable: bool, copy: sqlite3.Connection | None = None) -> None:
+        """Open the file, unless `copy` has its content in memory. Use `connect` instead of calling this."""
         self._path = path
-        self._update = update
+        self._tables = tables
+        self._durable = durable
+        self._in_transaction = False
+        self._reader: sqlite3.Connection | None = None  # open while `_connection` is to the file; see `close`
+        self._connection = self._open_file() if copy is None else copy
+
+    def _open_file(self) -> sqlite3.Connection:
+        if not is_writable(self._path):
+            raise PermissionError("the file or its folder is read-only")
+        _create(self._path)
+        connection = _up_to_date(self._path, self._tables, durable=self._durable)
+        self._reader = _open_reader(self._path)
+        self._reader.execute("PRAGMA user_version").fetchall()  # takes the shared lock
+        return connection
+
+    def _leave_unwritable_file(self) -> None:
+        """Switch to a copy in memory if the file has become unwritable; using it could raise SIGBUS."""
+        if self._reader is not None and not self._in_transaction and not is_writable(self._path):
+            copy = _read_only_copy(self._path, self._tables)
+            self.close()
+            self._connection = copy
 
     def execute(self, sql: str, values: Sequence[object] = ()) -> sqlite3.Cursor:
         """Runs one statement. Only within `with` the object does a change surely reach the file."""
         with _refusals(self._path):
+            self._leave_unwritable_file()
             return self._connection.execute(sql, _row(values))
 
     def executemany(self, sql: str, rows: Iterable[Sequence[object]]) -> sqlite3.Cursor:
         """Runs one statement for each row."""
         with _refusals(self._path):
+            self._leave_unwritable_file()
             return self._connection.executemany(sql, map(_row, rows))
 
     @contextmanager
     def lazily(self) -> Iterator[None]:
         """A transaction that does not wait for the disk: a loss of power may undo it, the end of the process does not.
 
-        The next ordinary transaction brings it to the disk, too. In the file of an earlier corotui it is lost, since it
-        changes only the copy in memory.
+        The next ordinary transaction brings it to the disk, too. It is lost if the database is a copy in memory.
         """
-        self._connection.execute("PRAGMA synchronous=NORMAL")
+        self.execute("PRAGMA synchronous=NORMAL")
+        self._in_transaction = True
         try:
             with _refusals(self._path), self._connection:
                 yield
         finally:
+            self._in_transaction = False
             self._connection.execute("PRAGMA synchronous=FULL")
 
     def close(self) -> None:
-        """Closes the connection."""
+        """Close the database.
+
+        The last connection to close moves the log into the file, unless it is read-only. So the reader closes last if
+        the file must not be touched.
+        """
+        reader = self._reader
+        self._reader = None
+        if reader is not None and is_writable(self._path):
+            reader.close()
         self._connection.close()
+        if reader is not None:
+            reader.close()
 
     def __enter__(self) -> StateDatabase:
-        if self._update is not None:
-            with _refusals(self._path):
-                updated = self._update()
-            self._connection.close()
-            self._connection, self._update = updated, None
+        with _refusals(self._path):
+            self._leave_unwritable_file()
+            if self._reader is None:
+                copy = self._connection
+                self._connection = self._open_file()
+                copy.close()
+        self._in_transaction = True
         self._connection.__enter__()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        self._in_transaction = False
         with _refusals(self._path):
             self._connection.__exit__(kind, error, trace)
 
@@ -110,6 +154,8 @@ def _refusals(path: Path) -> Iterator[None]:
         yield
     except sqlite3.OperationalError as error:
         raise _failed(path, error) from None
+    except OSError as error:
+        raise write_error(path, error) from None
 
 
 def _row(values: Sequence[object]) -> list[Any]:  # Any: what sqlite3 takes
@@ -134,7 +180,8 @@ def connect(path: Path, tables: Tables, *, durable: bool = True, report: EventSi
     process loses nothing in either case.
 
     A damaged file is kept as state.db.damaged-<time>, a Note says so, and a new file is started.
-    Raises WorkError (disk full, no permission, locked), FileError (written by a newer corotui) or UntrustedFileError.
+    A file that cannot be written is opened for reading; the first change then raises WorkError.
+    Raises WorkError (unreadable, locked), FileError (written by a newer corotui) or UntrustedFileError.
     """
     try:
         try:
@@ -175,24 +222,65 @@ def connect_read_only(path: Path, tables: Tables) -> StateDatabase:
 
 
 def _open(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:
-    check_folder(path.parent)
-    if check_file(path) is None:  # sqlite would create the file with the umask's mode
-        os.close(open_file(path, os.O_RDWR | os.O_CREAT))
-    for end in ("-wal", "-shm", "-journal"):
-        check_file(path.with_name(path.name + end))
-    update = partial(_up_to_date, path, tables, durable=durable)
-    # Read-only: when the last connection that may write is closed, it moves the log of a killed process into the file.
-    with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True, timeout=BUSY_SECONDS)) as reader:
+    if is_writable(path):
+        try:
+            return _open_writable(path, tables, durable=durable)
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorcode & 0xFF not in _CANNOT_WRITE:
+                raise
+        except (OSError, LocalWriteError):
+            pass  # the first change reports why the file cannot be written
+    return StateDatabase(path, tables, durable=durable, copy=_read_only_copy(path, tables))
+
+
+def _open_writable(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:
+    _create(path)
+    with closing(_open_reader(path)) as reader:
         if path.stat().st_size <= CHECK_UP_TO and reader.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
             raise sqlite3.DatabaseError("malformed")
         done = _scripts_done(reader, path, tables)
         if done and durable and _is_old(done, tables):
             copy = sqlite3.connect(":memory:", check_same_thread=False)
             reader.backup(copy)
-            with copy:
-                _run_scripts(copy, done, tables, lambda name, data: None)
-            return StateDatabase(copy, path, update)
-    return StateDatabase(update(), path)
+            _migrate_copy(copy, path, tables)
+            return StateDatabase(path, tables, durable=durable, copy=copy)
+    return StateDatabase(path, tables, durable=durable)
+
+
+def _open_reader(path: Path) -> sqlite3.Connection:
+    """Open a read-only connection. Unlike a writable one, closing it never moves the log into the file."""
+    uri = f"{path.absolute().as_uri()}?mode=ro"
+    return sqlite3.connect(uri, uri=True, timeout=BUSY_SECONDS, check_same_thread=False)
+
+
+def _create(path: Path) -> None:
+    """Create the folder and an empty file if they are missing. SQLite would create the file with the umask's mode."""
+    make_folder(path.parent, mode=0o700)
+    if not _check_files(path):
+        os.close(open_file(path, os.O_RDWR | os.O_CREAT))
+
+
+def _check_files(path: Path) -> bool:
+    """Return whether the database exists. Raises UntrustedFileError if another user could change one of its files."""
+    for end in ("-wal", "-shm", "-journal"):
+        check_file(path.with_name(path.name + end))
+    return check_file(path) is not None
+
+
+def _read_only_copy(path: Path, tables: Tables) -> sqlite3.Connection:
+    """Return the database as a copy in memory, without writing to its folder. A missing file is an empty database."""
+    copy = sqlite3.connect(":memory:", check_same_thread=False)
+    if os.path.lexists(path.parent):
+        check_folder(path.parent)
+        if _check_files(path):
+            copy_into(copy, path)
+    _migrate_copy(copy, path, tables)
+    return copy
+
+
+def _migrate_copy(copy: sqlite3.Connection, path: Path, tables: Tables) -> None:
+    with copy:
+        _run_scripts(copy, _scripts_done(copy, path, tables), tables, lambda name, data: None)
 
 
 def _up_to_date(path: Path, tables: Tables, *, durable: bool) -> sqlite3.Connection:
@@ -265,8 +353,8 @@ def newest_set_aside(state_dir: Path) -> Path | None:
     return max(state_dir.glob("state.db.damaged-*[0-9]"), default=None)
 
 
-def _failed(path: Path, error: sqlite3.Error) -> WorkError:
-    return WorkError(
+def _failed(path: Path, error: sqlite3.Error) -> LocalWriteError:
+    return LocalWriteError(
         f"{path} cannot be used: {error}",
         changed="",  # it may be in the middle of a change
         next_step="Make room there, give write permission, or end the other corotui, then do the same again.",

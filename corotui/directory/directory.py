@@ -20,7 +20,7 @@ from corotui.directory import toml_edit
 from corotui.directory.database import STATE_TABLES, StateDatabase, connect
 from corotui.directory.files import STATE_DIR, check_folder, make_folder, read_file, read_optional, write_atomic
 from corotui.directory.known_clusters import describe_missing
-from corotui.directory.lock import HeldLock, acquire_lock, is_locked
+from corotui.directory.lock import HeldLock, LockHolder, acquire_lock, is_locked
 from corotui.errors import FileError, RefusedError, UsageError
 
 
@@ -154,6 +154,11 @@ class Directory:
         """Whether a corotui changes this cluster now."""
         return is_locked(self.state_dir / "lock")
 
+    @property
+    def lock_holder(self) -> LockHolder | None:
+        """The process that the lock file names, or None. It can be a killed one unless `is_locked` is true."""
+        return LockHolder.parse(read_optional(self.state_dir / "lock") or b"")
+
     def open_database(self, *, report: EventSink = ignore_event) -> StateDatabase:
         """Opens state.db; see `corotui.directory.database.connect`. The caller closes it."""
-        return connect(self.make_state_dir() / "state.db", STATE_TABLES, report=report)
+        return connect(self.state_dir / "state.db", STATE_TABLES, report=report)

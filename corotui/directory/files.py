@@ -201,9 +201,16 @@ def os_error_text(error: OSError) -> str:
     return error.strerror or str(error)
 
 
-def write_error(path: Path, error: OSError) -> WorkError:
+class LocalWriteError(WorkError):
+    """A file on this machine cannot be written: the disk is full, or permission is missing."""
+
+    def to_json(self) -> dict[str, object]:
+        return {**super().to_json(), "error": WorkError.__name__}  # programs match on this name
+
+
+def write_error(path: Path, error: OSError) -> LocalWriteError:
     """The error for a file that cannot be written; the file itself is unchanged."""
-    return WorkError(
+    return LocalWriteError(
         f"{path} cannot be written: {os_error_text(error)}",
         changed="It is as it was.",
         next_step="Make room or give write permission there, then do the same again.",

@@ -161,7 +161,8 @@ def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -
         try:
             yield held
         finally:
-            os.ftruncate(handle, 0)
+            with suppress(OSError):  # the file may have become unwritable; closing it releases the lock anyway
+                os.ftruncate(handle, 0)
     finally:
         os.close(handle)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -11,6 +12,7 @@ from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_count
 from corotui.directory import Directory
+from corotui.directory.files import LocalWriteError
 from corotui.errors import CorotuiError, RefusedError
 from corotui.rollout.execute import transaction
 from corotui.rollout.execute.run import rollout_nodes, steps_of
@@ -209,7 +211,8 @@ class Rollout(Operations):
         finally:
             earlier_files.settle(self.directory)
             if edit is None and self.directory.read_conf() != before[1]:
-                self.saved.push_conf(before[1])
+                with suppress(LocalWriteError):  # the undo list is optional, and must not hide the rollout's result
+                    self.saved.push_conf(before[1])
             self.local.refresh_if_changed()
 
     async def _carry_out(self, title: str, work: Awaitable[Outcome], plan: Plan | None = None) -> Outcome:

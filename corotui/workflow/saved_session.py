@@ -12,7 +12,7 @@ from pathlib import Path
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory import Directory
 from corotui.directory.database import StateDatabase
-from corotui.directory.files import make_folder, read_file, write_atomic
+from corotui.directory.files import LocalWriteError, make_folder, read_file, write_atomic
 from corotui.facts.model import IpNetwork, NodeFacts, from_json, to_json
 from corotui.workflow.state import STEP_NAMES, Step
 
@@ -63,9 +63,9 @@ class SavedSession:
             database.execute("INSERT OR REPLACE INTO standing VALUES ('links', ?)", (" ".join(map(str, networks)),))
 
     def save_facts(self, facts: Mapping[str, NodeFacts]) -> None:
-        """Saves the facts of these nodes; the saved facts of other nodes stay."""
+        """Saves the facts of these nodes; the saved facts of other nodes stay. A full disk is ignored."""
         rows = [(name, facts_of_node.taken_at, to_json(facts_of_node)) for name, facts_of_node in facts.items()]
-        with self._database.lazily():
+        with suppress(LocalWriteError), self._database.lazily():
             self._database.executemany("INSERT OR REPLACE INTO facts VALUES (?, ?, ?)", rows)
 
     def delete_facts(self, node: str) -> None:

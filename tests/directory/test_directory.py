@@ -307,7 +307,7 @@ def test_a_mistake_in_the_file_stops_a_change(directory: Directory) -> None:
 CHANGES: list[Callable[[Directory], object]] = [
     lambda directory: directory.write_conf(b"new"),
     lambda directory: directory.add_node(Node("c", "c")),
-    lambda directory: directory.open_database().close(),
+    lambda directory: directory.open_database().__enter__(),
     lambda directory: directory.lock().__enter__(),
 ]
 

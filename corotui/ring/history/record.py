@@ -12,6 +12,7 @@ from typing import Final
 
 from corotui.cluster.events import Event, EventSink, Note
 from corotui.directory import Directory
+from corotui.directory.files import write_error
 from corotui.directory.lock import lock_file
 from corotui.errors import CorotuiError
 from corotui.ring.expected import ExpectedRing
@@ -160,6 +161,8 @@ class _Recorder:
                 self._lock = lock_file(history_path(self._directory).with_suffix(".lock"))
             except BlockingIOError:
                 return False
+            except OSError as error:
+                raise write_error(history_path(self._directory), error) from None
             # The first write after another corotui's: what that one has written is left out.
             recorded = self._history.events(watched.ended - 3 * SAME_EVENT, watched.ended)
             events = unrecorded(events, recorded)

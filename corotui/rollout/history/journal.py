@@ -6,15 +6,18 @@ import json
 import os
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import StrEnum
+from types import TracebackType
 from typing import Any, Final
 
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_moment
 from corotui.directory import Directory
 from corotui.directory.database import StateDatabase, newest_set_aside
+from corotui.directory.files import LocalWriteError
+from corotui.errors import known_errors
 from corotui.rollout.model import Outcome, RolloutStatus
 
 
@@ -98,18 +101,26 @@ more script in `STATE_TABLES` as well: then these versions refuse the whole file
 """
 
 
+_SELECT_RUN = "SELECT id, title, began, ended, state, pid, plan FROM run"
+
+
 class Journal:
     """The runs of one subject in the journal of a directory. Use it as a context manager."""
 
     def __init__(self, directory: Directory, subject: RunSubject = RunSubject.ROLLOUT) -> None:
         self.database: StateDatabase = directory.open_database()
         self._subject = subject
+        self._has_open_run = False  # whether a run was begun or resumed here, and its end is not recorded
 
     def __enter__(self) -> Journal:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
         self.database.close()
+        if error is not None and self._has_open_run:
+            _point_to_recover(error)
 
     def begin(self, title: str, plan: Mapping[str, object]) -> int:
         """Begins a run and returns its id."""
@@ -118,11 +129,13 @@ class Journal:
                 "INSERT INTO run (title, began, state, pid, plan, subject) VALUES (?, ?, ?, ?, ?, ?)",
                 (title, time.time(), RunState.RUNNING, os.getpid(), _saved(plan), self._subject),
             )
+        self._has_open_run = True
         assert cursor.lastrowid is not None
         return cursor.lastrowid
 
     def resume(self, run_id: int) -> None:
         """Records that this process continues a run."""
+        self._has_open_run = True
         self._update(run_id, state=RunState.RUNNING, pid=os.getpid(), ended=None)
 
     def update_plan(self, run_id: int, plan: Mapping[str, object]) -> None:
@@ -132,6 +145,7 @@ class Journal:
     def end(self, run_id: int, state: RunState) -> None:
         """Ends a run."""
         self._update(run_id, state=state, ended=time.time())
+        self._has_open_run = state is RunState.OPEN
 
     def _update(self, run_id: int, **columns: object) -> None:
         names = ", ".join(f"{name} = ?" for name in columns)
@@ -145,8 +159,10 @@ class Journal:
         try:
             yield
         except BaseException:
-            if self.run_state(run_id) is RunState.RUNNING:
-                self.end(run_id, RunState.OPEN)
+            # A run that stays RUNNING counts as interrupted too, so a failure here must not hide the first error.
+            with suppress(LocalWriteError):
+                if self.run_state(run_id) is RunState.RUNNING:
+                    self.end(run_id, RunState.OPEN)
             raise
 
     def forget(self, run_id: int, operator: str, why: str, left: Iterable[tuple[str, str]] = ()) -> None:
@@ -180,14 +196,12 @@ class Journal:
 
     def runs(self, most: int) -> tuple[RunRecord, ...]:
         """Returns the newest runs, newest first."""
-        rows = self.database.execute(
-            "SELECT id, title, began, ended, state, pid, plan FROM run WHERE subject = ? ORDER BY id DESC LIMIT ?",
-            (self._subject, most),
-        )
-        return tuple(
-            RunRecord(number, title, began, ended, RunState(state), pid, _plan_from_text(plan))
-            for number, title, began, ended, state, pid, plan in rows
-        )
+        rows = self.database.execute(f"{_SELECT_RUN} WHERE subject = ? ORDER BY id DESC LIMIT ?", (self._subject, most))
+        return tuple(map(_run_from_row, rows))
+
+    def run(self, run_id: int) -> RunRecord:
+        """Return the run with this id."""
+        return _run_from_row(self.database.execute(f"{_SELECT_RUN} WHERE id = ?", (run_id,)).fetchone())
 
     def run_state(self, run_id: int) -> RunState:
         """Returns the state of a run."""
@@ -209,6 +223,22 @@ class Journal:
     def step_began(self, run_id: int, step: str) -> bool:
         """Whether a step began anywhere in the run."""
         return any(entry.step == step for entry in self.entries(run_id))
+
+
+def _point_to_recover(failure: BaseException) -> None:
+    """Add to each write error in `failure` that the change is still open, so repeating the command would be refused."""
+    for error in known_errors(failure):
+        if isinstance(error, LocalWriteError):
+            error.changed = "The change is still open, and some nodes may already have been changed."
+            error.next_step = (
+                "Free disk space or restore write permission, then run `corotui recover` to finish or roll back the "
+                "change."
+            )
+
+
+def _run_from_row(row: tuple[int, str, float, float | None, str, int, str]) -> RunRecord:
+    number, title, began, ended, state, pid, plan = row
+    return RunRecord(number, title, began, ended, RunState(state), pid, _plan_from_text(plan))
 
 
 def _saved(plan: Mapping[str, object]) -> Mapping[str, object]:
@@ -237,13 +267,27 @@ UNDO = "undo"
 SEE_DIFFERENCES = "`corotui plan` shows how the nodes differ from the directory; `corotui apply` makes them the same."
 
 
+def is_in_progress(run: RunRecord, directory: Directory) -> bool:
+    """True if the process of an unfinished run is still working on it.
+
+    An OPEN run can be in progress too: its process waits for the nodes before it ends Pacemaker's maintenance mode.
+    """
+    if not run.is_unfinished or not directory.is_locked:
+        return False
+    holder = directory.lock_holder
+    if holder is None:  # the holder is rewriting the lock file, or the disk is full
+        return True
+    return holder.pid == run.pid and (run.ended is None or run.ended >= holder.since)
+
+
 def interrupted_rollout(directory: Directory) -> str:
-    """Returns the title of a rollout that waits for `recover`, "" if there is none, or if it still runs."""
+    """Return the title of the rollout that waits for `recover`, or "" if there is none or it is still in progress."""
     with Journal(directory) as journal:
         record = journal.unfinished_run()
-    if record is None or (record.state is RunState.RUNNING and directory.is_locked):
-        return ""
-    return record.title
+        if record is None or is_in_progress(record, directory):
+            return ""
+        record = journal.unfinished_run()  # it may have ended just before the lock was checked
+    return "" if record is None else record.title
 
 
 def describe_interrupted(directory: Directory) -> str:
