@@ -136,7 +136,8 @@ class Session:
             if is_due:
                 await self.workflow.ring.follow()
             await asyncio.sleep(_LOOK_FOR_OTHERS)
-            is_due = not self.state.busy and self.workflow.directory.is_locked
+            may_have_changed = bool(self.state.interrupted) or self.workflow.directory.is_locked
+            is_due = may_have_changed and not self.state.busy
 
     async def _reconnect(self) -> None:
         """Connects by itself if the directory was in use before. A new one waits for Enter."""

@@ -22,7 +22,7 @@ from corotui.ring.log import follow_logs
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.watch import watch as watch_ring
-from corotui.rollout.history.journal import STEPS, Journal, RunRecord, RunState
+from corotui.rollout.history.journal import STEPS, Journal, RunRecord, is_in_progress
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.missed_changes import missed_change_findings
 from corotui.workflow.node_shells import NodeShells
@@ -148,32 +148,45 @@ class WatchedRing(Operations):
                 pass
 
     async def follow(self) -> None:
-        """Shows the progress of another process's rollout until that ends. Returns at once if there is none."""
-        run = self._external_run()
-        if run is None:
-            return
-        shown = Progress(
-            ProgressKind.ROLLOUT, run.title, STEPS, self.state.node_names, running=True, in_this_process=False
-        )
-        after = 0
-        while run is not None:
-            run_id, run = run.id, self._external_run()  # before the entries are read: none is missed at its end
-            with Journal(self.directory) as journal:
-                for entry in journal.entries(run_id, after):
-                    after = entry.id
-                    event = StepChanged(
-                        step=entry.step, state=entry.state, node=entry.node, detail=entry.detail, at=entry.at
-                    )
-                    shown = shown.after(event)
-            self.store.update(progress=shown)
-            await asyncio.sleep(_POLL_INTERVAL if run else 0)
-        self.store.update(progress=shown.ended(), **self.local.read_journal())
-
-    def _external_run(self) -> RunRecord | None:
-        """Returns the run that another process works on, None where there is none."""
+        """Show the progress of another process's rollout until it ends. Returns immediately if there is none."""
         with Journal(self.directory) as journal:
             run = journal.last_run()
-        return run if run is not None and run.state is RunState.RUNNING and self.directory.is_locked else None
+        if run is not None and is_in_progress(run, self.directory):
+            await self._follow_run(run)
+        elif self.state.interrupted and (run is None or not run.is_unfinished):  # another process has recovered it
+            self.store.update(progress=None, plan=None, **self.local.read_journal())
+            self.local.refresh_if_changed()
+
+    async def _follow_run(self, run: RunRecord) -> None:
+        holder = self.directory.lock_holder
+        shown = Progress(
+            ProgressKind.ROLLOUT,
+            run.title,
+            STEPS,
+            self.state.node_names,
+            running=True,
+            in_this_process=False,
+            operator=run.operator if holder is None else holder.operator,
+        )
+        last_entry = 0
+        while True:
+            is_running = is_in_progress(run, self.directory)  # checked first, so that no final entry is missed
+            with Journal(self.directory) as journal:
+                run = journal.run(run.id)
+                entries = journal.entries(run.id, last_entry)
+            for entry in entries:
+                last_entry = entry.id
+                event = StepChanged(
+                    step=entry.step, state=entry.state, node=entry.node, detail=entry.detail, at=entry.at
+                )
+                shown = shown.after(event)
+            if not is_running or not run.is_unfinished:
+                break
+            self.store.update(progress=shown, interrupted="")
+            await asyncio.sleep(_POLL_INTERVAL)
+        self.store.update(progress=replace(shown.ended(), result=run.state), plan=None, **self.local.read_journal())
+        if not self.state.busy:
+            self.local.refresh_if_changed()
 
 
 def voting_view(ring: Ring) -> NodeView | None:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:  # the console opens sooner without all that works on these
     from corotui.network.model import LinkProposal
     from corotui.network.probe_report import ProbeReport
     from corotui.ring.model import Ring, RingEvent
+    from corotui.rollout.history.journal import RunState
     from corotui.rollout.members import Debt, MemberRecord
     from corotui.rollout.model import Outcome, Plan
     from corotui.workflow.earlier_files import Files
@@ -143,6 +144,10 @@ class Progress:
     """Why the work failed, "" where it did not."""
     in_this_process: bool = True
     """Whether this process does the work. False: another corotui does it and this one follows its journal."""
+    operator: str = ""
+    """Who runs the other corotui, as user@host; "" for work of this process."""
+    result: RunState | None = None
+    """The journal's state of the other corotui's work once that process has left it; otherwise None."""
 
     def after(self, event: StepChanged) -> Progress:
         """The progress as an event changes it. A step that the table does not have yet is appended."""

@@ -16,6 +16,7 @@ from corotui.console.editor import Editor
 from corotui.console.keys import MAX_HINTS, KeyBinding, choose_hints, do_nothing
 from corotui.console.widgets import FormFields, MessageBar
 from corotui.errors import FileError, RefusedError, WorkError
+from corotui.rollout.history.journal import RunState
 from corotui.rollout.model import (
     Consent,
     KeyAction,
@@ -329,6 +330,20 @@ async def test_escape_stops_work_that_runs() -> None:
         await it.press("escape")
         assert "stop" in it.did
         assert "It stops at the next safe point. After the last one it goes on to its end." in it.words
+
+
+@pytest.mark.parametrize(("result", "shown"), [(None, "in progress by ann@desk"), (RunState.DONE, ": done")])
+async def test_rollout_of_another_process_shows_its_status_and_offers_no_recovery(
+    result: RunState | None, shown: str
+) -> None:
+    state = console_states.rolling()
+    progress = replace(
+        state.progress, running=result is None, in_this_process=False, operator="ann@desk", result=result
+    )
+    async with console(replace(state, progress=progress, busy="")) as it:
+        assert shown in it.words
+        assert "forget" not in it.text
+        assert "undo rollout" not in it.text
 
 
 async def test_a_rollout_of_another_process_cannot_be_stopped_by_escape() -> None:

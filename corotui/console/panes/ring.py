@@ -291,7 +291,7 @@ class RingPane(StepPane):
         progress = state.progress
         if progress is None or not progress.running:
             return rows
-        whose = "" if progress.in_this_process else f" by another corotui: {progress.title}"
+        whose = "" if progress.in_this_process else f" by {progress.operator or 'another corotui'}: {progress.title}"
         head = context.text(f"What is missing here belongs to the work under way{whose}.", first=mark("busy"))
         return sections(head, [replace(row, line=as_planned(row.line)) for row in rows])
 

@@ -16,7 +16,7 @@ from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane, allowed_by_yes, why_not_interrupted
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
-from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO
+from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
 from corotui.rollout.model import ABSENT, Consent, KeyAction, NodePlan, Plan
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.workflow.next_action import Action, ActionKind
@@ -136,13 +136,32 @@ def render_diff(lines: Sequence[str]) -> list[Row]:
 
 def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
     changes = describe_changes(progress)
-    is_elsewhere = progress.running and not progress.in_this_process
-    text = "Another corotui is doing this. This one only shows it."
+    other = _describe_other_process(progress)
     return sections(
-        context.text(text, style="needs") if is_elsewhere else [],
+        context.text(other, style="needs") if other else [],
         render_progress(progress, context),
         context.text(changes) if changes else [],
     )
+
+
+_RESULTS = {
+    RunState.DONE: "done",
+    RunState.UNDONE: "rolled back",
+    RunState.FAILED: "failed",
+    RunState.FORGOTTEN: "closed without recovery",
+}
+
+
+def _describe_other_process(progress: Progress) -> str:
+    """Return who runs a change in another corotui, or how it ended. Returns "" for this process's own work."""
+    if progress.in_this_process:
+        return ""
+    operator = progress.operator or "another corotui"
+    if progress.running:
+        return f"{progress.title}: in progress by {operator}. This console only shows the progress."
+    if progress.result in _RESULTS:
+        return f"{progress.title}: {_RESULTS[progress.result]} (run by {operator})."
+    return ""  # it was interrupted, which the page shows separately
 
 
 def _render_live_log(progress: Progress, log: Sequence[LogEntry], context: RenderContext) -> list[Row]:

@@ -1,0 +1,69 @@
+"""Following a change that another corotui process runs in the same directory."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+import pytest
+
+from corotui.cluster.events import ProgressState
+from corotui.directory import Directory
+from corotui.rollout.history.journal import RESOURCES, Journal, RunState, interrupted_rollout
+from corotui.workflow.state import WorkflowState
+from corotui.workflow.workflow import Workflow
+
+
+async def wait_for_state(workflow: Workflow, condition: Callable[[WorkflowState], object]) -> None:
+    reached = asyncio.Event()
+    unsubscribe = workflow.subscribe(lambda state: reached.set() if condition(state) else None)
+    await asyncio.wait_for(reached.wait(), 30)
+    unsubscribe()
+
+
+@pytest.mark.parametrize("result", [RunState.DONE, RunState.UNDONE, RunState.FAILED])
+async def test_change_that_waits_for_pacemaker_is_in_progress(
+    workflow: Workflow, directory: Directory, result: RunState
+) -> None:
+    """A run is recorded as open while its process waits to end maintenance mode."""
+    with Journal(directory) as journal, directory.lock() as held:
+        run = journal.begin("Restart", {})
+        journal.add_entries(run, RESOURCES, ProgressState.RUNNING, [""])
+        journal.end(run, RunState.OPEN)
+        assert interrupted_rollout(directory) == ""
+        following = asyncio.create_task(workflow.ring.follow())
+        await wait_for_state(workflow, lambda state: state.progress)
+        assert workflow.state.progress.running
+        assert workflow.state.progress.operator == held.holder.operator
+        journal.end(run, result)
+    await following
+    assert (workflow.state.progress.running, workflow.state.progress.result) == (False, result)
+    assert workflow.state.interrupted == ""
+
+
+async def test_change_whose_process_is_gone_is_interrupted(workflow: Workflow, directory: Directory) -> None:
+    with Journal(directory) as journal, directory.lock():
+        journal.begin("Restart", {})
+        following = asyncio.create_task(workflow.ring.follow())
+        await wait_for_state(workflow, lambda state: state.progress)
+    await following
+    assert workflow.state.interrupted == "Restart"
+
+
+def test_open_change_stays_interrupted_during_unrelated_work(directory: Directory) -> None:
+    with Journal(directory) as journal:
+        journal.end(journal.begin("Restart", {}), RunState.OPEN)
+    with directory.lock("fix"):
+        assert interrupted_rollout(directory) == "Restart"
+
+
+async def test_change_that_was_recovered_elsewhere_is_no_longer_interrupted(
+    workflow: Workflow, directory: Directory
+) -> None:
+    with Journal(directory) as journal:
+        run = journal.begin("Restart", {})
+        workflow.update(**workflow.local.read_journal())
+        assert workflow.state.interrupted == "Restart"
+        journal.end(run, RunState.DONE)
+    await workflow.ring.follow()
+    assert workflow.state.interrupted == ""
