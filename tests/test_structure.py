@@ -44,7 +44,7 @@ def test_no_module_imports_itself_through_others() -> None:
     graph = imports(SOURCE)
     assert "corotui.errors" in graph["corotui.directory.directory"]
     assert "corotui.workflow.rollout" in graph["corotui.workflow.workflow"]  # only for types and inside a function
-    assert [group for group in cycles(graph) if not group[0].startswith("corotui.console.")] == []
+    assert cycles(graph) == []
     assert cycles({"a": {"b"}, "b": {"c"}, "c": {"b", "d"}, "d": set()}) == [["b", "c"]]
 
 

@@ -766,7 +766,7 @@ def status(parser: Parser) -> None:
     cluster_arguments(parser)
     what = parser.add_mutually_exclusive_group()
     flag(what, "--check", help="one line and an exit code for monitoring")
-    flag(what, "--all", help="a line for each cluster: those opened before, beside them, and in DIR")
+    flag(what, "--all", help="query all clusters: those opened before, their sibling directories, and those in DIR")
 
 
 @verb(

@@ -23,6 +23,7 @@ from corotui.directory.files import (
     check_folder,
     make_folder,
     open_file,
+    os_error_text,
     write_atomic,
     write_error,
 )
@@ -62,14 +63,16 @@ class StateDatabase:
     commands work on a read-only mount, and leave the file usable for the earlier corotui.
     """
 
-    def __init__(self, path: Path, tables: Tables, *, durable: bool, copy: sqlite3.Connection | None = None) -> None:
-        """Open the file, unless `copy` has its content in memory. Use `connect` instead of calling this."""
+    def __init__(
+        self, path: Path, tables: Tables, *, durable: bool, read_from: sqlite3.Connection | None = None
+    ) -> None:
+        """Open the file for writing, or use `read_from` until the first change. Callers use `connect`."""
         self._path = path
         self._tables = tables
         self._durable = durable
         self._in_transaction = False
         self._reader: sqlite3.Connection | None = None  # open while `_connection` is to the file; see `close`
-        self._connection = self._open_file() if copy is None else copy
+        self._connection = self._open_file() if read_from is None else read_from
 
     def _open_file(self) -> sqlite3.Connection:
         if not is_writable(self._path):
@@ -207,18 +210,21 @@ def connect_read_only(path: Path, tables: Tables) -> StateDatabase:
     Raises WorkError, FileError (written by a newer corotui) or UntrustedFileError.
     """
     check_folder(path.parent)
-    for end in ("", "-wal", "-shm", "-journal"):
-        check_file(path.with_name(path.name + end))
-    uri = f"{path.absolute().as_uri()}?mode=ro"
+    _check_files(path)
     try:
         with ExitStack() as on_failure:
-            connection = sqlite3.connect(uri, uri=True, timeout=BUSY_SECONDS, check_same_thread=False)
-            on_failure.callback(connection.close)
+            if is_writable(path):
+                connection = on_failure.enter_context(closing(_open_reader(path)))
+            else:
+                connection = on_failure.enter_context(closing(sqlite3.connect(":memory:", check_same_thread=False)))
+                copy_into(connection, path)
             _scripts_done(connection, path, tables)
             on_failure.pop_all()
     except sqlite3.DatabaseError as error:
         raise _failed(path, error) from None
-    return StateDatabase(connection, path)
+    except OSError as error:
+        raise FileError(str(path), f"cannot be read: {os_error_text(error)}") from None
+    return StateDatabase(path, tables, durable=True, read_from=connection)
 
 
 def _open(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:
@@ -230,7 +236,7 @@ def _open(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:
                 raise
         except (OSError, LocalWriteError):
             pass  # the first change reports why the file cannot be written
-    return StateDatabase(path, tables, durable=durable, copy=_read_only_copy(path, tables))
+    return StateDatabase(path, tables, durable=durable, read_from=_read_only_copy(path, tables))
 
 
 def _open_writable(path: Path, tables: Tables, *, durable: bool) -> StateDatabase:
@@ -243,7 +249,7 @@ def _open_writable(path: Path, tables: Tables, *, durable: bool) -> StateDatabas
             copy = sqlite3.connect(":memory:", check_same_thread=False)
             reader.backup(copy)
             _migrate_copy(copy, path, tables)
-            return StateDatabase(path, tables, durable=durable, copy=copy)
+            return StateDatabase(path, tables, durable=durable, read_from=copy)
     return StateDatabase(path, tables, durable=durable)
 
 

@@ -15,6 +15,7 @@ import pytest
 from corotui.cluster.events import ProgressState
 from corotui.directory import Directory
 from corotui.errors import WorkError
+from corotui.ring.history.store import RingHistory, read_history
 from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
 from tests.support.code_structure import CHECKOUT
 from tests.support.unwritable import contents, set_writable
@@ -98,6 +99,13 @@ def test_unwritable_database_includes_the_log_of_a_killed_process(directory: Dir
     set_writable(directory.path, writable=False)
     assert interrupted_rollout(directory) == "Killed"
     assert contents(directory.path) == before
+
+
+def test_unwritable_history_is_read(directory: Directory) -> None:
+    RingHistory(directory).close()
+    set_writable(directory.path, writable=False)
+    with read_history(directory) as history:
+        assert not list(history.events(0.0, float("inf")))
 
 
 def test_optional_write_to_unwritable_database_is_dropped(directory: Directory) -> None:
