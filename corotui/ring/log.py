@@ -72,7 +72,8 @@ async def _follow(connections: Connections, name: str, lines: asyncio.Queue[Logg
             shell = await connections.shell(name)
             async with shell.session(start_command(), privileged=True) as session:
                 await session.write_line(with_functions(_SCRIPT))
-                ahead, known = seconds_ahead(await session.read_line()), last
+                ahead = seconds_ahead(await session.read_line())
+                known = last
                 while True:
                     for line in parse_journal(name, await session.read_line(), ahead=ahead):
                         if line.at > known + 0.001:  # each session compares the clocks anew, so a line's time differs

@@ -41,7 +41,7 @@ class MemberTracker:
         self._cut_off: set[str] = set()
         """Nodes that continue in another partition."""
         self._skipped: dict[str, Partition] = {}
-        """Newer quorate memberships that too few nodes have reported, by ring ID."""
+        """Newer memberships that too few nodes have reported, by ring ID; without minority partitions."""
         self._quorum: QuorumChange | None = None
         """LOST or UNKNOWN while the followed membership has no quorum."""
         self._moved_at: float | None = None
@@ -57,7 +57,8 @@ class MemberTracker:
             elif view.reachable and not view.running:
                 self._cut_off.discard(view.name)
         for part in partitions(self._usable(views)):
-            if part.quorate and _is_older(self.ring.ring_id, part.ring_id) and len(self._skipped) < _MAX_SKIPPED:
+            is_minority = not part.quorate and 2 * len(part.members) < len(self.ring.members)
+            if not is_minority and _is_older(self.ring.ring_id, part.ring_id) and len(self._skipped) < _MAX_SKIPPED:
                 self._skipped.setdefault(part.ring_id, part)
 
     def settles_at(self, views: Sequence[NodeView], at: float) -> float | None:
@@ -169,11 +170,20 @@ class MemberTracker:
         steps = [
             part
             for part in self._skipped.values()
-            if _is_older(part.ring_id, ring.ring_id) and not set(part.reporters).isdisjoint(ring.members)
+            if _is_older(part.ring_id, ring.ring_id) and self._precedes(part, old, ring, usable)
         ]
         if steps:
             return sorted(steps, key=lambda part: ring_sequence(part.ring_id) or 0)
         return [] if self._token_was_lost(ring.members, usable) else self._unreported_step(old, ring, usable)
+
+    def _precedes(self, part: Partition, old: Partition, ring: Partition, usable: Sequence[NodeView]) -> bool:
+        """True if `part` leads from `old` to `ring`, and is not one side of a partition that has healed."""
+        if set(part.reporters).isdisjoint(ring.members):
+            return False
+        if part.quorate:
+            return True
+        is_departure = set(part.members) < set(old.members) and not self._token_was_lost(old.members, usable)
+        return is_departure and not self._exited.issuperset(part.reporters)
 
     def _unreported_step(self, old: Partition, ring: Partition, usable: Sequence[NodeView]) -> list[Partition]:
         """Return the membership without the nodes that left and rejoined between two reports of another member.
@@ -287,18 +297,22 @@ def _join_counts(view: NodeView) -> Mapping[str, int]:
 def _current_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
     """Return the answering views, without those of failed nodes whose SSH connection has not timed out yet.
 
-    The last view of such a node reports links as up that its peers report as down.
+    The last view of such a node reports links as up that its peers report as down. A peer's view of an earlier
+    membership proves nothing.
     """
     answering = answering_views(views)
-    lost_by: dict[str, set[str]] = {}
+    lost_by: dict[str, dict[str, str]] = {}  # node -> each peer that has lost a link to it, with that peer's ring ID
     for view in answering:
         for link in view.links:
             if not link.connected:
-                lost_by.setdefault(link.peer, set()).add(view.name)
+                lost_by.setdefault(link.peer, {})[view.name] = view.ring_id
     reached = {link.peer for view in answering for link in view.links if link.connected}
 
     def is_contradicted(view: NodeView) -> bool:
+        if view.name in reached:
+            return False
         connected = {link.peer for link in view.links if link.connected and link.peer in view.members}
-        return view.name not in reached and not connected.isdisjoint(lost_by.get(view.name, ()))
+        peers = lost_by.get(view.name, {})
+        return any(peer in connected and not _is_older(ring_id, view.ring_id) for peer, ring_id in peers.items())
 
     return tuple(view for view in answering if not is_contradicted(view))

@@ -52,11 +52,13 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     unheard = () if main else unheard_majority(views, answering_views(views))
     members = tuple(sorted(main.members, key=place)) if main else ()
     ordered = tuple(sorted(views, key=lambda view: place(view.name)))
+    wrong_votes = vote_findings(ordered, main, expected_ring)
+    silent_device = device_findings(ordered, main, expected_ring)
     findings = (
         *node_findings(ordered, expected),
         *membership_findings(ordered, parts, main, expected, unheard),
-        *(wrong_votes := vote_findings(ordered, main, expected_ring)),
-        *(silent_device := device_findings(ordered, main, expected_ring)),
+        *wrong_votes,
+        *silent_device,
         *link_findings(ordered, members),
     )
     return Ring(
@@ -232,7 +234,8 @@ def forecast_stop(current: Ring, nodes: Sequence[str]) -> StopForecast:
     ]
     if not counting:
         return StopForecast(True, reason="this ring counts no votes")
-    quorum, total = max(needed for _, needed, _ in counting), min(counted for _, _, counted in counting)
+    quorum = max(needed for _, needed, _ in counting)
+    total = min(counted for _, _, counted in counting)
     device = min((view.device.votes or 0) if view.device else 0 for view, _, _ in counting)
     left = sum(view.votes or 0 for view in remaining) + device
     tie = left < quorum and any("AutoTieBreaker" in view.flags for view in witnesses)

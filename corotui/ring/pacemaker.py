@@ -22,7 +22,8 @@ from corotui.ring.tools import parse_int
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
 
-MAINTENANCE_ON, MAINTENANCE_OFF = "crm_attribute -n maintenance-mode -v true", "crm_attribute -n maintenance-mode -D"
+MAINTENANCE_ON = "crm_attribute -n maintenance-mode -v true"
+MAINTENANCE_OFF = "crm_attribute -n maintenance-mode -D"
 """Commands that put all of Pacemaker into maintenance mode, and end it."""
 
 STATUS = "pacemaker_status() { limit 10 crm_mon --output-as=xml || limit 10 crm_mon -X -r; }\n"
@@ -107,7 +108,9 @@ class PacemakerNode:
             return "unclean"
         if not self.online:
             return "joining" if self.pending else "offline"
-        return "standby" if self.standby else "maintenance" if self.maintenance else "online"
+        if self.standby:
+            return "standby"
+        return "maintenance" if self.maintenance else "online"
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +154,9 @@ class Resource:
             return "blocked"
         if self.failed:
             return "failed"
-        return "running" if self.nodes else "off" if self.is_off else "stopped"
+        if self.nodes:
+            return "running"
+        return "off" if self.is_off else "stopped"
 
     @property
     def is_missing(self) -> bool:
@@ -318,7 +323,8 @@ def parse_status(text: str, now: float) -> Pacemaker | None:
         root = ET.fromstring(text)  # noqa: S314 - bounded, and without a document type
     except ET.ParseError:
         return None
-    coordinator, options = root.find("summary/current_dc"), root.find("summary/cluster_options")
+    coordinator = root.find("summary/current_dc")
+    options = root.find("summary/cluster_options")
     if coordinator is None or root.find("nodes") is None:
         return None
     if not _is(coordinator, "present"):
@@ -407,7 +413,8 @@ def _seconds(root: ET.Element) -> dict[str, float]:
     longest: dict[str, dict[str, float]] = {}
     for resource in root.iterfind("node_history/node/resource_history"):
         for operation in resource.iterfind("operation_history"):
-            task, took = operation.get("task"), re.fullmatch(r"(\d{1,9})ms", operation.get("exec-time", ""), re.ASCII)
+            task = operation.get("task")
+            took = re.fullmatch(r"(\d{1,9})ms", operation.get("exec-time", ""), re.ASCII)
             if task in ("start", "stop") and took:
                 own = longest.setdefault(_text(resource, "id").partition(":")[0], {})
                 own[task] = max(own.get(task, 0.0), int(took[1]) / 1000)
@@ -416,7 +423,8 @@ def _seconds(root: ET.Element) -> dict[str, float]:
 
 def _resources(root: ET.Element, now: float) -> Iterator[Resource]:
     """Yields each resource once. The instances of a clone have one id, or "ID:NUMBER" if they are told apart."""
-    changes, seconds = _changes(root, now), _seconds(root)
+    changes = _changes(root, now)
+    seconds = _seconds(root)
     instances: dict[str, list[ET.Element]] = {}
     clones = {*root.iterfind(".//clone//resource"), *root.iterfind(".//bundle//resource")}
     for element in root.iterfind("resources//resource"):
@@ -464,7 +472,9 @@ def _origins(text: str) -> Iterator[tuple[str, Origin]]:
             continue
         values = dict(_ATTRIBUTE.findall(rest))
         if "<cib " in rest:
-            user, tool, origin = (values.get(f"update-{key}", "") for key in ("user", "client", "origin"))
+            user = values.get("update-user", "")
+            tool = values.get("update-client", "")
+            origin = values.get("update-origin", "")
             tool = f"with {tool}" if tool not in ("", user) else ""  # 3.0 names the user there
             authors[name] = " ".join(filter(None, (user, tool, origin and f"on {origin}")))
         elif "<node " in rest:

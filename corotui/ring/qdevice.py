@@ -256,7 +256,8 @@ def parse_status(text: str) -> QdeviceStatus | None:
 def parse_certificate(text: str) -> Certificate | None:
     """Parses the first lines that `certutil -L -n NICKNAME` prints of a certificate; None for any other text."""
     fields = _fields(text)
-    begin, end = _time(fields.get("Not Before", "")), _time(fields.get("Not After", ""))
+    begin = _time(fields.get("Not Before", ""))
+    end = _time(fields.get("Not After", ""))
     subject = _NAME.search(fields.get("Subject", ""))
     if begin is None or end is None or subject is None:
         return None
@@ -345,7 +346,8 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
     """Faults of the node's certificates, which qnetd checks when a node connects."""
     if report.tls in ("off", "no", "0"):
         return
-    node, certificate = report.node, report.certificate
+    node = report.node
+    certificate = report.certificate
     renew = Remedy(
         title="make the certificates anew",
         node=node,
@@ -393,7 +395,8 @@ def _validity(
 ) -> Iterator[Finding]:
     if certificate is None or report.clock is None:
         return
-    node, now = report.node, report.clock
+    node = report.node
+    now = report.clock
     evidence = (
         Evidence(
             f"valid from {day(certificate.not_before)} to {day(certificate.not_after)}, and the node's clock says "
@@ -406,15 +409,19 @@ def _validity(
     severity = Severity.ERROR
     remedies: tuple[Remedy, ...] = (renew,)
     if now > certificate.not_after:
-        code, what = "expired", f"expired on {day(certificate.not_after)}"
+        code = "expired"
+        what = f"expired on {day(certificate.not_after)}"
         why = "qnetd refuses the node as soon as it has to connect again."
     elif now < certificate.not_before:
-        code, what = "early", f"is not valid before {day(certificate.not_before)}"
+        code = "early"
+        what = f"is not valid before {day(certificate.not_before)}"
         why = "Its clock was ahead when it was signed, or the node's clock is behind; qnetd refuses the node."
         remedies = (Remedy("set the clock", node, manual="Set the clocks of node and qnetd host."), renew)
     elif certificate.not_after - now < _SOON:
-        code, what = "expires", f"expires on {day(certificate.not_after)}"
-        why, severity = "From then on qnetd refuses the node when it connects.", Severity.WARNING
+        code = "expires"
+        what = f"expires on {day(certificate.not_after)}"
+        why = "From then on qnetd refuses the node when it connects."
+        severity = Severity.WARNING
     else:
         return
     yield Finding(

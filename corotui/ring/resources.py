@@ -64,7 +64,9 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
 
 def _by_command(title: str, kind: str, state: Pacemaker, *names: str) -> Remedy:
     """A remedy by the tool that the operators of this cluster use, on the node that was asked."""
-    line = " ".join([_COMMANDS[kind][state.tool], *([command(*names)] if names else [])])
+    line = _COMMANDS[kind][state.tool]
+    if names:
+        line = f"{line} {command(*names)}"
     return Remedy(title, state.asked, (line,))
 
 
@@ -197,7 +199,8 @@ def _unclean(state: Pacemaker, node: PacemakerNode) -> Finding:
         reason = f"Fencing failed {len(tries)} times{f': {tries[0].reason}' if tries[0].reason else ''}."
     else:
         reason = "It has to be fenced first."
-    held = f"{format_list(kept, most=3)} {'waits' if len(kept) == 1 else 'wait'} for that. " if kept else ""
+    verb = "waits" if len(kept) == 1 else "wait"
+    held = f"{format_list(kept, most=3)} {verb} for that. " if kept else ""
     return Finding(
         Severity.ERROR,
         "node-unclean",

@@ -120,7 +120,8 @@ class _Told:
                 await asyncio.sleep(_TOGETHER)
                 self._changed.clear()
                 self._figures.clear()
-                report, told = await fetch_report(shell, Purpose.POLL), self._report
+                report = await fetch_report(shell, Purpose.POLL)
+                told = self._report
                 self._report = replace(
                     report,
                     late_token=told.late_token,
@@ -175,7 +176,8 @@ class _Told:
         counted = {ends: each for ends, each in knet_counters(self._figures).items() if "tx_ping_packets" in each}
         for (peer, link), now in counted.items():
             before = self._pings.get((peer, link), now)
-            sent, answered = (now.get(name, 0) - before.get(name, 0) for name in ("tx_ping_packets", "rx_pong_packets"))
+            sent = now["tx_ping_packets"] - before["tx_ping_packets"]
+            answered = now.get("rx_pong_packets", 0) - before.get("rx_pong_packets", 0)
             if sent:
                 lost = 100 * (sent - answered) // sent if sent - answered > 1 else 0
                 self._figures[f"stats.knet.node{peer}.link{link}.loss"] = str(lost)

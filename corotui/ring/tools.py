@@ -227,10 +227,12 @@ def parse_links(text: str) -> CfgtoolStatus | None:
     head: re.Match[str] | None = None
     links: dict[int, dict[int, str]] = {}
     faulty: dict[int, bool] = {}
-    kind, number = "", 0
+    kind = ""
+    number = 0
     for line in bounded_lines(text):
         if match := _PART.match(line):
-            kind, number = match[1], int(match[2])
+            kind = match[1]
+            number = int(match[2])
             if kind == "LINK":
                 links[number] = {}
             else:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import json
 import time
 from pathlib import Path
 
@@ -83,6 +84,13 @@ def test_csv_has_no_formulas(watched: tuple[str, float], run: CommandLine) -> No
     rows = list(csv.DictReader(run("history", watched[0], "--csv").out.splitlines()))
     assert [row["event"] for row in rows] == ["node3 joined", "nobody looked", "'=node3 left", "nobody looked"]
     assert rows[0]["detail"] == "2 members, quorum kept"
+
+
+def test_csv_keeps_its_columns_and_appends_kind_and_fields(watched: tuple[str, float], run: CommandLine) -> None:
+    rows = list(csv.DictReader(run("history", watched[0], "--csv").out.splitlines()))
+    assert list(rows[0])[:5] == ["time", "event", "severity", "node", "detail"]
+    assert [row["kind"] for row in rows] == ["node-joined", "not-monitored", "node-left", "not-monitored"]
+    assert json.loads(rows[0]["fields"])["nodes"] == ["node3"]
 
 
 def test_the_state_at_a_moment_is_marked_as_past(watched: tuple[str, float], run: CommandLine) -> None:

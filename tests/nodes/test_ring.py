@@ -16,7 +16,10 @@ from corotui import practice as practice_clusters
 from corotui.directory import Directory
 from corotui.doctor import examine
 from corotui.practice import PracticeCluster
+from corotui.ring.event_kinds import EventKind
 from corotui.ring.expected import ExpectedRing
+from corotui.ring.history.fill import fetch_journals
+from corotui.ring.history.replay import replay
 from corotui.ring.model import Ring, RingEvent
 from corotui.ring.query import query_ring
 from corotui.ring.watch import watch
@@ -102,6 +105,25 @@ async def test_the_watch_tells_once_how_a_node_left_and_that_it_is_back(ring: Pr
         assert outlines(await until(happening, "node-lost node3")) == ["node-lost node3"]
         await asyncio.to_thread(practice_clusters.heal, name=ring.name)
         assert outlines(await until(happening, "node-joined node3", limit=90)) == ["node-joined node3"]
+
+
+async def test_restart_is_left_and_joined_in_the_watch_and_in_the_journals(ring: PracticeCluster) -> None:
+    expected = ExpectedRing(NAMES)
+    reported: list[RingEvent] = []
+    async with connected(ring) as connections, watched(ring) as happening:
+        await until_healthy(happening)
+        before = await query_ring(await connections.open(), expected)
+        assert all(view.rings_formed and len(view.join_counts) == len(NAMES) for view in before.nodes)
+        for name in ("node2", "node1"):
+            restart = asyncio.to_thread(corotui, "restart", ring.directory, name, "--yes")
+            done, events = await asyncio.gather(restart, until(happening, f"node-joined {name}", limit=120))
+            assert done.returncode == 0, done.stderr
+            reported += events
+        journals = await fetch_journals(await connections.open(), min(view.taken_at for view in before.nodes))
+    replayed, _ = replay(before, journals, expected, float("inf"))
+    for events in (reported, replayed):
+        membership = [event for event in events if event.fields.members or event.kind is EventKind.MEMBERSHIP_REFORMED]
+        assert outlines(membership) == ["node-left node2", "node-joined node2", "node-left node1", "node-joined node1"]
 
 
 async def test_quorum_lost_and_regained(ring: PracticeCluster) -> None:

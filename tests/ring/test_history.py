@@ -6,10 +6,12 @@ What came before a watch is filled in from the nodes' journals.
 from __future__ import annotations
 
 import asyncio
+import shutil
 import sqlite3
 import stat
 import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -42,6 +44,7 @@ from corotui.ring.history.store import (
 from corotui.ring.membership import merge_views
 from corotui.ring.model import DeviceView, ErrorReason, LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.released_text import RELEASED_SOURCES
+from tests.support.event_scenarios import scenarios
 from tests.support.ring_outputs import node_view
 
 NAMES = ("node1", "node2", "node3")
@@ -108,6 +111,38 @@ def test_events_come_back_in_their_order(history: RingHistory) -> None:
     assert texts(history) == ["node3 left", "node3 joined", "quorum regained"]
     (event,) = history.events(NOW, NOW + 1)
     assert event == legacy_event(NOW, "node3 left", node="node3", detail="2 members")
+
+
+def test_typed_events_come_back_with_all_fields(history: RingHistory) -> None:
+    events = [replace(event, at=NOW) for found in scenarios().values() for event in found]
+    history.write(HistoryEntry(Watched(NOW, NOW), events=tuple(events)))
+    assert list(history.events(NOW, NOW)) == events
+
+
+def test_row_of_an_unknown_later_kind_is_kept(directory: Directory, history: RingHistory) -> None:
+    history.write(entry(NOW, "something new"))
+    with closing(sqlite3.connect(history_path(directory))) as database, database:
+        database.execute("UPDATE event SET kind = 'later', fields = '{}', source = 'live'")
+    (event,) = history.events(NOW, NOW)
+    assert (event.kind, event.text) == (EventKind.UNKNOWN, "something new")
+
+
+def test_released_history_is_read_unchanged_and_migrated_by_a_writer(directory: Directory) -> None:
+    path = history_path(directory)
+    shutil.copyfile(Path(__file__).parents[1] / "released/fba7141e/applied/.corotui/history.db", path)
+    path.chmod(0o600)
+    before = path.read_bytes()
+    events = latest_events(directory, 0)
+    assert [(event.kind, event.fields.nodes) for event in events] == [
+        (EventKind.NODE_LEFT, ("node3",)),
+        (EventKind.NODE_JOINED, ("node3",)),
+    ]
+    assert store.look_back(directory, events[0].at + 1, events[1].at) is not None
+    assert path.read_bytes() == before
+    new = RingEvent(events[1].at + 1, EventKind.CONFIG_RELOADED)
+    with RingHistory(directory) as history:
+        history.write(HistoryEntry(Watched(new.at, new.at), events=(new,)))
+    assert latest_events(directory, 0) == (*events, new)
 
 
 def test_the_file_is_private_and_holds_no_secret(directory: Directory, history: RingHistory) -> None:

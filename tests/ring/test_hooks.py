@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import textwrap
 import threading
 from collections.abc import Iterator
@@ -51,6 +52,12 @@ def test_the_example_of_the_help_is_a_file_of_hooks(tmp_path: Path) -> None:
         ('[[hook]]\ncommand = ["page"]\nevery = 5\n', "no such key"),
         ('[[hook]]\ncommand = ["page"]\nwait = -1\n', "seconds"),
         ('[[hook]]\ncommand = ["page"]\nseverity = "ok"\n', "info, warning or error"),
+        ('[[hook]]\ncommand = ["page"]\nkinds = ["node-lots"]\n', '"node-lots".*"node-lost"'),
+        ('[[hook]]\ncommand = ["page"]\nkinds = ["operation"]\n', "hook 1: kinds"),
+        ('[[hook]]\ncommand = ["page"]\nkinds = []\n', "hook 1: kinds"),
+        ('[[hook]]\ncommand =\xa0["page"]\n', "no-break space"),
+        pytest.param("hook = " + "[" * 4000 + "]" * 4000, "nested", id="deep"),
+        ("hook = [5]\n", r"\[\[hook\]\]"),
         ("hook = 5\n", r"\[\[hook\]\]"),
         ("[[hook]\n", "not TOML"),
     ],
@@ -58,6 +65,20 @@ def test_the_example_of_the_help_is_a_file_of_hooks(tmp_path: Path) -> None:
 def test_a_file_that_is_wrong_is_refused(tmp_path: Path, text: str, what: str) -> None:
     with pytest.raises(FileError, match=what):
         read_hooks(file_of(tmp_path, text))
+
+
+def test_file_with_byte_order_mark_and_kinds_is_read(tmp_path: Path) -> None:
+    (hook,) = read_hooks(file_of(tmp_path, '\ufeff[[hook]]\ncommand = ["page"]\nkinds = ["node-lost"]\n'))
+    assert hook.wants(LOST)
+    assert not hook.wants(JOINED)
+
+
+def test_huge_file_is_refused_without_reading_it(tmp_path: Path) -> None:
+    path = file_of(tmp_path, "")
+    os.truncate(path, 1 << 40)  # sparse; reading it would exhaust the memory
+    with pytest.raises(FileError) as error:
+        read_hooks(path)
+    assert error.value.exit_code == 2
 
 
 def test_a_file_that_others_can_write_is_refused(tmp_path: Path) -> None:

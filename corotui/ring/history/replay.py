@@ -123,13 +123,18 @@ def _phases(group: Sequence[_Step]) -> list[list[_Step]]:
 
 
 def _without_orderly_stops(events: Sequence[RingEvent]) -> Iterator[RingEvent]:
-    """Yield the events, except for a stopped daemon that the other nodes log as having left shortly afterwards."""
+    """Yield the events, without the stop and start of a daemon whose departure the other nodes have logged."""
     departures = [event for event in events if event.kind is EventKind.NODE_LEFT]
+    leaving: set[str | None] = set()
     for event in events:
-        is_orderly = event.kind is EventKind.COROSYNC_STOPPED and any(
-            event.node in left.fields.nodes and 0 <= left.at - event.at <= _LONGEST_STOP for left in departures
-        )
-        if not is_orderly:
+        if event.kind is EventKind.COROSYNC_STOPPED:
+            # The departure may also seem earlier, because the clocks of the nodes differ.
+            near = (left for left in departures if -_LONGEST <= left.at - event.at <= _LONGEST_STOP)
+            if any(event.node in left.fields.nodes for left in near):
+                leaving.add(event.node)
+            else:
+                leaving.discard(event.node)
+        if event.node not in leaving or event.kind not in (EventKind.COROSYNC_STOPPED, EventKind.COROSYNC_STARTED):
             yield event
 
 

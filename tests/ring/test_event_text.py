@@ -1,0 +1,93 @@
+"""The wording of events: the frozen sentences of the releases, hook filters, and rows that releases stored."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+
+import corotui
+from corotui.ring.event_kinds import HISTORY_ONLY, EventFields, EventKind, EventSource
+from corotui.ring.history.legacy import legacy_event
+from corotui.ring.hooks import Hook, message
+from corotui.ring.model import RingEvent
+from tests.support.event_scenarios import released_form, scenarios
+
+RECORDED = json.loads((Path(__file__).parents[1] / "fixtures/ring/events-fe718a0b.json").read_text())
+today = cache(scenarios)
+
+
+def all_events() -> list[RingEvent]:
+    return [event for events in today().values() for event in events]
+
+
+def test_scenarios_produce_every_kind() -> None:
+    assert {event.kind for event in all_events()} == set(EventKind) - HISTORY_ONLY
+
+
+def test_json_text_equals_the_recorded_release() -> None:
+    assert {name: [released_form(event) for event in today()[name]] for name in RECORDED} == RECORDED
+
+
+def test_patterns_match_the_released_and_the_current_sentence() -> None:
+    reworded = 0
+    for name, recorded in RECORDED.items():
+        for event, (text, *_) in zip(today()[name], recorded, strict=True):
+            assert Hook(events=(text,)).wants(event)
+            assert Hook(events=(event.text,)).wants(event)
+            assert not Hook(events=("something else",)).wants(event)
+            reworded += text != event.text
+    assert reworded, "no sentence differs, so this test proves nothing"
+
+
+def test_hook_payload_has_both_wordings() -> None:
+    (lost,) = today()["crashed"]
+    payload = json.loads(message("db", [lost]))
+    (event,) = payload["events"]
+    assert [event["text"], event["detail"]] == RECORDED["crashed"][0][:2]
+    assert (event["message"], event["kind"], event["source"]) == (lost.text, "node-lost", "live")
+    assert event["fields"] == {
+        "nodes": ["node3"],
+        "members": ["node1", "node2"],
+        "member_count": 2,
+        "quorate": True,
+        "cause": "corosync-exited",
+    }
+    assert lost.text in payload["text"]
+
+
+def test_quorum_kind_selects_the_membership_change_that_lost_quorum() -> None:
+    hook = Hook(kinds=(EventKind.QUORUM_LOST,))
+    selected = {event.kind for event in all_events() if hook.wants(event)}
+    assert selected == {EventKind.QUORUM_LOST, EventKind.NODE_LEFT, EventKind.NODE_LOST}
+    assert not hook.wants(today()["crashed"][0])
+
+
+def test_kinds_and_patterns_must_both_match() -> None:
+    left, joined = today()["left"]
+    assert Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).wants(left)
+    assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).wants(joined)
+    assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node1 *",)).wants(left)
+
+
+def test_stored_sentence_gets_the_kind_and_fields_of_its_event() -> None:
+    identifying = ("nodes", "member_count", "quorate", "quorum", "cause", "link", "scope", "resource")
+    for event in all_events():
+        for source in EventSource:
+            released = replace(event, source=source).released
+            read = legacy_event(event.at, released.text, event.severity, event.node, released.detail)
+            assert (read.kind, read.source, read.released) == (event.kind, source, released)
+            if event.kind is not EventKind.MEMBERSHIP_REFORMED:
+                assert read.fields == EventFields(**{name: getattr(event.fields, name) for name in identifying})
+
+
+def test_unrecognized_sentence_is_kept_with_kind_unknown() -> None:
+    event = legacy_event(1.0, "something else happened", detail="somewhere")
+    assert (event.kind, event.text, event.detail) == (EventKind.UNKNOWN, "something else happened", "somewhere")
+
+
+def test_guide_lists_every_kind() -> None:
+    guide = (Path(corotui.__file__).parent / "guide/watching.md").read_text()
+    assert set(EventKind) <= set(re.findall(r"`([a-z-]+)`", guide))
