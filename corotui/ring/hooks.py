@@ -70,6 +70,8 @@ def read_hooks(path: Path) -> tuple[Hook, ...]:
 
     Raises FileError for a file that cannot be read or understood, and UntrustedFileError.
     """
+    if os.path.exists(path) and not os.path.isfile(path):
+        raise FileError(str(path), "is not a regular file; pass a TOML file with [[hook]] tables")
     document = read_toml(path)
     if document is None:
         raise FileError(str(path), "does not exist")

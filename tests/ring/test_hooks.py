@@ -81,6 +81,13 @@ def test_huge_file_is_refused_without_reading_it(tmp_path: Path) -> None:
     assert error.value.exit_code == 2
 
 
+def test_endless_file_is_a_usage_error(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "hooks.toml", 0o600)
+    with pytest.raises(FileError) as error:
+        read_hooks(tmp_path / "hooks.toml")
+    assert error.value.exit_code == 2
+
+
 def test_a_file_that_others_can_write_is_refused(tmp_path: Path) -> None:
     path = file_of(tmp_path, '[[hook]]\ncommand = ["page"]\n')
     path.chmod(0o666)
