@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import stat
 import urllib.request
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -70,8 +71,9 @@ def read_hooks(path: Path) -> tuple[Hook, ...]:
 
     Raises FileError for a file that cannot be read or understood, and UntrustedFileError.
     """
-    if os.path.exists(path) and not os.path.isfile(path):
-        raise FileError(str(path), "is not a regular file; pass a TOML file with [[hook]] tables")
+    with suppress(OSError):  # `read_toml` reports a path that cannot be accessed
+        if not stat.S_ISREG(path.stat().st_mode):
+            raise FileError(str(path), "is not a regular file; pass a TOML file with [[hook]] tables")
     document = read_toml(path)
     if document is None:
         raise FileError(str(path), "does not exist")
