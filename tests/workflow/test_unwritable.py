@@ -1,0 +1,40 @@
+"""The workflow in a cluster directory that cannot be written."""
+
+from __future__ import annotations
+
+import pytest
+
+from corotui.cluster.events import Event, StepChanged
+from corotui.directory import Directory
+from corotui.errors import CorotuiError, known_errors
+from corotui.rollout.history.journal import COMMIT
+from corotui.workflow import headless
+from corotui.workflow.workflow import Workflow
+from tests.support.open_workflow import opened, rolled_out
+from tests.support.rollout.machines import Machine
+from tests.support.unwritable import set_writable
+
+
+async def test_directory_made_unwritable_in_the_commit_is_readable_and_recoverable(
+    workflow: Workflow, directory: Directory, machines: dict[str, Machine]
+) -> None:
+    def forbid_writing(event: Event) -> None:
+        if isinstance(event, StepChanged) and event.step == COMMIT:
+            set_writable(directory.path, writable=False)
+
+    workflow.subscribe(lambda state: None, forbid_writing)
+    try:
+        with pytest.raises((CorotuiError, ExceptionGroup)) as raised:
+            await rolled_out(workflow)
+        assert all("`corotui recover`" in error.next_step for error in known_errors(raised.value))
+        await workflow.close()
+        reader = opened(directory, machines)
+        await headless.preview(reader)
+        await reader.ring.query()
+        assert reader.state.interrupted
+        await reader.close()
+    finally:
+        set_writable(directory.path, writable=True)
+    later = opened(directory, machines)
+    await later.recovery.recover()
+    assert later.state.outcome.healthy
