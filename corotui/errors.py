@@ -12,6 +12,7 @@
     │   └── AuthenticationError       3   the node answered and refused the login, or sudo did
     └── RefusedError                  4   deliberately refused; nothing was changed
         ├── HostKeyError              4   the node's host key is unknown and not accepted, or it has changed
+        ├── PlanChangedError          4   files or nodes changed after the plan was approved
         ├── LockedError               4   another corotui works on this cluster directory
         └── UntrustedFileError        4   another user can change, or has chosen, what a file of the operator holds
 
@@ -161,9 +162,29 @@ class AuthenticationError(NodeUnreachableError):
 
 
 class RefusedError(CorotuiError):
-    """Deliberately refused; nothing was changed."""
+    """Deliberately refused; nothing was changed. `codes` names the refusals of a plan, if a plan was refused."""
 
     exit_code = 4
+
+    def __init__(
+        self,
+        what: str,
+        *,
+        node: str | None = None,
+        changed: str = NOTHING_CHANGED,
+        next_step: str = "",
+        codes: tuple[str, ...] = (),
+    ) -> None:
+        super().__init__(what, node=node, changed=changed, next_step=next_step)
+        self.codes = codes
+
+
+class PlanChangedError(RefusedError):
+    """Files or nodes changed after a plan was approved. `parts` names what changed."""
+
+    def __init__(self, what: str, *, parts: tuple[str, ...], changed: str, next_step: str) -> None:
+        super().__init__(what, changed=changed, next_step=next_step)
+        self.parts = parts
 
 
 class HostKeyError(RefusedError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import signal
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
@@ -29,9 +29,7 @@ from corotui.cluster.phrasing import format_count, format_duration, format_list
 from corotui.cluster.text import lines_of
 from corotui.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.errors import CorotuiError, RefusedError, known_errors
 from corotui.rollout.model import Outcome, RolloutStatus
-from corotui.workflow import headless
 from corotui.workflow.state import ProgressCell
 from corotui.workflow.workflow import Workflow
 
@@ -54,7 +52,7 @@ async def open_workflow(
     remember_cluster(Path(args.directory))
     await workflow.judged()
     if show_waiting:
-        headless.require_nodes(workflow)
+        workflow.require_nodes()
     with report_steps(workflow, args, out) if show_waiting and not out.json else nullcontext():
         try:
             yield workflow
@@ -186,46 +184,11 @@ def take_directory(args: argparse.Namespace, words: Sequence[str]) -> tuple[str,
     return tuple(words)
 
 
-Work = Callable[[], Awaitable[Outcome | None]]
-"""What a verb does after the operator has agreed. If it returns None, the workflow has the outcome."""
-
-
-async def run_rollout(args: argparse.Namespace, out: Output, prepare: Callable[[Workflow], Awaitable[Work]]) -> int:
-    """Prepares work on the cluster of `args.directory` (connects, asks) and does it. Returns the exit code.
-
-    A signal ends the preparation at once, since nothing has changed yet; it ends the work at a safe point. Nothing is
-    done with --dry-run. In all other cases the last line with --json is
-    {"event": "done", …}, also after an error.
-    """
-    try:
-        async with open_workflow(args, out) as workflow:
-            workflow.update(moves_resources=vars(args).get("move_resources", False))
-            with report_steps(workflow, args, out):
-                work = await prepare(workflow)
-                if vars(args).get("dry_run"):
-                    return exit_codes.DONE
-                with stop_on_signals(workflow.stop, out) as interrupted:
-                    outcome = await work() or headless.outcome_of(workflow)
-            print_outcome(out, outcome)
-            return exit_codes.INTERRUPTED if interrupted() else exit_code(outcome)
-    except (CorotuiError, ExceptionGroup) as error:
-        defects = error.split(CorotuiError)[1] if isinstance(error, ExceptionGroup) else None
-        if defects or not out.json:
-            raise
-        errors = known_errors(error)
-        for each in errors:
-            out.error(each)
-        code = max(each.exit_code for each in errors)
-        result = "refused" if all(isinstance(each, RefusedError) for each in errors) else "failed"
-        what = " ".join(map(str, errors))
-        out.document({"event": "done", "result": result, "what": what, "healthy": False, "exit_code": code})
-        return code
-
-
 def print_outcome(out: Output, outcome: Outcome) -> None:
     """Prints to stderr what was done, the problem and the relevant log lines of each node, and the next step.
 
-    Then come the way back, and the price if it differs from the planned one; --quiet leaves these two out.
+    Then come the length of an outage that was longer than planned and the command that reverts the change.
+    --quiet omits these two.
     """
     out.tell(outcome.what)
     for node, problem in outcome.problems.items():
@@ -234,10 +197,10 @@ def print_outcome(out: Output, outcome: Outcome) -> None:
             out.tell(f"      {line}")
     if outcome.next_step:
         out.tell(outcome.next_step)
-    if outcome.price:
-        out.say(f"Price: {outcome.price}")
-    if outcome.way_back:
-        out.say(f"Way back: {outcome.way_back}")
+    if outcome.overrun:
+        out.say(outcome.overrun)
+    if outcome.revert:
+        out.say(outcome.revert)
     out.document({"event": "done", **outcome.to_json(), "exit_code": exit_code(outcome)})
 
 

@@ -421,32 +421,46 @@ def plan(parser: Parser) -> None:
     plan_arguments(parser)
 
 
-def consent(parser: Parser, name: str, what: str, text: str) -> None:
-    """Adds an option that allows what --yes does not include. `what`: the value of a `rollout.model.Consent`."""
-    parser.add_argument(name, dest="consents", action="append_const", const=what, help=text)
+def override_flag(parser: Parser, name: str, what: str, text: str) -> None:
+    """Adds an option that allows what --yes does not include. `what`: the value of a `Override`."""
+    parser.add_argument(name, dest="overrides", action="append_const", const=what, help=text)
 
 
-def consent_arguments(parser: Parser) -> None:
+def override_arguments(parser: Parser) -> None:
     """Adds all consents that a rollout may need."""
     for name, what, text in (
         ("--take-over", "running", "replace the configuration of a running corosync even if it is not from here"),
-        ("--keep", "keep-failed", "leave a change whose start, reload or ring fails as it is; else it is undone"),
-        ("--allow-slow", "slow", "change a node although its tools take seconds to answer"),
         (
             "--allow-absent-address",
             "absent-address",
             "start a node without an address of its own: that link stays down",
         ),
     ):
-        consent(parser, name, what, text)
+        override_flag(parser, name, what, text)
+    slow_argument(parser)
+    flag(parser, "--keep", help="leave a failed change in place instead of rolling it back")
     stopping_arguments(parser)
     finding_argument(parser)
 
 
+def slow_argument(parser: Parser) -> None:
+    """Add --allow-slow."""
+    override_flag(parser, "--allow-slow", "slow", "change a node even if it takes seconds to respond")
+
+
+def impact_arguments(parser: Parser) -> None:
+    """Add the flags that an impact can require."""
+    override_flag(
+        parser, "--allow-quorum-loss", "quorum", "go on although the ring loses quorum, or gets it only by that"
+    )
+    override_flag(
+        parser, "--allow-pacemaker", "pacemaker", "stop Pacemaker before corosync: its resources move, or stop"
+    )
+
+
 def stopping_arguments(parser: Parser) -> None:
-    """Adds the consents that a stop of nodes may need."""
-    consent(parser, "--allow-quorum-loss", "quorum", "go on although the ring loses quorum, or gets it only by that")
-    consent(parser, "--allow-pacemaker", "pacemaker", "stop Pacemaker before corosync: its resources move, or stop")
+    """Add the flags of commands that stop or restart nodes."""
+    impact_arguments(parser)
     flag(
         parser,
         "--move-resources",
@@ -477,7 +491,7 @@ stops at a safe point.""",
 def apply(parser: Parser) -> None:
     plan_arguments(parser)
     agreement_arguments(parser, "do not ask; also accepts the proposed corosync.conf")
-    consent_arguments(parser)
+    override_arguments(parser)
 
 
 @verb(
@@ -531,7 +545,7 @@ def change_arguments(verb: Parser) -> None:
     """Adds all options that a change of corosync.conf may need."""
     connection_arguments(verb)
     agreement_arguments(verb)
-    consent_arguments(verb)
+    override_arguments(verb)
     key_arguments(verb)
 
 
@@ -556,7 +570,7 @@ def link(parser: Parser) -> None:
 
 
 @verb(
-    "rollout",
+    "recover",
     """Finish, undo or forget an interrupted rollout.
 
 Reads the journal and asks every node. A rollout that did not reach its commit has changed nothing, and its staged files
@@ -574,7 +588,8 @@ def recover(parser: Parser) -> None:
     flag(way, "--undo", help="undo it even if it could be finished")
     flag(way, "--forget", help="close it and leave the nodes as they are")
     parser.add_argument("--why", default="", metavar="TEXT", help="with --forget: the reason, kept in the journal")
-    flag(parser, "--yes", help="with --forget: do not ask")
+    agreement_arguments(parser, "do not prompt; without a terminal, only --forget needs this")
+    impact_arguments(parser)
 
 
 @verb(
@@ -617,7 +632,7 @@ def directory_option(parser: Parser) -> None:
 
 
 @verb(
-    "rollout",
+    "services",
     """Restart corosync, one node after another where the ring keeps quorum meanwhile.
 
 It says before what quorum is left. The next node is stopped only when every node sees the one before again, with its
@@ -634,7 +649,7 @@ def restart(parser: Parser) -> None:
 
 
 @verb(
-    "rollout",
+    "services",
     """Stop corosync on nodes, with the quorum that is left said before.
 
 Without NODE it stops all of them. Pacemaker is stopped first, which moves its resources to other nodes or stops them.
@@ -646,17 +661,18 @@ def stop(parser: Parser) -> None:
 
 
 @verb(
-    "rollout",
+    "services",
     """Start corosync on nodes where it does not run, and wait until every node sees them.
 
 All of them start at once: that forms the ring soonest. Pacemaker starts after it where its service is enabled.""",
 )
 def start(parser: Parser) -> None:
     service_arguments(parser)
+    impact_arguments(parser)
 
 
 @verb(
-    "rollout",
+    "services",
     """Replace corosync's packages on all nodes, one node after another.
 
 First every node keeps its present packages, fetches the new ones from its repositories and rehearses both ways; nothing
@@ -695,7 +711,7 @@ def ready(parser: Parser) -> None:
 
 
 @verb(
-    "rollout",
+    "services",
     """Give all nodes a new authkey: `corotui key rotate`.
 
 One node makes it; it reaches the others through memory, and all of them get it or none. All daemons are restarted with
@@ -737,8 +753,10 @@ def qdevice(parser: Parser) -> None:
     status = actions.add_parser("status", help="show the quorum device as every node sees it")
     for each in (add, remove, status):
         cluster_arguments(each)  # to argparse, DIR of `add` stands in its earlier place behind the host
-    agreement_arguments(add)
-    agreement_arguments(remove)
+    for change in (add, remove):
+        agreement_arguments(change)
+        impact_arguments(change)
+        slow_argument(change)
 
 
 def watch_arguments(parser: Parser, *, interval: float) -> None:
@@ -884,7 +902,9 @@ def doctor(parser: Parser) -> None:
     parser.add_argument("--at", metavar="TIME", help="say what went wrong at that moment instead, such as 03:12")
     parser.add_argument("--fix", metavar="CODE", help="fix the findings of this code, each by its first remedy")
     parser.add_argument("--node", metavar="NODE", help="with --fix: only on this node")
-    flag(parser, "--yes", help="with --fix: do not ask")
+    flag(parser, "--yes", help="with --fix: do not prompt")
+    override_arguments(parser)
+    key_arguments(parser)
 
 
 @verb(

@@ -104,6 +104,8 @@ class Remedy:
     """A command that returns 0 once the fault is gone, "" where there is none."""
     action: RemedyAction | None = None
     """What no command on one node can do; done before `commands`."""
+    starts_corosync: bool = False
+    """True if the commands start corosync, or restart it if it is running."""
 
     @property
     def is_automatic(self) -> bool:

@@ -65,6 +65,7 @@ def start(
         consequence=_restart_consequence(context, node),
         verify=f"{WAIT_FOR_RING}; {WAIT_FOR_PACEMAKER}" if _starts_pacemaker(node) else WAIT_FOR_RING,
         action=action,
+        starts_corosync=True,
     )
 
 

@@ -12,35 +12,16 @@ from corotui.cluster.dataclass_json import encode
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
 from corotui.ring.expected import ExpectedRing, ring_from_conf
+from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
+from corotui.rollout.impact import NO_IMPACT, Impact
+from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
+from corotui.rollout.overrides import Refusal
 from corotui.ssh.file_scripts import FileOwner
 
 if TYPE_CHECKING:
     from corotui.ring.model import Ring
     from corotui.source.upgrade import PackageSwap
-
-
-class Consent(StrEnum):
-    """What only the operator can allow."""
-
-    RUNNING = "running"
-    """Replace the configuration of a corosync that runs and did not come from this directory."""
-    PACEMAKER = "pacemaker"
-    """Stop corosync under a running Pacemaker."""
-    ABSENT_ADDRESS = "absent-address"
-    """Start corosync on an address that its node does not have yet."""
-    FINDING = "finding"
-    """Roll out although `check` finds an error."""
-    SLOW = "slow"
-    """Change a node whose tools answer so late that each step there takes long."""
-    KEY_SOURCE = "key-source"
-    """Replace the key of a node by another one, that of the plan's `key_source`."""
-    KEY_FILE = "key-file"
-    """Read or replace a file as the key that is not known to be one."""
-    KEEP_FAILED = "keep-failed"
-    """Leave a change whose start, reload or ring fails as it is, instead of undoing it."""
-    QUORUM = "quorum"
-    """Let the ring lose quorum by stopping nodes, or get it by removing some."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +34,28 @@ class KeyChoice:
     """Path of a file that is the key although it does not look like one, "" for none."""
 
 
-NO_KEY_CHOICE = KeyChoice()
+@dataclass(frozen=True, slots=True)
+class PlanOptions:
+    """The operator's choices that affect how a change is planned."""
+
+    key: KeyChoice = KeyChoice()
+    move_resources: bool = False
+    """Move Pacemaker resources off a node before it restarts, instead of using maintenance mode."""
+    keep_failed: bool = False
+    """Leave a failed change in place instead of rolling it back."""
+
+
+DEFAULT_OPTIONS = PlanOptions()
+
+
+@dataclass(frozen=True, slots=True)
+class ConfRequest:
+    """A request to roll out a corosync.conf."""
+
+    conf: bytes | None = field(default=None, repr=False)
+    """The file to roll out, or None for the file in the cluster directory."""
+    title: str = ""
+    """The title of the progress display, or "" for a plain rollout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +82,9 @@ class UpgradeRequest:
 @dataclass(frozen=True, slots=True)
 class KeyRotationRequest:
     """A new authkey on all nodes."""
+
+
+Request = ConfRequest | ServiceRequest | UpgradeRequest | KeyRotationRequest
 
 
 ABSENT = "-"
@@ -132,37 +137,6 @@ class StartOrder(StrEnum):
     TOGETHER = "together"
     ROLLING = "rolling"
     """One node after another; each one must be back in the ring before the next one stops."""
-
-
-@dataclass(frozen=True, slots=True)
-class Refusal:
-    """Why a plan is not carried out."""
-
-    code: str
-    """Stable name of the reason, for JSON."""
-    what: str
-    """The reason, one sentence."""
-    node: str | None = None
-    """The node it concerns, None for the whole cluster."""
-    next_step: str = ""
-    """What to do about it, or ""."""
-    consent: Consent | None = None
-    """What the operator can consent to so that the plan is carried out all the same; None if nothing helps."""
-
-    @property
-    def sentence(self) -> str:
-        """The node, if it concerns one, and the reason."""
-        return f"{self.node}: {self.what}" if self.node else self.what
-
-    def to_json(self) -> dict[str, object]:
-        """Returns the refusal as one JSON object."""
-        return {
-            "code": self.code,
-            "node": self.node,
-            "what": self.what,
-            "next": self.next_step,
-            "consent": self.consent.value if self.consent else None,
-        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -345,15 +319,8 @@ class PlanReport:
     """What each changed setting takes, as sentences: a reload, a restart of one node after the other, a stop."""
     steps: tuple[PlanStep, ...] = ()
     """The steps in their order."""
-    price: str = ""
-    """What it costs in quorum: "quorum kept: 2 of 3", "no quorum for about 3 to 7 s"; "" where nothing is done."""
-    way_back: str = ""
-    """How the change is taken back, a sentence; "" where nothing is done."""
-
-    @property
-    def conclusion(self) -> tuple[str, ...]:
-        """Price and way back as the last lines of a plan, none where nothing is done."""
-        return tuple(f"{name}: {text}" for name, text in (("Price", self.price), ("Way back", self.way_back)) if text)
+    revert: str = ""
+    """A sentence with the command that reverts the completed change, or "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -374,7 +341,7 @@ class Plan:
     """In which order daemons are started."""
     keeps_quorum: bool = False
     """Whether the plan promises that the ring keeps quorum while nodes stop. No stop may break that promise."""
-    may_lose_quorum: bool = True
+    may_lose_quorum: bool = False
     """Whether the operator was told that quorum is lost. If not, no stop may end the quorum of the ring, not even one
     that came back after the plan was made."""
     title: str = ""
@@ -415,8 +382,50 @@ class Plan:
     """What was found, the steps, their price and the way back."""
     warnings: tuple[str, ...] = ()
     """What the operator should know, as sentences."""
-    refusals: tuple[Refusal, ...] = ()
-    """What stands against the rollout."""
+    failed_checks: tuple[Refusal, ...] = ()
+    """Refusals that do not follow from the impact."""
+    impact: Impact = NO_IMPACT
+    request: Request = ConfRequest()
+    """What was requested. Together with `options`, this is enough to make the plan again."""
+    options: PlanOptions = DEFAULT_OPTIONS
+    directory_files: Mapping[str, str] = field(default_factory=dict)
+    """The sha256 of cluster.toml and corosync.conf in the cluster directory when the plan was made, by file name."""
+
+    @property
+    def refusals(self) -> tuple[Refusal, ...]:
+        """All reasons not to run the plan."""
+        return refusals_of(self)
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """Everything that the plan depends on and does."""
+        nodes = {f"the state of {node.name}": node for node in self.nodes}
+        return {**self.member_fingerprint, **nodes, "the impact": self.impact}
+
+    @property
+    def member_fingerprint(self) -> Fingerprint:
+        """The part of the fingerprint that installing or repairing other nodes must not change.
+
+        It leaves out the state of nodes outside the running cluster, and the exact vote count.
+        """
+        key = next((node.key_sha256_before for node in self.nodes if node.name == self.key_source), ABSENT)
+        steps = (self.names, self.order, self.members.leaving, self.members.dead, self.members.absent)
+        return {
+            **self.directory_files,
+            **{f"the state of {node.name}": node for node in self.nodes if node.was_in_ring},
+            "the new configuration": self.conf_sha256,
+            "the authkey": (self.key_source, self.key_path, key),
+            "the steps": (*steps, self.service_change, self.link_move, self.publisher, self.kept_resources),
+            "the impact": replace(self.impact, quorum=replace(self.impact.quorum, votes=None)),
+        }
+
+    @property
+    def conclusion(self) -> tuple[str, ...]:
+        """The last lines of a printed plan: its impact, and how to revert it. Empty if the plan changes nothing."""
+        if self.changes_nothing:
+            return ()
+        revert = (self.report.revert,) if self.report.revert else ()
+        return (*impact_lines(self.impact), *revert)
 
     @property
     def guards_quorum(self) -> bool:
@@ -497,7 +506,6 @@ class Plan:
             "words": list(self.summary),
             "changes": [dict(change) for change in self.changes],
             "warnings": list(self.warnings),
-            "refusals": [refusal.to_json() for refusal in self.refusals],
             "nodes": [node.to_json() for node in self.nodes],
             "members": self.members.to_json(),
             "order": self.order.value,
@@ -508,18 +516,13 @@ class Plan:
             "conf_sha256": self.conf_sha256,
             "config_version": encode(self.version_raise),
             "moved_links": list(self.link_move.links) if self.link_move else [],
-            **encode(self.report),
+            "found": list(self.report.found),
+            "settings": list(self.report.settings),
+            "steps": encode(self.report.steps),
+            "price": "" if self.changes_nothing else describe_quorum(self.impact.quorum),
+            "way_back": "" if self.changes_nothing else describe_rollback(self.impact.rollback),
+            **gate_json(self),
         }
-
-
-def consented_key(choice: KeyChoice, consents: Collection[Consent], plan: Plan | None) -> KeyChoice:
-    """Ties consents to the key of the plan that the operator saw: a newer plan may propose another key."""
-    if plan is None:
-        return choice
-    return KeyChoice(
-        plan.key_source if Consent.KEY_SOURCE in consents else choice.source,
-        plan.key_path if Consent.KEY_FILE in consents else choice.accepted_path,
-    )
 
 
 class RolloutStatus(StrEnum):
@@ -556,10 +559,10 @@ class Outcome:
     """The number under which the configuration is kept."""
     next_step: str = ""
     """What the operator can do now, or ""."""
-    price: str = ""
-    """What the change has cost in quorum, if that is more than its plan said; else ""."""
-    way_back: str = ""
-    """How a change that is done is taken back, a sentence; "" where there is nothing to go back to."""
+    overrun: str = ""
+    """A sentence with the real length of a quorum outage that was longer than planned, otherwise ""."""
+    revert: str = ""
+    """A sentence with the command that reverts the completed change, or "" if there is none."""
 
     @property
     def healthy(self) -> bool:
@@ -576,7 +579,7 @@ class Outcome:
             "said": {node: list(lines) for node, lines in self.recent_logs.items()},
             "generation": self.generation,
             "next": self.next_step,
-            "price": self.price,
-            "way_back": self.way_back,
+            "price": self.overrun,
+            "way_back": self.revert,
             "ring": self.ring.to_json() if self.ring else None,
         }

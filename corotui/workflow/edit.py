@@ -14,7 +14,7 @@ from corotui.errors import RefusedError, UsageError, WorkError, raise_all
 from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.network.proposals import judge_network
 from corotui.ring.ready import make_ready
-from corotui.rollout.model import KeyChoice
+from corotui.rollout.model import PlanOptions
 from corotui.workflow.link_selection import proposed_conf
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.nodes import Nodes
@@ -77,12 +77,12 @@ class Edit(Operations):
         self.store.update(chosen_links=chosen, probe=None)
         self.local.evaluate()
 
-    def choose_key(self, choice: KeyChoice) -> None:
-        """Keeps what the operator says about the key, for the next plan. Raises UsageError for an unknown node."""
-        if choice.source:
-            self.local.node(choice.source)
-        if choice != self.state.key_choice:
-            self.store.update(key_choice=choice, plan=None)
+    def set_plan_options(self, options: PlanOptions) -> None:
+        """Keep the options for the next plan. Raises UsageError if the key source is not a node of the cluster."""
+        if options.key.source:
+            self.local.node(options.key.source)
+        if options != self.state.plan_options:
+            self.store.update(plan_options=options, plan=None)
 
     def propose_conf(self, *, anew: bool = False) -> bytes:
         """Makes `state.proposed_conf` and returns it: corosync.conf with the selected links, or a new one.

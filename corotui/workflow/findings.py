@@ -17,7 +17,8 @@ from corotui.facts.model import NodeFacts
 from corotui.network import findings as network
 from corotui.network.proposals import propose_links
 from corotui.prerequisites.corosync import conf_diagnostics
-from corotui.rollout.model import Consent, Plan, Refusal
+from corotui.rollout.model import Plan
+from corotui.rollout.overrides import Override, Refusal
 from corotui.source.releases import release_for
 from corotui.workflow.link_selection import chosen_link_findings, links_of_conf
 from corotui.workflow.state import StateChanges, Step, WorkflowState
@@ -84,11 +85,11 @@ def with_refusals(plan: Plan, facts: Mapping[str, NodeFacts], install: Install, 
         text = f"{finding.place}: {finding.what}" if finding.place.startswith("corosync.conf:") else finding.what
         if finding.severity is Severity.ERROR and finding.code != "conf-address-elsewhere" and text not in said:
             by_code.setdefault(finding.code, {})[text] = None
-    consent = " ".join(f"--allow-finding {code}" for code in by_code)
-    next_step = f"`corotui check` says what to do. To go on all the same, say {consent}."
-    refusals = [Refusal(code, " ".join(by_code[code]), None, next_step, Consent.FINDING) for code in by_code]
+    flags = " ".join(f"--allow-finding {code}" for code in by_code)
+    next_step = f"Run `corotui check` for the fix, or use {flags} to proceed."
+    refusals = [Refusal(code, " ".join(by_code[code]), None, next_step, Override.FINDING) for code in by_code]
     warnings = tuple(text for text in plan.warnings if not any(text in texts for texts in by_code.values()))
-    return replace(plan, refusals=(*plan.refusals, *refusals), warnings=warnings)
+    return replace(plan, failed_checks=(*plan.failed_checks, *refusals), warnings=warnings)
 
 
 def conf_findings(

@@ -1,49 +1,213 @@
-"""Runs the remedies of findings on the nodes, and installs missing software."""
+"""Plans and runs everything that may precede a rollout: remedies of findings and installation of missing packages."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
-from corotui.cluster.finding import Finding, Remedy, RollOut
+from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
+from corotui.conf.summary import summarise
 from corotui.directory import Directory
-from corotui.errors import NodeUnreachableError, RefusedError, WorkError
+from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError, known_errors, raise_all
 from corotui.remedies import run_remedies
+from corotui.ring import query as ring_query
+from corotui.rollout.approval import Approved, verify
+from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
+from corotui.rollout.impact import NO_IMPACT
+from corotui.rollout.model import Outcome, Plan, RolloutStatus
+from corotui.rollout.node.snapshot import take_snapshot
+from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
 from corotui.workflow.builds import Builds
+from corotui.workflow.edit import Edit
+from corotui.workflow.fix_plan import (
+    FixKind,
+    FixPlan,
+    installation_plan,
+    node_remedies,
+    restart_impact,
+    runnable_remedies,
+)
+from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.rollout import Rollout
+from corotui.workflow.setup_errors import (
+    fixable_errors,
+    other_installations,
+    raise_unfixable_errors,
+    remedy_commands,
+)
 from corotui.workflow.state import ProgressKind
+
+_STOPPED = Outcome(RolloutStatus.INTERRUPTED, "Stopped before the rollout began.")
+_PREPARED = "Completed fixes and installations stay in effect. Nothing was rolled out."
 
 
 @dataclass
 class Fixes(Operations):
-    """Fixes findings and installs corosync and Pacemaker."""
+    """Fixes findings, installs corosync and Pacemaker, and runs the rollout that follows."""
 
     directory: Directory
     shells: NodeShells
+    local: LocalState
     nodes: Nodes
+    edit: Edit
     builds: Builds
     rollout: Rollout
 
-    async def fix(self, findings: Sequence[Finding]) -> None:
-        """Runs what fixes these findings on the nodes, then gathers facts again.
+    async def plan_setup(self) -> FixPlan:
+        """Return the plan of `apply`: fix prerequisites, install, and roll out. Every node must be reachable."""
+        async with self.store.busy("planning the change"):
+            await self.nodes.refresh_facts()
+            self.store.require_reachable()
+            rollout = await self.rollout.refresh_plan()
+            self.store.require_reachable()
+            state = self.state
+            findings = fixable_errors(state)
+            proposed_conf = rollout.conf if state.conf is None else None
+            summary = [f"{finding.what} Fix: {finding.chosen_remedies[0].title}." for finding in findings]
+            if proposed_conf is not None:
+                summary.append("Write the proposed corosync.conf to the cluster directory.")
+            if not rollout.is_empty:
+                summary += rollout.summary
+            summary += other_installations(state)
+            return FixPlan(
+                findings=findings,
+                installs=state.awaited,
+                proposed_conf=proposed_conf,
+                rollout=rollout,
+                kind=FixKind.SETUP,
+                summary=tuple(summary),
+                commands=remedy_commands((*findings, *state.packages_missing)),
+            )
 
-        A rollout comes last, and once, if it is the remedy of any finding.
+    async def plan_install(self) -> FixPlan:
+        """Return the plan that installs corosync, and Pacemaker if cluster.toml requests it, where they are missing."""
+        async with self.store.busy("planning the installation"):
+            observed = directory_digests(self.directory)
+            self.local.refresh_if_changed()
+            await self.store.judged()
+            return installation_plan(self.state, observed)
+
+    async def plan(self, findings: Sequence[Finding]) -> FixPlan:
+        """Return the plan that fixes these findings. If any remedy is a rollout, one rollout comes last."""
+        async with self.store.busy("planning the fix"):
+            observed: dict[str, object] = {**directory_digests(self.directory)}
+            remedies = node_remedies(findings)
+            key_path = summarise(self.state.conf or b"", self.release).key_path
+            shells = await self.shells.open(self._involved_nodes(remedies))
+            snapshots = (await on_nodes(shells, partial(take_snapshot, key_path=key_path))).ok
+            for name, snapshot in snapshots.items():
+                observed[f"the files and services of {name}"] = (snapshot.sums, snapshot.running)
+
+            impact = NO_IMPACT
+            restarts = list(dict.fromkeys(self._node_of(remedy) for remedy in remedies if remedy.starts_corosync))
+            if restarts:
+                ring = await ring_query.query_ring(await self.shells.opening(), self.expected_ring)
+                if set(restarts) & set(ring.members):
+                    await self.nodes.refresh_facts(ring.members)
+                impact = restart_impact(restarts, ring, snapshots, self.state.facts)
+
+            summary = [f"Fix on {self._node_of(remedy)}: {remedy.title}." for remedy in remedies]
+            rollout = None
+            if any(remedy.action == RollOut() for remedy in runnable_remedies(findings)):
+                if self.directory.read_conf() is None:
+                    raise RefusedError("There is no corosync.conf yet.", next_step="Create one with `corotui apply`.")
+                rollout = await self.rollout.refresh_plan()
+                summary += rollout.summary
+            commands = remedy_commands(findings)
+            return FixPlan(
+                tuple(findings), impact, rollout=rollout, summary=tuple(summary), commands=commands, observed=observed
+            )
+
+    async def execute(self, approved: Approved[FixPlan], *, refresh: bool = True) -> Outcome:
+        """Run an approved plan. Raises PlanChangedError if the plan is out of date.
+
+        `refresh` has the same meaning as in `Rollout.execute`.
         """
-        async with self.store.busy("fixing"):
-            remedies = runnable_remedies(findings)
-            first = [remedy for remedy in remedies if remedy.action != RollOut()]
-            if first:
-                nodes = dict.fromkeys(remedy.node or self.state.node_names[0] for remedy in first)
-                async with self.shells.locked("fix", tuple(nodes)) as lock:
-                    await self._run_remedies(first, lock, ProgressKind.FIX, "Fixing")
-            if first != remedies:
-                await self.rollout.apply()
+        plan = approved.plan
+        async with self.store.busy("applying the change"):
+            if plan.kind is FixKind.SETUP:
+                raise_unfixable_errors(self.state)
+            if plan.rollout is not None and not (plan.remedies or plan.installs or plan.proposed_conf):
+                return await self.rollout.execute(approved.part(plan.rollout), refresh=refresh)
+            if approved.prompted or plan.remedies or plan.installs:
+                await self._prepare_nodes(approved)
+            if self.store.stop_requested():
+                return _STOPPED
+            if plan.rollout is None:
+                return Outcome(RolloutStatus.DONE, "Completed all steps.")
+            shown = plan.rollout if plan.proposed_conf is None else self._save_proposed_conf(plan.rollout)
+            remainder = await self.rollout.plan_remainder(approved.part(shown), changed=_PREPARED)
+            return await self.rollout.execute(remainder, refresh=refresh)
+
+    async def _prepare_nodes(self, approved: Approved[FixPlan]) -> None:
+        """Verify the plan under the locks, run its remedies and install its packages."""
+        plan = approved.plan
+        errors: list[CorotuiError] = []
+        try:
+            async with self.shells.locked("fix", self._changed_nodes(plan)) as lock:
+                if plan.rollout is not None:
+                    raise_if_directory_changed(self.directory, plan.rollout.directory_files)
+                await verify(approved, partial(self._plan_again, plan))
+                await self._run_remedies(plan.remedies, lock, ProgressKind.FIX, "Fixing")
+                if plan.kind is FixKind.SETUP and not self.store.stop_requested():
+                    self._raise_remaining_errors()
+                if plan.installs and not self.store.stop_requested():
+                    await self._install(lock)
+        except* CorotuiError as group:
+            errors = known_errors(group)
+        if plan.kind is not FixKind.SETUP:
+            raise_all(errors)
+        elif not self.store.stop_requested():
+            self.store.require_reachable(errors)
+
+    async def _plan_again(self, plan: FixPlan) -> FixPlan:
+        if plan.kind is FixKind.SETUP:
+            return await self.plan_setup()
+        if plan.kind is FixKind.INSTALL:
+            await self.nodes.refresh_facts()
+            return await self.plan_install()
+        return await self.plan(plan.findings)
+
+    def _changed_nodes(self, plan: FixPlan) -> list[str]:
+        if plan.kind is FixKind.SETUP:
+            return list(self.state.node_names)
+        names = list(map(self._node_of, plan.remedies))
+        if plan.installs:
+            names += (*self.state.nodes_to_install, *plan.installs.get("Pacemaker", ()))
+        return list(dict.fromkeys(names))
+
+    def _raise_remaining_errors(self) -> None:
+        raise_unfixable_errors(self.state, changed=_PREPARED)
+        if remaining := fixable_errors(self.state):
+            raise WorkError(
+                f"The fix ran, but the error remains: {remaining[0].what}",
+                node=remaining[0].node,
+                changed="",
+                next_step="Run `corotui check` for details.",
+            )
+
+    def _save_proposed_conf(self, shown: Plan) -> Plan:
+        """Write a corosync.conf for the installed release, and return `shown` with that file as the expected one."""
+        raise_if_directory_changed(self.directory, shown.directory_files, changed=_PREPARED)
+        self.edit.save_conf(self.edit.propose_conf())
+        return replace(shown, directory_files=directory_digests(self.directory))
+
+    def _node_of(self, remedy: Remedy) -> str:
+        return remedy.node or self.state.node_names[0]
+
+    def _involved_nodes(self, remedies: Sequence[Remedy]) -> list[str]:
+        """Return the nodes that the remedies change or copy a file from."""
+        names = [self._node_of(remedy) for remedy in remedies]
+        copies = [remedy.action for remedy in remedies if isinstance(remedy.action, CopyAuthkey | CopyConf)]
+        names += [copy.source for copy in copies if copy.source]
+        return list(dict.fromkeys(names))
 
     async def _run_remedies(
         self, remedies: Sequence[Remedy], lock: ClusterLock, kind: ProgressKind, title: str
@@ -63,34 +227,18 @@ class Fixes(Operations):
             if not any(isinstance(error, NodeUnreachableError) for error in errors):
                 await self.nodes.refresh_facts()
             if errors:
-                left = {each.node for each in results if each.skipped} - {each.node for each in results if each.error}
-                skipped = [f"Nothing was done on {format_list(sorted(left))}."] if left else []
-                raise WorkError(" ".join([*map(str, errors), *skipped]), changed="")
+                failed = {result.node for result in results if result.error}
+                untouched = sorted({result.node for result in results if result.skipped} - failed)
+                changed = f"Nothing was done on {format_list(untouched)}." if untouched else ""
+                raise WorkError(" ".join(map(str, errors)), changed=changed)
 
-    async def install(self) -> None:
-        """Installs corosync on the nodes without it, by the method that cluster.toml names, then a planned Pacemaker.
-
-        Raises RefusedError if cluster.toml says that a corosync is present that is missing.
-        """
-        async with self.store.busy("installing"):
-            state = self.state
-            missing, method = state.nodes_without_corosync, state.cluster.install.method
-            if missing and method is InstallMethod.PRESENT:
-                raise RefusedError(
-                    f"corosync is not on {', '.join(missing)}, and cluster.toml says it is present.",
-                    next_step='Install it there, or say method = "package".',
-                )
-            nodes = tuple(dict.fromkeys((*state.nodes_to_install, *state.awaited.get("Pacemaker", ()))))
-            async with self.shells.locked("install", nodes) as lock:
-                if missing and method is InstallMethod.SOURCE:
-                    await self.builds.install_on(state.nodes_to_install)
-                remedies = runnable_remedies(self.state.packages_missing)
-                await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
-            left = [f"{name} is still not on {', '.join(nodes)}." for name, nodes in self.state.awaited.items()]
-            if left:
-                raise WorkError(" ".join(left), changed="", next_step="The log shows what the nodes printed.")
-
-
-def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
-    """Returns what fixes these findings, without repeats."""
-    return list(dict.fromkeys(remedy for finding in findings for remedy in finding.chosen_remedies))
+    async def _install(self, lock: ClusterLock) -> None:
+        state = self.state
+        lock.show_step("install")
+        if state.nodes_without_corosync and state.cluster.install.method is InstallMethod.SOURCE:
+            await self.builds.install_on(state.nodes_to_install)
+        remedies = runnable_remedies(self.state.packages_missing)
+        await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
+        awaited = self.state.awaited.items()
+        if still_missing := [f"{name} is still not installed on {', '.join(nodes)}." for name, nodes in awaited]:
+            raise WorkError(" ".join(still_missing), changed="", next_step="See the log for the output of the nodes.")

@@ -8,6 +8,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from ipaddress import ip_network
+from itertools import count
 from pathlib import Path
 
 from corotui.cluster.cluster_toml import parse_cluster, resolve_key
@@ -32,6 +33,9 @@ from corotui.workflow.local_state import LocalState
 from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import MemberEdit
+
+_MAX_NODEID = 65535
+"""knet stores node IDs in 16 bits."""
 
 
 @dataclass
@@ -258,4 +262,8 @@ def free_nodeid(document: Document, node: Node, records: Collection[MemberRecord
     for record in records:
         if record.node.name == node.name and record.nodeid is not None and record.nodeid not in taken:
             return record.nodeid
-    return 1 + max((*taken, *(record.nodeid or 0 for record in records)), default=0)
+    used = taken | {record.nodeid or 0 for record in records}
+    highest = max(used, default=0)
+    if highest < _MAX_NODEID:
+        return highest + 1
+    return next(nodeid for nodeid in count(1) if nodeid not in used)

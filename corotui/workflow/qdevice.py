@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 
 from corotui.cluster.events import Note, ProgressState
 from corotui.cluster.model import Cluster, Node
@@ -17,9 +18,12 @@ from corotui.errors import CorotuiError, RefusedError, UsageError, WorkError, kn
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport
 from corotui.ring.query import query_ring
+from corotui.rollout.approval import Approved, all_overrides, approve, verify
+from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.run import JournaledRun
 from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
-from corotui.rollout.model import Consent, Outcome, RolloutStatus
+from corotui.rollout.model import ConfRequest, Outcome, Plan, RolloutStatus
+from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, look_at_host
 from corotui.rollout.qdevice.plan import (
@@ -28,6 +32,7 @@ from corotui.rollout.qdevice.plan import (
     STEPS,
     Algorithm,
     DeviceConf,
+    DeviceRequest,
     QdevicePlan,
     QnetdHost,
     choose_algorithm,
@@ -71,6 +76,8 @@ class _Situation:
     """The ring as it is."""
     reports: Sequence[QdeviceReport]
     """What each node says of its device."""
+    directory_files: Mapping[str, str]
+    """The digests of the directory's files."""
 
 
 @dataclass
@@ -90,74 +97,95 @@ class Qdevice(Operations):
             self.store.update(ring=ring)
         return reports, ring
 
-    async def plan(self, host: Node | None, algorithm: Algorithm | None = None) -> QdevicePlan:
-        """Returns what adding the device of this qnetd host would do; for None, removing the device. Changes nothing.
-
-        Raises RefusedError if that cannot be done.
-        """
-        async with self.store.busy("looking at nodes and quorum device"):
-            if host is None:
+    async def plan(self, request: DeviceRequest) -> QdevicePlan:
+        """Return the plan for adding or removing the device. Raises RefusedError if that is not possible."""
+        async with self.store.busy("planning the change of the quorum device"):
+            if request.host is None:
                 return await self._plan_removing()
-            async with self.shells.host(host) as qnetd:
-                return (await self._plan_adding(host, qnetd, algorithm))[0]
+            async with self.shells.host(request.host) as qnetd:
+                plan, _ = await self._plan_adding(request.host, qnetd, request.algorithm)
+                return plan
 
-    async def add(self, host: Node, algorithm: Algorithm | None = None) -> None:
-        """Adds the quorum device; the result is in `state.outcome`. If it fails, nodes and ring get back to before."""
-        async with self.store.busy("adding the quorum device"), self.shells.host(host) as qnetd:
+    async def execute(self, approved: Approved[QdevicePlan]) -> Outcome:
+        """Run an approved plan. Raises PlanChangedError if the plan is out of date."""
+        plan = approved.plan
+        host = plan.request.host
+        async with self.store.busy("removing the quorum device" if host is None else "adding the quorum device"):
             self.store.update(outcome=None)
-            plan, found = await self._plan_adding(host, qnetd, algorithm)
             if plan.is_done:
-                self._end_unchanged(f"The quorum device on {plan.host} is there and votes; nothing was changed.")
-                return
+                close_interrupted(self.directory)
+                state = "There is no quorum device" if host is None else f"The quorum device on {plan.host} is voting"
+                outcome = Outcome(RolloutStatus.NOTHING, f"{state}. Nothing was changed.", ring=self.state.ring)
+            elif host is None:
+                outcome = await self._remove(approved)
+            else:
+                outcome = await self._add(approved, host)
+            self.store.update(outcome=outcome, ring=outcome.ring)
+            return outcome
+
+    async def _lock_and_verify(self, approved: Approved[QdevicePlan], locks: AsyncExitStack) -> None:
+        """Take the locks, which `locks` then holds, and check that the plan is still current."""
+        await locks.enter_async_context(self.shells.locked("qdevice"))
+        if approved.plan.rollout is not None:
+            raise_if_directory_changed(self.directory, approved.plan.rollout.directory_files)
+        await verify(approved, partial(self.plan, approved.plan.request))
+
+    async def _add(self, approved: Approved[QdevicePlan], host: Node) -> Outcome:
+        """Add the device. If that fails, the nodes return to their previous state."""
+        plan = approved.plan
+        change = DeviceChange("add", host.host, host.ssh, plan.request.algorithm or "")
+        async with AsyncExitStack() as locks:
+            await self._lock_and_verify(approved, locks)
             before = self.directory.read_conf()
-            async with self._begun(DeviceChange("add", host.host, host.ssh, algorithm or "")) as run:
-                try:
-                    ring = await self._add(run, qnetd, found, plan)
-                except BaseException as error:
-                    await self._undo_adding(run, plan, before, error)
-                    raise
-            self._end(
-                f"The quorum device on {plan.host} votes on all {len(plan.nodes)} nodes ({plan.algorithm}).", ring
-            )
+            async with self.shells.host(host) as qnetd:
+                found = await look_at_host(qnetd, plan.cluster_name)
+                async with self._begun(change) as run:
+                    try:
+                        async with locks:  # released before the rollout, which takes the locks itself
+                            await self._prepare_device(run, qnetd, found, plan)
+                        ring = await self._activate_device(run, approved)
+                    except BaseException as error:
+                        await self._undo_adding(run, approved, before, error)
+                        raise
+        what = f"The quorum device on {plan.host} is voting on all {len(plan.nodes)} nodes ({plan.algorithm})."
+        return _done(what, ring)
 
-    async def remove(self) -> None:
-        """Removes the quorum device; the result is in `state.outcome`."""
-        async with self.store.busy("removing the quorum device"):
-            self.store.update(outcome=None)
-            plan = await self._plan_removing()
-            if plan.is_done:
-                self._end_unchanged("There is no quorum device; nothing was changed.")
-                return
+    async def _remove(self, approved: Approved[QdevicePlan]) -> Outcome:
+        plan = approved.plan
+        async with AsyncExitStack() as locks:
+            await self._lock_and_verify(approved, locks)
             async with self._begun(DeviceChange("remove", plan.host)) as run:
-                if plan.stops_first:
-                    await self._stop(run)
+                async with locks:  # released before the rollout, which takes the locks itself
+                    if plan.stops_first:
+                        with self.store.progress(ProgressKind.ROLLOUT, _REMOVING, (SERVICE,)):
+                            await execute.stop_device(run)
                 try:
-                    await self._roll_out(plan.conf, _REMOVING)
+                    await self._roll_out_approved(approved)
                 except BaseException:
                     if plan.stops_first and device_host(self.directory.read_conf() or b""):
-                        try:
-                            async with self.shells.locked("qdevice"):
-                                await execute.start_device(run)
-                        except* CorotuiError as failure:
-                            why = "; ".join(map(str, known_errors(failure)))
-                            self.store.report(Note(text=f"The quorum device does not run again: {why}"))
+                        await self._start_again(run)
                     raise
                 if not plan.stops_first:
                     await self._stop(run)
                 async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "remove")
                 ring = await query_ring(run.shells, self.expected_ring)
-            if not ring.healthy:
-                raise WorkError("The quorum device is gone, and the ring is not as it should be.", changed="")
-            self._end(f"The quorum device is gone from all {len(plan.nodes)} nodes.", ring)
+        if not ring.healthy:
+            raise WorkError(
+                "Removed the quorum device, but the cluster is not healthy.",
+                changed="",
+                next_step="Run `corotui doctor` to find the cause.",
+            )
+        return _done(f"Removed the quorum device from all {len(plan.nodes)} nodes.", ring)
 
-    def _end_unchanged(self, what: str) -> None:
-        close_interrupted(self.directory)
-        self.store.update(outcome=Outcome(RolloutStatus.NOTHING, what, ring=self.state.ring))
-
-    def _end(self, what: str, ring: Ring) -> None:
-        what = " ".join([what, *(f"{votes}." for votes in votes_words(ring))])
-        self.store.update(outcome=Outcome(RolloutStatus.DONE, what, ring=ring), ring=ring)
+    async def _start_again(self, run: JournaledRun) -> None:
+        """Start the device after a failed removal. A failure is only reported, so that it does not hide the first."""
+        try:
+            async with self.shells.locked("qdevice"):
+                await execute.start_device(run)
+        except* CorotuiError as failure:
+            reasons = "; ".join(map(str, known_errors(failure)))
+            self.store.report(Note(text=f"Could not start the quorum device again: {reasons}"))
 
     @asynccontextmanager
     async def _at_work(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
@@ -170,14 +198,18 @@ class Qdevice(Operations):
         async with self._at_work(_REMOVING, (SERVICE,)):
             await execute.stop_device(run)
 
-    async def _add(self, run: JournaledRun, qnetd: Shell, host: QnetdHost, plan: QdevicePlan) -> Ring:
+    async def _prepare_device(self, run: JournaledRun, qnetd: Shell, host: QnetdHost, plan: QdevicePlan) -> None:
         holder = LockHolder.this_process(self.directory.path, "qdevice")
-        async with self._at_work(_ADDING), lock_nodes(Shells({host.name: qnetd}), holder):
-            await execute.prepare(run, qnetd, host, plan, self.state.facts)
-            await execute.make_certificates(run, qnetd, plan.cluster_name)
+        with self.store.progress(ProgressKind.ROLLOUT, _ADDING, STEPS):
+            async with lock_nodes(Shells({host.name: qnetd}), holder):
+                await execute.prepare(run, qnetd, host, plan, self.state.facts)
+                await execute.make_certificates(run, qnetd, plan.cluster_name)
+
+    async def _activate_device(self, run: JournaledRun, approved: Approved[QdevicePlan]) -> Ring:
+        plan = approved.plan
         if self.store.stop_requested():
             raise WorkError("Stopped before the configuration was changed.", changed="")
-        await self._roll_out(plan.conf, _ADDING)
+        await self._roll_out_approved(approved)
         async with self._at_work(_ADDING):
             await execute.start_device(run)
             ring = await execute.wait_for_vote(run, self.expected_ring, plan.cluster_name)
@@ -185,17 +217,22 @@ class Qdevice(Operations):
         return ring
 
     async def _undo_adding(
-        self, run: JournaledRun, plan: QdevicePlan, before: bytes | None, error: BaseException
+        self, run: JournaledRun, approved: Approved[QdevicePlan], before: bytes | None, error: BaseException
     ) -> None:
         """Undoes what was done to service, configuration and certificates. Adds to `error` whether that worked."""
         problems: list[str] = []
         run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
         try:
-            if run.journal.step_began(run.run_id, SERVICE) and not plan.replaces:
+            if run.journal.step_began(run.run_id, SERVICE) and not approved.plan.replaces:
                 await self._stop(run)
-            if before is not None and self.directory.read_conf() != before:
-                # The stop that ended the change must not end its undo.
-                await self._roll_out(before, "Going back to the configuration without the device", StopRequest())
+            # A file that is neither the previous nor the planned one is an edit by someone else, and is not rolled out.
+            current = self.directory.read_conf()
+            planned = approved.plan.rollout and approved.plan.rollout.conf
+            if before is not None and current != before and current == planned:
+                rollback = await self.rollout.plan_request(ConfRequest(before, "Rollback of the quorum device"))
+                overrides = approved.overrides | _finding_overrides(rollback)
+                # The stop request that ended the change must not end its rollback.
+                await self._roll_out(approve(rollback, overrides, prompted=False), StopRequest())
             if run.journal.step_began(run.run_id, CERTIFICATES):
                 async with self.shells.locked("qdevice"):
                     await execute.end_certificates(run.shells, "put-back")
@@ -204,12 +241,15 @@ class Qdevice(Operations):
         run.journal.end(run.run_id, RunState.OPEN if problems else RunState.UNDONE)
         execute.describe_undo(error, problems)
 
-    async def _roll_out(self, conf: bytes, title: str, stop: StopRequest | None = None) -> None:
-        """Rolls a file out to all nodes. Raises WorkError unless it runs on all of them afterwards."""
-        plan = await self.rollout.refresh_plan(conf)
-        # Only the device differs from what the ring runs on. So errors that `check` finds in the file were there
-        # before.
-        outcome = await self.rollout.roll_out(plan, title, frozenset({Consent.FINDING}), stop=stop)
+    async def _roll_out_approved(self, approved: Approved[QdevicePlan]) -> None:
+        shown = approved.plan.rollout
+        assert shown is not None
+        part = Approved(shown, approved.overrides | _finding_overrides(shown), approved.prompted)
+        await self._roll_out(await self.rollout.plan_remainder(part, changed=""))
+
+    async def _roll_out(self, approved: Approved[Plan], stop: StopRequest | None = None) -> None:
+        """Run a rollout. Raises WorkError unless all nodes use the new file afterwards."""
+        outcome = await self.rollout.execute(approved, stop=stop)
         if outcome.status not in (RolloutStatus.DONE, RolloutStatus.NOTHING):
             problems = "; ".join(f"{node}: {text}" for node, text in outcome.problems.items())
             raise WorkError(f"{outcome.what} {problems}".rstrip(), changed="")
@@ -252,7 +292,8 @@ class Qdevice(Operations):
             is_done=now.running_conf == new.data and all(report.votes and report.enabled for report in now.reports),
             replaces=bool(device_host(now.running_conf)),
         )
-        return replace(plan, steps=tuple(steps_of_adding(found, plan, after))), found
+        plan = replace(plan, steps=tuple(steps_of_adding(found, plan, after)), request=DeviceRequest(host, algorithm))
+        return await self._with_rollout(plan, now, _ADDING), found
 
     async def _plan_removing(self) -> QdevicePlan:
         now = await self._look()
@@ -266,7 +307,15 @@ class Qdevice(Operations):
             stops_first=count_votes(now.ring) >= before.quorum,
             is_done=not written and not device_host(now.running_conf) and not left,
         )
-        return replace(plan, steps=tuple(steps_of_removing(plan, after)))
+        plan = replace(plan, steps=tuple(steps_of_removing(plan, after)))
+        return await self._with_rollout(plan, now, _REMOVING)
+
+    async def _with_rollout(self, plan: QdevicePlan, now: _Situation, title: str) -> QdevicePlan:
+        if plan.is_done:
+            return plan
+        rollout = await self.rollout.plan_request(ConfRequest(plan.conf, title))
+        # The new file was derived from the directory as it was at the start of planning.
+        return replace(plan, rollout=replace(rollout, directory_files=now.directory_files))
 
     def _plan(
         self, action: str, host: str, now: _Situation, new: DeviceConf
@@ -289,6 +338,7 @@ class Qdevice(Operations):
         if conf is None:
             raise RefusedError("There is no corosync.conf yet.", next_step="Bring the ring up first: corotui apply")
         plan = await self.rollout.refresh_plan()
+        conf = self.state.conf or conf
         if self.state.interrupted:
             raise RefusedError("A rollout was interrupted.", next_step="Finish or undo it first: corotui recover")
         running = plan.current_conf or conf
@@ -301,7 +351,17 @@ class Qdevice(Operations):
         reports, ring = await self.query()
         name = cluster_name(parse(conf)) or ""
         raise_if_refused(name, self.state.facts, reports, ring)
-        return _Situation(conf, running, name, ring, reports)
+        return _Situation(conf, running, name, ring, reports, plan.directory_files)
+
+
+def _finding_overrides(plan: Plan) -> Overrides:
+    """Override the findings of a rollout. Only the device changes, so the findings existed before."""
+    return Overrides(findings=all_overrides(plan).findings)
+
+
+def _done(what: str, ring: Ring) -> Outcome:
+    votes = " ".join(f"{sentence}." for sentence in votes_words(ring))
+    return Outcome(RolloutStatus.DONE, f"{what} {votes}".rstrip(), ring=ring)
 
 
 def require_outside(host: Node, cluster: Cluster) -> None:

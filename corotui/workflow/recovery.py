@@ -1,43 +1,96 @@
-"""Recovers an interrupted change: first the rollout, then the quorum device change that it was part of."""
+"""Finishes, rolls back or closes an interrupted change."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from corotui.directory import Directory
 from corotui.errors import RefusedError
+from corotui.rollout.approval import Approved
+from corotui.rollout.execute import forget, recovery
+from corotui.rollout.execute.forget import ForgetPlan
+from corotui.rollout.execute.run import rollout_nodes
+from corotui.rollout.history.journal import Journal
+from corotui.rollout.model import Outcome
+from corotui.rollout.plan.recovery import RecoveryPlan
 from corotui.rollout.qdevice.execute import interrupted_change
-from corotui.rollout.qdevice.plan import Algorithm
+from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest
+from corotui.ssh.fanout import Shells
+from corotui.workflow import earlier_files
+from corotui.workflow.local_state import LocalState
+from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-from corotui.workflow.qdevice import Qdevice
 from corotui.workflow.rollout import Rollout
 
 
 @dataclass
 class Recovery(Operations):
-    """Finishes or rolls back an interrupted change."""
+    """Recovers an interrupted rollout. An interrupted change of the quorum device continues as a separate plan."""
 
     directory: Directory
+    shells: NodeShells
+    local: LocalState
     rollout: Rollout
-    qdevice: Qdevice
 
-    async def recover(self, *, undo: bool = False) -> None:
-        """Finish or roll back the interrupted change; `undo` forces the rollback.
+    async def plan(self, *, undo: bool = False) -> RecoveryPlan:
+        """Return how the interrupted rollout would be recovered. `undo` forces a rollback."""
+        async with self.store.busy("planning the recovery"):
+            return await recovery.plan_recovery(await self._open_shells(), self.directory, undo=undo)
 
-        An interrupted addition of a quorum device is continued. With `undo`, or if the addition had failed and was
-        being rolled back, the device is removed instead. An interrupted removal can only be finished.
+    async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
+        """Run an approved recovery. Raises PlanChangedError if the plan is out of date."""
+        async with self.store.busy("recovering the interrupted change"):
+            outcome = await self.rollout.track("Recovery", self._recover(approved, await self._open_shells()))
+            await self.rollout.refresh_after(outcome)
+            return outcome
+
+    def device_request(self, *, undo: bool = False) -> DeviceRequest | None:
+        """Return the request that recovers an interrupted change of the quorum device, or None if there is none.
+
+        An interrupted addition continues. With `undo`, or if the addition had failed and was being rolled back, the
+        device is removed instead. An interrupted removal can only be finished.
         """
         change = interrupted_change(self.directory)
-        if change is not None and change.action == "remove" and undo:
+        if change is None:
+            return None
+        if change.action == "remove" and undo:
             raise RefusedError(
-                "Removing the quorum device was interrupted, which can only be finished.",
-                next_step=f"`corotui recover` finishes it; `corotui qdevice add {change.host}` adds the device again.",
+                "An interrupted removal of the quorum device cannot be rolled back.",
+                next_step=f"Finish it with `corotui recover`, then run `corotui qdevice add {change.host}`.",
             )
-        await self.rollout.recover_transaction(undo=undo)
-        if change is None or self.state.error:
-            return
-        if change.action == "add" and not undo and not change.undo_began:
-            algorithm = Algorithm(change.algorithm) if change.algorithm else None
-            await self.qdevice.add(change.node(self.directory.read_cluster().ssh), algorithm)
-        else:
-            await self.qdevice.remove()
+        if change.action == "remove" or undo or change.undo_began:
+            return DeviceRequest()
+        algorithm = Algorithm(change.algorithm) if change.algorithm else None
+        return DeviceRequest(change.node(self.directory.read_cluster().ssh), algorithm)
+
+    async def plan_forget(self) -> ForgetPlan:
+        """Return what closing the interrupted rollout would leave on each node."""
+        async with self.store.busy("checking what the interrupted change left on the nodes"):
+            return await forget.plan_forget(await self.shells.open(), self.directory)
+
+    async def forget(self, approved: Approved[ForgetPlan], why: str = "") -> Outcome:
+        """Close the interrupted rollout without changing any node. Unreachable nodes are skipped."""
+        async with self.store.busy("closing the interrupted change"):
+            work = forget.forget(approved, await self.shells.open(), self.directory, self.store.report, why=why)
+            outcome = await self.rollout.track("Closing", work)
+            earlier_files.settle(self.directory)
+            return outcome
+
+    async def _open_shells(self) -> Shells:
+        with Journal(self.directory) as journal:
+            others = rollout_nodes(journal)
+        return await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
+
+    async def _recover(self, approved: Approved[RecoveryPlan], shells: Shells) -> Outcome:
+        """Recover the rollout, then restore the directory's previous files unless the nodes have the new ones.
+
+        The process that wrote the new files into the directory may be gone and cannot restore them.
+        """
+        try:
+            outcome = await recovery.recover(
+                approved, shells, self.directory, self.store.report, stop=self.store.stop_request
+            )
+        finally:
+            note = earlier_files.settle(self.directory)
+            self.local.reload_files()
+        return replace(outcome, what=f"{outcome.what} {note}".rstrip())

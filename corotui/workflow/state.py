@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypedDict
 from corotui.cluster.events import Connection, ProgressState, StepChanged
 from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
-from corotui.rollout.model import NO_KEY_CHOICE, KeyChoice
+from corotui.rollout.model import DEFAULT_OPTIONS, PlanOptions
 
 if TYPE_CHECKING:  # the console opens sooner without all that works on these
     from corotui.cluster.finding import Finding
@@ -229,10 +229,8 @@ class WorkflowState:
     """What the last probe between the nodes found; None before a probe, and once other links are chosen."""
     outcome: Outcome | None = None
     """The result of the last rollout, recovery or restore. None before, and if it raised an error instead."""
-    key_choice: KeyChoice = NO_KEY_CHOICE
-    """What the operator said about the key, for the plan."""
-    moves_resources: bool = False
-    """Whether the operator wants Pacemaker's resources moved before a node stops, although they could run on."""
+    plan_options: PlanOptions = DEFAULT_OPTIONS
+    """The operator's choices for the next plan."""
     ring_events: tuple[RingEvent, ...] = ()
     """Changes of the ring, oldest first."""
     interrupted: str = ""
@@ -370,8 +368,7 @@ class StateChanges(TypedDict, total=False):
     findings_by_step: Mapping[Step, tuple[Finding, ...]]
     probe: ProbeReport | None
     outcome: Outcome | None
-    key_choice: KeyChoice
-    moves_resources: bool
+    plan_options: PlanOptions
     ring_events: tuple[RingEvent, ...]
     interrupted: str
     lost_journal: str

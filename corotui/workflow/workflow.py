@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from corotui.cluster.events import Note
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, UsageError
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.saved_session import SavedSession
@@ -115,7 +115,7 @@ class Workflow(StateStore):
         """Fixes findings and installs missing software."""
         from corotui.workflow.fixes import Fixes
 
-        return Fixes(self, self.directory, self.shells, self.nodes, self.builds, self.rollout)
+        return Fixes(self, self.directory, self.shells, self.local, self.nodes, self.edit, self.builds, self.rollout)
 
     @cached_property
     def qdevice(self) -> Qdevice:
@@ -129,7 +129,7 @@ class Workflow(StateStore):
         """Recovers an interrupted change."""
         from corotui.workflow.recovery import Recovery
 
-        return Recovery(self, self.directory, self.rollout, self.qdevice)
+        return Recovery(self, self.directory, self.shells, self.local, self.rollout)
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Call the doctor. This indirection delays the doctor's import until a rollout fails."""
@@ -151,6 +151,21 @@ class Workflow(StateStore):
         self.update()
         if judge:
             self.judge()
+
+    def require_nodes(self) -> None:
+        """Raise UsageError if the cluster has no nodes."""
+        if not self.state.cluster.nodes:
+            raise UsageError(
+                "cluster.toml does not list any node.",
+                changed="",
+                next_step="Add a [[node]] table with a name and a host, or add nodes in the console.",
+            )
+
+    async def connect_all(self) -> None:
+        """Connect to all nodes, and raise the errors of those that cannot be reached."""
+        self.require_nodes()
+        await self.nodes.connect()
+        self.require_reachable()
 
     def go_to(self, step: Step) -> None:
         """Goes to a step, where the next session begins as well. If the step cannot be saved, a Note says so."""

@@ -28,7 +28,7 @@ from tests.support.nodes.ring_setup import conf_text, form_ring, inside
 
 SETTLE = 2.0
 """Seconds of watching before and after an operation."""
-_PRICE = re.compile(r"quorum (?:is )?kept|no quorum|loses quorum|forms anew", re.IGNORECASE)
+_PRICE = re.compile(r"^Quorum:", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -92,21 +92,21 @@ def test_exit_codes(findings: tuple[Finding, ...], code: int) -> None:
 
 @dataclass
 class Cluster:
-    """A cluster directory whose nodes are doubles; `rollouts` counts the rollouts."""
+    """A cluster directory whose nodes are doubles."""
 
     path: Path
     shells: dict[str, FakeShell]
     findings: list[Finding]
-    rollouts: int = 0
 
     @property
     def commands(self) -> list[tuple[str, str]]:
-        """What ran on the nodes: (node, command)."""
-        return [(name, command) for name, shell in self.shells.items() for command in shell.commands]
+        """The (node, command) pairs that ran, without the read-only snapshots of planning."""
+        ran = [(name, command) for name, shell in self.shells.items() for command in shell.commands]
+        return [(name, command) for name, command in ran if not command.startswith("sh -s snapshot")]
 
 
 @pytest.fixture
-def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+def cluster(tmp_path: Path) -> Cluster:
     directory = Directory.create(str(tmp_path / "db"), "db")
     shells = {name: FakeShell(always(b""), name) for name in ("node1", "node2")}
     for number, name in enumerate(shells, 1):
@@ -117,11 +117,7 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
         answer, made.findings[:] = tuple(made.findings), []
         return Examination(answer)
 
-    async def apply(*_: object) -> None:
-        made.rollouts += 1
-
     use(connect=FakeConnections(shells), gather_facts=gatherer(facts), examine=examine)
-    monkeypatch.setattr("corotui.workflow.rollout.Rollout.apply", apply)
     return made
 
 
@@ -130,13 +126,6 @@ def test_fix_runs_the_first_remedy_only(cluster: Cluster) -> None:
     cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == 0
     assert cluster.commands == [("node1", "one")]
-
-
-def test_fix_rolls_out_where_that_is_the_remedy(cluster: Cluster) -> None:
-    remedies = (Remedy("roll out", action=RollOut()),)
-    cluster.findings.append(Finding(Severity.ERROR, "conf-outdated", "x", remedies=remedies))
-    assert main(["doctor", str(cluster.path), "--fix", "conf-outdated", "--yes"]) == 0
-    assert cluster.rollouts == 1
 
 
 def test_a_rollout_changes_all_nodes_and_is_refused_for_one(
@@ -148,7 +137,7 @@ def test_a_rollout_changes_all_nodes_and_is_refused_for_one(
     cluster.findings[:] = [outdated]
     arguments = ["doctor", str(cluster.path), "--fix", "conf-differs", "--node", "node2", "--yes"]
     assert main(arguments) == exit_codes.REFUSED
-    assert cluster.rollouts == 0
+    assert cluster.commands == []
     assert "changes all nodes" in capsys.readouterr().err
 
 

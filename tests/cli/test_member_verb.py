@@ -18,8 +18,8 @@ from corotui.errors import RefusedError
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.execute.transaction import end_with_ring
 from corotui.rollout.members import MemberRegistry, MemberState
-from corotui.rollout.model import Outcome, Plan
-from corotui.workflow.rollout import LifecycleRequest, Rollout
+from corotui.rollout.model import KeyRotationRequest, Outcome, Plan, PlanOptions, Request
+from corotui.workflow.rollout import Rollout
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.machines import Machine
@@ -86,7 +86,8 @@ def test_the_nodes_are_compared_again_only_after_a_question(words, looks, applie
     async def agree(*_, **__):
         return None
 
-    monkeypatch.setattr("corotui.cli.commands.rollout.confirm", agree)
+    monkeypatch.setattr("corotui.cli.gate.confirm", agree)
+    monkeypatch.setattr("corotui.cli.gate.has_terminal", lambda: True)
     applied.write_conf(applied.read_conf().replace(b"totem {", b"totem {\n    token: 4000", 1))
     machines["node1"].requests.clear()
     run("apply", applied.path, *words)
@@ -119,7 +120,7 @@ def test_a_removal_is_told_where_the_new_key_is_refused(
     async def refuse(*_: object) -> None:
         raise RefusedError("Pacemaker runs there.", node="node1", next_step="Say --allow-pacemaker if that may be.")
 
-    monkeypatch.setattr("corotui.workflow.rollout.Rollout.plan_service_change", refuse)
+    monkeypatch.setattr("corotui.workflow.rollout.plan_key_rotation", refuse)
     words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]
     said = run("member", "remove", applied.path, "node3", *words, code=1).err
     assert "node1: Pacemaker runs there. Say --allow-pacemaker if that may be." in said
@@ -136,23 +137,22 @@ def test_no_new_key_is_made_after_a_request_to_stop(
         os.kill(os.getpid(), signal.SIGINT)
         return await end_with_ring(*arguments)
 
-    async def interrupt_plan(rollout: Rollout, request: LifecycleRequest) -> Plan | None:
-        os.kill(os.getpid(), signal.SIGINT)
-        return await plan_service_change(rollout, request)
+    async def plan_request(rollout: Rollout, request: Request, *options: PlanOptions) -> Plan:
+        if request == KeyRotationRequest() and moment != "the removal":
+            os.kill(os.getpid(), signal.SIGINT)
+        return await real_plan_request(rollout, request, *options)
 
     async def change_services(*_: object) -> None:
         pytest.fail("all nodes would be restarted")
 
-    plan_service_change = Rollout.plan_service_change
+    real_plan_request = Rollout.plan_request
     if moment == "the removal":
         monkeypatch.setattr("corotui.rollout.execute.transaction.end_with_ring", interrupt_removal)
-    else:
-        monkeypatch.setattr(Rollout, "plan_service_change", interrupt_plan)
-    monkeypatch.setattr(Rollout, "change_services", change_services)
+    monkeypatch.setattr(Rollout, "plan_request", plan_request)
+    monkeypatch.setattr(Rollout, "_change_services", change_services)
     words = ["--dead", "--new-key", "--allow-quorum-loss", "--yes"]
     said = run("member", "remove", applied.path, "node3", *words, code=130).err
-    assert "Stopped before a new key was made." in said
-    assert "the ring accepts the old key of node3" in said
+    assert "corotui key rotate" in said
     assert [node.name for node in applied.read_cluster().nodes] == ["node1", "node2"]
 
 
@@ -193,8 +193,8 @@ def test_a_refusal_is_said_once(
     words: list[str], directory: Directory, running: dict[str, Machine], run: CommandLine
 ) -> None:
     run(*words, "-C", directory.path, code=4)
-    assert (run.out + run.err).count("The ring loses quorum") == 1
-    assert "Say --allow-quorum-loss" in run.err
+    assert (run.out + run.err).count("--allow-quorum-loss") == 1
+    assert "--allow-quorum-loss" in run.err
     assert not any(commands(machine) for machine in running.values())
 
 
@@ -206,9 +206,9 @@ def test_a_consent_is_asked_for_on_a_terminal_unless_yes_is_said(
     async def decline(*_: object) -> None:
         return None
 
-    for module in ("output", "prompts", "commands.rollout"):
+    for module in ("output", "prompts", "gate"):
         monkeypatch.setattr(f"corotui.cli.{module}.has_terminal", lambda: True)
     monkeypatch.setattr("corotui.cli.output.read_line", decline)
     said = run("key", "rotate", "-C", directory.path, "--quiet", *(["--yes"] if yes else []), code=4).err
-    assert said.startswith("The ring loses quorum")
-    assert ("Go on all the same? [y/N]" in said) is not yes
+    assert "--allow-quorum-loss" in said
+    assert ("[y/N]" in said) is not yes

@@ -12,11 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from corotui.cli import plan_output
 from corotui.cli.commands.qdevice import print_plan, print_status
-from corotui.cli.commands.rollout import (
-    plan_document,
-    print_preview,
-)
 from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.cli.session import exit_code, print_outcome, stop_on_signals
@@ -28,10 +25,11 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import find_qdevice_faults
 from corotui.rollout.history.journal import Journal, interrupted_rollout
-from corotui.rollout.model import NodePlan, Outcome, Plan, Refusal, RolloutStatus
+from corotui.rollout.model import NodePlan, Outcome, Plan, RolloutStatus
+from corotui.rollout.overrides import Refusal
 from corotui.rollout.qdevice.plan import QdevicePlan, QdeviceStep
 from corotui.workflow import earlier_files
-from corotui.workflow.headless import RunPreview
+from corotui.workflow.fix_plan import FixPlan
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.qdevice_outputs import NAMES, qdevice_reports
@@ -79,7 +77,7 @@ def test_an_outcome_in_words(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_quiet_says_the_result(capsys: pytest.CaptureFixture[str]) -> None:
-    outcome = Outcome(RolloutStatus.DONE, "One ring.", ring=HEALTHY, way_back="`corotui restore`")
+    outcome = Outcome(RolloutStatus.DONE, "One ring.", ring=HEALTHY, revert="`corotui restore`")
     print_outcome(Output(json=False, quiet=True), outcome)
     assert capsys.readouterr().err == "One ring.\n"
 
@@ -91,9 +89,9 @@ def test_an_intent_in_words(capsys: pytest.CaptureFixture[str]) -> None:
         "",
         (NodePlan("a", diff="+x"), NodePlan("b", diff="+x"), NodePlan("c")),
         warnings=("b is not named.",),
-        refusals=(Refusal("pacemaker", "Pacemaker runs there.", "a", "Move it."),),
+        failed_checks=(Refusal("pacemaker", "Pacemaker runs there.", "a", "Move it."),),
     )
-    print_preview(Output(json=False), RunPreview(("It is written.",), (("a", "true"),), None, plan))
+    plan_output.print_plan(Output(json=False), FixPlan(rollout=plan, summary=("Write it.",), commands=(("a", "true"),)))
     out = capsys.readouterr().out
     assert out.splitlines()[0] == "✗ a: Pacemaker runs there. Move it."
     assert "corosync.conf on a, b:\n+x" in out
@@ -101,10 +99,10 @@ def test_an_intent_in_words(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_nothing_to_do_in_words_and_as_a_document(capsys: pytest.CaptureFixture[str]) -> None:
-    nothing = RunPreview((), (), None, Plan("db", b"", "", ()))
-    print_preview(Output(json=False), nothing)
+    nothing = FixPlan(rollout=Plan("db", b"", "", ()))
+    plan_output.print_plan(Output(json=False), nothing)
     assert capsys.readouterr().out == "Nothing to change.\n"
-    assert plan_document(nothing)["empty"] is True
+    assert plan_output.plan_document(nothing)["empty"] is True
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
@@ -210,7 +208,7 @@ def test_the_plan_has_numbers_steps_risk_and_way_back(capsys: pytest.CaptureFixt
         "The line two_node goes out.",
         "1. node1: It is started.",
         "$ systemctl start x",
-        "risk: none; undo: it is stopped",
+        "risk: none; rollback: it is stopped",
     ):
         assert words in text
     print_plan(Output(json=True), PLAN)

@@ -17,19 +17,20 @@ from corotui.console.keys import MAX_HINTS, KeyBinding, choose_hints, do_nothing
 from corotui.console.widgets import FormFields, MessageBar
 from corotui.errors import FileError, RefusedError, WorkError
 from corotui.rollout.history.journal import RunState
+from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact
 from corotui.rollout.model import (
-    Consent,
     KeyAction,
     KeyChoice,
     KeyRotationRequest,
     Outcome,
     Plan,
-    Refusal,
+    PlanOptions,
+    Request,
     RolloutStatus,
     ServiceRequest,
     UpgradeRequest,
 )
-from corotui.workflow.rollout import LifecycleRequest
+from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_states import CONF
@@ -74,11 +75,11 @@ async def test_the_nodes_are_asked(state: WorkflowState, keys: tuple[str, ...], 
         assert it.did == did
 
 
-def refused(consent: Consent | None, **more: str) -> WorkflowState:
+def refused(consent: Override | None, **more: str) -> WorkflowState:
     """A plan that says no, unless the operator allows it."""
     planned = console_states.planned()
-    refusal = Refusal("pacemaker", "Pacemaker runs there.", "node2", consent=consent, **more)
-    return replace(planned, plan=replace(planned.plan, refusals=(refusal,)))
+    refusal = Refusal("pacemaker", "Pacemaker runs there.", "node2", override=consent, **more)
+    return replace(planned, plan=replace(planned.plan, failed_checks=(refusal,)))
 
 
 INTERRUPTED = replace(console_states.planned(), interrupted="A rollout to 3 nodes")
@@ -88,18 +89,22 @@ ASKED = {
         "$ nft insert rule inet filter input udp dport 5405 accept",
         ("fix", ("host-firewall",) * 3),
     ),
-    "roll out": ((console_states.planned(), "enter"), "Price: none: no ring runs yet", ("apply", frozenset())),
+    "roll out": ((console_states.planned(), "enter"), "Quorum: not affected", ("execute", None, frozenset())),
     "allow": (
-        (refused(Consent.PACEMAKER), "enter"),
+        (refused(Override.PACEMAKER), "enter"),
         "node2: Pacemaker runs there.",
-        ("apply", frozenset({Consent.PACEMAKER})),
+        ("execute", None, frozenset({Override.PACEMAKER})),
     ),
     "forget": ((INTERRUPTED, "F"), "node1: corosync.conf is the new one.", ("forget", "from the console")),
-    "forget by name": ((INTERRUPTED, "colon", *"forget", "enter"), "is closed", ("forget", "from the console")),
+    "forget by name": (
+        (INTERRUPTED, "colon", *"forget", "enter"),
+        "node1: corosync.conf",
+        ("forget", "from the console"),
+    ),
     "restore by name": (
         (console_states.at(Step.NODES, console_states.planned()), "colon", *"restore", "enter"),
-        "is 1 in `corotui restore --list` goes to 3 nodes",
-        ("restore", 1),
+        "generation 1",
+        ("execute", CONF, frozenset()),
     ),
     "add qdevice": (
         (console_states.ring(), "v", *"arbiter", "enter"),
@@ -228,7 +233,7 @@ async def test_install_asks_and_the_method_can_be_chosen() -> None:
         await it.press("u")
         assert it.workflow.state.cluster.install.version == ""
         await it.press("enter")
-        assert "corosync is installed on node1, node2, node3 by a build from source." in it.words
+        assert "build from source" in it.words
         await it.press("y")
         assert "install" in it.did
 
@@ -302,13 +307,10 @@ async def test_the_nodes_file_is_taken_over_and_where_they_differ_it_is_asked_wh
 
 async def test_a_failed_change_can_be_left_as_it_is() -> None:
     async with console(console_states.planned()) as it:
-        await it.press("K", "enter")
-        assert "If start, reload or ring fail, the change stays as it is." in it.text
-        await it.press("y")
-        assert ("apply", frozenset({Consent.KEEP_FAILED})) in it.workflow.calls
-    async with console(console_states.planned()) as it:
-        await it.press("K", "K", "enter", "y")
-        assert ("apply", frozenset()) in it.workflow.calls
+        await it.press("K")
+        assert it.workflow.state.plan_options.keep_failed
+        await it.press("K")
+        assert not it.workflow.state.plan_options.keep_failed
 
 
 async def test_the_key_of_another_node_can_be_taken() -> None:
@@ -320,7 +322,7 @@ async def test_the_key_of_another_node_can_be_taken() -> None:
     plan = replace(planned.plan, nodes=nodes, key_source="node1")
     async with console(replace(planned, plan=plan)) as it:
         await it.press("c")
-        assert ("choose_key", KeyChoice("node2")) in it.workflow.calls
+        assert ("set_plan_options", PlanOptions(KeyChoice("node2"))) in it.workflow.calls
         assert ("plan",) in it.workflow.calls
 
 
@@ -650,8 +652,9 @@ SERVICE_PLAN = Plan(
     "0" * 64,
     (),
     title="Restart of node1, node2, node3",
-    summary=("corosync is restarted on node1, node2, node3, all at once; no quorum for about 4 s.",),
-    refusals=(Refusal("quorum", "The ring loses quorum: no quorum for about 4 s.", consent=Consent.QUORUM),),
+    summary=("Restart corosync on node1, node2 and node3 simultaneously.",),
+    impact=Impact(QuorumImpact(QuorumEffect.INTERRUPTED, outage=Duration(4, 4))),
+    request=ServiceRequest("restart"),
 )
 
 
@@ -665,18 +668,16 @@ SERVICE_PLAN = Plan(
         ("A", KeyRotationRequest()),
     ],
 )
-async def test_a_key_of_the_ring_shows_the_price_and_asks_with_the_focus_on_no(
-    key: str, request_: LifecycleRequest
-) -> None:
+async def test_a_key_of_the_ring_shows_the_price_and_asks_with_the_focus_on_no(key: str, request_: Request) -> None:
     async with console(console_states.ring()) as it:
         it.workflow.service_plan = SERVICE_PLAN
         await it.press("down", key)
-        assert ("plan_service_change", request_) in it.workflow.calls
-        assert "no quorum for about 4 s" in it.words
+        assert ("plan_request", request_) in it.workflow.calls
+        assert "about 4 s" in it.words
         await it.press("enter")
-        assert "change_services" not in it.did
+        assert "execute" not in it.did
         await it.press(key, "y")
-        assert ("change_services", SERVICE_PLAN, frozenset({Consent.QUORUM})) in it.workflow.calls
+        assert ("execute", SERVICE_PLAN, frozenset({Override.QUORUM})) in it.workflow.calls
 
 
 async def test_resources_that_would_run_on_can_move_instead() -> None:
@@ -689,22 +690,22 @@ async def test_resources_that_would_run_on_can_move_instead() -> None:
         await it.press("R", "m")
         assert "move resources first" not in it.text
         await it.press("y")
-        assert ("change_services", replace(kept, kept_resources=()), frozenset({Consent.QUORUM})) in it.workflow.calls
+        assert ("execute", replace(kept, kept_resources=()), frozenset({Override.QUORUM})) in it.workflow.calls
     planned = console_states.planned()
     async with console(replace(planned, plan=replace(planned.plan, kept_resources=("db",), keeps_quorum=True))) as it:
         await it.press("enter", "m")
         assert it.did[-1] == "plan"
-        assert it.workflow.state.moves_resources
+        assert it.workflow.state.plan_options.move_resources
 
 
 async def test_what_cannot_be_consented_to_is_only_said() -> None:
     async with console(console_states.ring()) as it:
         refusal = Refusal("no-key", "This ring is not encrypted, so no key is in use.")
-        it.workflow.service_plan = replace(SERVICE_PLAN, refusals=(refusal,))
+        it.workflow.service_plan = replace(SERVICE_PLAN, failed_checks=(refusal,))
         await it.press("A")
         assert "This ring is not encrypted" in it.words
         await it.press("y")
-        assert "change_services" not in it.did
+        assert "execute" not in it.did
 
 
 async def test_keys_typed_ahead_of_a_dialog_go_to_it() -> None:

@@ -51,7 +51,7 @@ async def test_it_stops_at_a_safe_point_also_while_watches_of_lost_nodes_end(
 
     before = signal.signal(number, lambda number, _: unheeded.append(number))
     try:
-        background.start(workflow.rollout.apply)
+        background.start(workflow.rollout.plan)
         background.start_watch("ring", watch)
         await watched.wait()
         async with asyncio.timeout(60):

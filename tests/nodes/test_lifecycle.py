@@ -32,7 +32,7 @@ def test_a_rolling_restart_keeps_quorum_as_it_says(db: Path, practice: PracticeC
     with QuorumWatch(practice) as watch:
         done = corotui("restart", "-C", db, "--yes")
     assert done.returncode == 0, done.stderr
-    assert "quorum kept: 2 of 3 votes" in done.stdout
+    assert "kept (2 of 3" in done.stdout
     after = on_all(practice, "pidof corosync")
     assert all(before[name] != after[name] for name in before)
     assert watch.seconds_without == 0
@@ -58,7 +58,7 @@ def test_a_killed_rolling_restart_goes_on_by_recover(db: Path, practice: Practic
 def test_a_node_is_stopped_and_started(db: Path, practice: PracticeCluster) -> None:
     done = corotui("stop", "node3", "-C", db, "--yes")
     assert done.returncode == 0, done.stderr
-    assert "quorum kept: 2 of 3 votes" in done.stdout
+    assert "kept (2 of 3" in done.stdout
     assert inside(practice, "node3", "systemctl is-active corosync || true") == "inactive"
     refused = corotui("stop", "node2", "-C", db, "--yes")
     assert refused.returncode == 4
@@ -76,7 +76,7 @@ def test_a_new_key_reaches_all_nodes_and_none_of_it_stays_behind(db: Path, pract
     before = on_all(practice, sums)
     refused = corotui("key", "rotate", "-C", db, "--yes")
     assert refused.returncode == 4
-    assert "no quorum for about" in refused.stderr
+    assert "--allow-quorum-loss" in refused.stderr
     assert on_all(practice, sums) == before
     done = corotui("key", "rotate", "-C", db, "--yes", "--allow-quorum-loss")
     assert done.returncode == 0, done.stderr
@@ -130,7 +130,7 @@ def test_an_upgrade_goes_one_node_after_another_and_keeps_quorum(db: Path, pract
         with QuorumWatch(practice) as watch:
             done = corotui("upgrade", "--to", NEWER, "-C", db, "--yes", timeout=600)
         assert done.returncode == 0, done.stdout + done.stderr
-        assert "quorum kept: 2 of 3 votes" in done.stdout
+        assert "kept (2 of 3" in done.stdout
         assert watch.seconds_without == 0
         assert set(on_all(practice, VERSION).values()) == {NEWER}
         assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}

@@ -115,7 +115,7 @@ def test_a_node_that_left_both_files_is_stopped_first_and_comes_back_by_a_start(
     (cluster / "cluster.toml").write_text(files["cluster.toml"])
     (cluster / "corosync.conf").write_text(files["corosync.conf"].replace("config_version: 1", "config_version: 3"))
     planned = corotui("plan", cluster)
-    assert "corosync is started on node3" in planned.stdout, planned.stdout
+    assert "Start corosync on node3" in planned.stdout, planned.stdout
     with QuorumWatch(practice, REST) as watch:
         done = corotui("apply", cluster, "--yes")
     assert done.returncode == 0, done.stderr

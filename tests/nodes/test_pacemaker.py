@@ -68,7 +68,7 @@ def test_a_stop_that_moves_resources_is_asked_about(db: Path, running: PracticeC
     before = fingerprint(running)
     refused = corotui("stop", db, node, "--yes")
     assert refused.returncode == 4
-    assert f"{node}: Pacemaker runs there with" in refused.stderr
+    assert "--allow-pacemaker" in refused.stderr
     assert "db" in at_terminal(["stop", str(db), node], {"[y/N]": "n"})
     assert fingerprint(running) == before
 

@@ -32,7 +32,7 @@ def test_a_number_that_goes_backwards_rolls_all_the_same(ring_dir: Path, practic
     conf.write_text(backwards + "system {\n\tpriority: 90\n}\n")
     planned = corotui("plan", ring_dir).stdout
     assert "gets config_version 119 in place of 50" in planned
-    assert "Price: quorum kept: 2 of 3" in planned
+    assert "kept (2 of 3" in planned
     assert "config_version: 50" in conf.read_text()
     done = corotui("apply", ring_dir, "--yes")
     assert done.returncode == 0, done.stderr
@@ -66,7 +66,7 @@ def test_a_hand_edit_is_named_and_only_replaced(ring_dir: Path, practice: Practi
     assert "corosync.conf on node2 was edited by hand at 20" in planned
     assert "system.priority set to 80" in planned
     assert "corosync on node2 has not read its file" in planned
-    assert "Price: none: no daemon that runs is touched" in planned
+    assert "not affected" in planned
     reloads = on_all(practice, RELOADS)
     done = corotui("apply", ring_dir, "--yes")
     assert done.returncode == 0, done.stderr
@@ -160,9 +160,9 @@ def test_an_address_moves_by_two_reloads(practice_factory: PracticeFactory, tmp_
             )
             conf.write_text(conf.read_text().replace(f"ring{link}_addr: {old}\n", f"ring{link}_addr: {new}\n"))
             planned = corotui("plan", directory).stdout
-            assert f"The ring loses link {link} by a reload" in planned
-            assert f"The ring gets the new link {link} by a reload" in planned
-            assert "Price: quorum kept: 3 of 3" in planned
+            assert f"Remove link {link}" in planned
+            assert f"Add link {link}" in planned
+            assert "kept (3 of 3" in planned
             done = corotui("apply", directory, "--yes")
             assert done.returncode == 0, done.stderr
             held = on_all(practice, f"corosync-cmapctl -g nodelist.node.1.ring{link}_addr")

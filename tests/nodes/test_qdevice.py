@@ -232,7 +232,7 @@ def test_two_nodes_get_one_vote_that_decides(practice_factory: PracticeFactory, 
     assert flags(practice, "node1")["Total votes"] == "3"
     # Its vote lets one node after the other be restarted.
     conf.write_text(f"{conf.read_text()}\nsystem {{\n\tsched_rr: no\n}}\n")
-    assert "quorum kept: 2 of 3" in corotui("plan", directory).stdout
+    assert "kept (2 of 3" in corotui("plan", directory).stdout
     restarted = corotui("apply", "--yes", directory)
     assert restarted.returncode == 0, restarted.stderr
     practice_clusters.inject("daemon-stopped", "node2", name=practice.name)

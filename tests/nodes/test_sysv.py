@@ -80,12 +80,12 @@ def test_a_changed_token_is_restarted_node_by_node(old: PracticeCluster, path: P
     conf = path / "corosync.conf"
     conf.write_text(conf.read_text().replace("token: 10000", "token: 5000"))
     planned = corotui("plan", path).stdout
-    assert "corosync is restarted on node1, node2, node3, one after another" in planned
+    assert "Restart corosync on node1, node2 and node3, one at a time" in planned
     done = corotui("apply", path, "--yes")
     assert done.returncode == 0, done.stderr[-3000:]
     assert set(on_all(old, "corosync-objctl -a | grep ^totem.token").values()) == {"totem.token=5000"}
     inside(old, "node2", f"sed -i 's/token: 5000/token: 9000/' {HERE}/running")
-    assert "corosync is restarted on node2;" in corotui("plan", path).stdout, "its daemon holds another value"
+    assert "Restart corosync on node2." in corotui("plan", path).stdout, "its daemon holds another value"
     inside(old, "node2", "service corosync restart")
 
 

@@ -26,6 +26,8 @@ from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.open_workflow import recovered
+from tests.support.rollout.approved import with_flags
 from tests.support.rollout.machines import Machine
 from tests.support.states import facts
 
@@ -169,7 +171,7 @@ async def test_an_interrupted_rollout_is_finished_or_undone(
     assert changed(directory.read_conf()) == after
     earlier = generations(directory)[:-1]
     workflow = opened(directory, machines)
-    await workflow.recovery.recover(undo=undo)
+    await recovered(workflow, undo=undo)
     assert workflow.state.outcome is not None, workflow.state.error
     assert workflow.state.outcome.status is (RolloutStatus.UNDONE if undo else RolloutStatus.DONE), (
         workflow.state.outcome.problems
@@ -202,7 +204,7 @@ async def test_who_only_looks_changes_nothing(
     await workflow.close()
     assert {name: data for name, data in kept(directory).items() if "history.db" not in name} == before
 
-    await opened(directory, machines).recovery.recover()
+    await recovered(opened(directory, machines))
     (copy,) = directory.state_dir.glob("state.db.earlier-*")
     with closing(sqlite3.connect(copy)) as old, closing(sqlite3.connect(directory.state_dir / "state.db")) as new:
         assert [each.execute("SELECT state FROM run ORDER BY id DESC").fetchone() for each in (old, new)] == [
@@ -222,12 +224,12 @@ async def test_a_plan_of_another_format_can_be_forgotten_only(
     workflow = opened(directory, machines)
     assert describe_interrupted(directory).startswith("Rollout to 3 nodes is open since")
     with pytest.raises(RefusedError, match="cannot read its plan") as refused:
-        await workflow.recovery.recover()
+        await recovered(workflow)
     assert "`corotui recover --forget`, which closes the rollout" in refused.value.next_step
-    preview = await workflow.rollout.preview_forget()
+    preview = await workflow.recovery.plan_forget()
     assert preview is not None
     assert [node for node, _ in preview.left] == ["node1", "node2", "node3"]
-    await workflow.rollout.forget("the other version is gone")
+    await workflow.recovery.forget(with_flags(preview), "the other version is gone")
     assert workflow.state.outcome is not None
     assert workflow.state.outcome.status is RolloutStatus.FORGOTTEN
     assert describe_interrupted(directory) == ""

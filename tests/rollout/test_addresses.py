@@ -8,7 +8,8 @@ from ipaddress import ip_address
 
 from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.facts.model import Address, Interface, NodeFacts
-from corotui.rollout.model import Consent, Plan
+from corotui.rollout.model import Plan
+from corotui.rollout.overrides import Override
 from tests.support.rollout.plan_builder import facts, on_node, planned
 
 NAMES = ("node1", "node2")
@@ -49,7 +50,7 @@ def test_a_start_on_an_absent_address_is_refused() -> None:
     refusal = result.refusals[0]
     assert "link 0, 10.0.0.99" in refusal.what
     assert "give it to an interface" in refusal.next_step
-    assert refusal.consent is Consent.ABSENT_ADDRESS
+    assert refusal.override is Override.ABSENT_ADDRESS
     assert not any("10.0.0.99" in warning for warning in result.warnings)
 
 

@@ -16,6 +16,7 @@ from corotui.errors import UsageError
 from corotui.rollout.history.generations import RECORD_LOST, GenerationStore, describe_change, describe_changes
 from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
+from corotui.rollout.impact import NO_IMPACT
 from corotui.rollout.model import Plan, PlanReport
 from tests.support.assertions import assert_never_raises
 from tests.support.rollout.fixtures import Machines
@@ -123,7 +124,7 @@ async def test_a_plan_outlives_its_process(machines: Machines) -> None:
     kept = json.loads(json.dumps(plan_to_json(plan)))
     bare = tuple(replace(node, diff="") for node in plan.nodes)
     assert plan_from_json(kept, CONF) == replace(
-        plan, nodes=bare, summary=(), warnings=(), refusals=(), changes=(), report=PlanReport()
+        plan, nodes=bare, summary=(), warnings=(), failed_checks=(), changes=(), report=PlanReport(), impact=NO_IMPACT
     )
 
 

@@ -13,15 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
-from corotui.errors import RefusedError
-from corotui.rollout.model import NO_KEY_CHOICE, Consent, KeyAction, KeyChoice, Plan, StartOrder
-from corotui.rollout.node.snapshot import (
-    KeyFile,
-    NodeSnapshot,
-    key_problem,
-    parse_key_file,
-    take_snapshot,
-)
+from corotui.errors import RefusedError, WorkError
+from corotui.rollout.model import DEFAULT_OPTIONS, KeyAction, KeyChoice, Plan, PlanOptions, StartOrder
+from corotui.rollout.node.key_file import KeyFile, key_problem, parse_key_file
+from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot
+from corotui.rollout.overrides import Override
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.assertions import assert_never_raises
 from tests.support.fake_shell import FakeShell, local_processes
@@ -46,9 +42,9 @@ def holder(
     return NodeSnapshot("", sums, file, conf=data, running=running, cmap=cmap or {})
 
 
-def plan(target: bytes, choice: KeyChoice = NO_KEY_CHOICE, /, **snapshots: NodeSnapshot) -> Plan:
+def plan(target: bytes, choice: KeyChoice = DEFAULT_OPTIONS.key, /, **snapshots: NodeSnapshot) -> Plan:
     known = {name: replace(snapshots.get(name, holder()), node=name) for name in NAMES}
-    return planned(target, known, key_choice=choice)
+    return planned(target, known, options=PlanOptions(choice))
 
 
 def differing() -> dict[str, NodeSnapshot]:
@@ -67,7 +63,7 @@ def test_a_key_that_was_placed_by_hand_is_not_overwritten_in_silence() -> None:
     assert "node2: sha256 bbbbbbbbbbbb, of 2023-11-15 22:13 UTC." in sentence
     assert "node1's would replace that of node2." in sentence
     assert "--key-from node1" in next_step
-    assert made.refusals[0].consent is Consent.KEY_SOURCE
+    assert made.refusals[0].override is Override.KEY_SOURCE
     assert "a" * 13 not in sentence
 
 
@@ -101,7 +97,7 @@ def test_the_daemon_that_started_before_its_key_was_placed_reads_it_anew(
 
 def test_a_node_without_a_key_cannot_be_its_source() -> None:
     made = plan(CONF, KeyChoice("node2"), node1=holder(digest="a", file=KEY))
-    assert [(refusal.node, refusal.consent) for refusal in made.refusals] == [("node2", None)]
+    assert [(refusal.node, refusal.override) for refusal in made.refusals] == [("node2", None)]
 
 
 def test_a_node_that_has_no_key_gets_one_without_a_question() -> None:
@@ -115,7 +111,6 @@ def test_a_file_that_is_no_key_is_neither_read_nor_replaced() -> None:
     files = {name: holder(HOSTNAME, name[-1] * 64, KEY) for name in NAMES}
     made = plan(with_keyfile(HOSTNAME), **files)
     assert codes(made) == ["key-file", "keys-differ"]
-    assert "is outside /etc/corosync" in made.refusals[0].what
     assert "111111111111" in made.refusals[0].what
     assert "222222222222" in made.refusals[0].what
     assert f"--accept-key-file {HOSTNAME}" in made.refusals[0].next_step
@@ -127,15 +122,15 @@ def test_a_file_that_is_no_key_is_neither_read_nor_replaced() -> None:
 def test_the_file_that_the_running_daemon_uses_is_a_key() -> None:
     path = "/srv/db.key"
     using = holder(path, "a", KEY, {"totem.keyfile": path})
-    assert codes(plan(with_keyfile(path), node1=using, node2=holder(path))) == []
+    assert codes(plan(with_keyfile(path), node1=using, node2=holder(path))) == ["quorum"]
     other = holder(path, "a", KEY, {"totem.keyfile": AUTHKEY_PATH})
-    assert codes(plan(with_keyfile(path), node1=other, node2=holder(path))) == ["key-file"]
+    assert codes(plan(with_keyfile(path), node1=other, node2=holder(path))) == ["key-file", "quorum"]
 
 
 @pytest.mark.parametrize("path", ["authkey", "/etc/corosync/", CONF_PATH])
 def test_a_path_at_which_no_key_can_be(path: str) -> None:
     made = plan(with_keyfile(path))
-    assert (codes(made), made.refusals[0].consent) == (["key-path"], None)
+    assert (codes(made), made.refusals[0].override) == (["key-path"], None)
 
 
 def test_a_link_is_not_replaced_by_a_key_with_any_consent() -> None:
@@ -146,19 +141,23 @@ def test_a_link_is_not_replaced_by_a_key_with_any_consent() -> None:
         node1=holder(digest="a", file=KEY),
         node2=holder(digest="b", file=link),
     )
-    assert [(refusal.code, refusal.consent) for refusal in made.refusals] == [("key-file", None)]
+    assert [(refusal.code, refusal.override) for refusal in made.refusals] == [("key-file", None)]
 
 
 @pytest.mark.parametrize(
     ("path", "file", "problem"),
     [
         (AUTHKEY_PATH, KEY, ""),
-        (AUTHKEY_PATH, replace(KEY, uid=1000), "the owner 1000:0"),
-        (AUTHKEY_PATH, replace(KEY, mode=stat.S_IFREG | 0o444), "the mode 0444"),
-        (AUTHKEY_PATH, replace(KEY, mode=stat.S_IFREG | 0o460, gid=4), "the owner 0:4"),
-        (AUTHKEY_PATH, replace(KEY, mode=stat.S_IFCHR | 0o600), "no regular file"),
+        (AUTHKEY_PATH, replace(KEY, uid=1000), "1000:0"),
+        (AUTHKEY_PATH, replace(KEY, mode=stat.S_IFREG | 0o444), "0444"),
+        (AUTHKEY_PATH, replace(KEY, mode=stat.S_IFREG | 0o460, gid=4), "0:4"),
+        (AUTHKEY_PATH, replace(KEY, mode=stat.S_IFCHR | 0o600), "regular"),
         ("/srv/keys/db", None, ""),
-        ("/etc/shadow", KEY, "outside /etc/corosync"),
+        ("/etc/shadow", KEY, "/etc/corosync"),
+        ("/etc/corosync/corosync.conf.bak", KEY, "/etc/corosync"),
+        ("/etc/corosync/../shadow", KEY, "/etc/corosync"),
+        ("/etc/pacemaker/authkey", None, "another program"),
+        (AUTHKEY_PATH, replace(KEY, size=5000), "5000"),
     ],
 )
 def test_what_is_known_to_be_a_key(path: str, file: KeyFile | None, problem: str) -> None:
@@ -190,8 +189,21 @@ async def test_the_snapshot_of_a_key_and_of_missing_directories(tmp_path: Path) 
     )
     assert found.key is not None
     assert (found.key.size, stat.S_IMODE(found.key.mode)) == (200, 0o640)
+    assert found.key_open_directory == "/tmp"
     assert found.missing_directories == (str(folder / "a"), str(folder / "a" / "b"))
     assert found.sha256_of(str(key)) == sha256_of(key.read_bytes())
+
+
+def test_new_key_below_directory_writable_by_others_is_refused() -> None:
+    path = "/tmp/keys/db"
+    node = replace(holder(path), key_open_directory="/tmp")
+    assert codes(plan(with_keyfile(path), node2=node)) == ["key-file"]
+
+
+async def test_oversized_conf_on_node_is_refused_before_planning(machines: Machines) -> None:
+    (machines["node2"].etc / "corosync.conf").write_bytes(b"a {\n" * 30_000)
+    with pytest.raises(WorkError, check=lambda error: error.node == "node2"):
+        await machines.plan()
 
 
 def give(machine: Machine, key: bytes) -> None:

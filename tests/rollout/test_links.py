@@ -24,7 +24,7 @@ from corotui.rollout.plan.refusals import find_link_refusals, removed_links
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine
-from tests.support.rollout.plan_builder import NAMES, actions, everywhere, facts, inputs_of, planned
+from tests.support.rollout.plan_builder import NAMES, actions, everywhere, facts, inputs_of, planned, quorum
 from tests.support.rollout.voting_ring import KilledError, kill
 
 
@@ -67,12 +67,9 @@ async def test_a_link_is_moved_by_two_reloads(running: Machines, directory: Dire
     assert b"ring1_addr" not in plan.link_move.conf
     assert plan.conf == MOVED.replace(b"config_version: 1", b"config_version: 3")
     assert set(actions(plan)) == {"reload"}
-    assert plan.report.price == "quorum kept: 3 of 3"
+    assert quorum(plan) == ("kept", 3, 3)
     assert "address of node2 on link 1 takes two reloads, with link 1 taken out between them." in plan.report.settings
-    assert [step.what for step in plan.report.steps if step.command == "corosync-cfgtool -R"] == [
-        "The ring loses link 1 by a reload",
-        "The ring gets the new link 1 by a reload",
-    ]
+    assert [step.command for step in plan.report.steps].count("corosync-cfgtool -R") == 2
     assert "totem.config_version: 1 becomes 3." in plan.summary
     outcome = await running.apply(plan)
     assert outcome.status is RolloutStatus.DONE
@@ -186,7 +183,7 @@ async def test_what_needs_a_stop_all_the_same(running: Machines, target: bytes) 
     plan = await plan_from(running, target)
     assert plan.link_move is None
     assert set(actions(plan)) == {"restart"}
-    assert plan.report.price.startswith("no quorum for about ")
+    assert quorum(plan) == ("interrupted", 0, 3)
 
 
 async def test_one_link_cannot_move(running: Machines) -> None:

@@ -16,12 +16,12 @@ from corotui.cluster.events import Event, Note, StepChanged
 from corotui.directory import Directory
 from corotui.directory.lock import LockHolder
 from corotui.errors import LockedError, RefusedError, WorkError
-from corotui.rollout.execute.transaction import apply
 from corotui.rollout.history.journal import interrupted_rollout
 from corotui.rollout.model import RolloutStatus
 from corotui.ssh.fanout import Shells
 from corotui.ssh.lock import LEASE, ClusterLock, hold_command, lock_nodes
 from corotui.ssh.remote_script import with_functions
+from tests.support.rollout.approved import apply
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF, RELOADED, plan_for

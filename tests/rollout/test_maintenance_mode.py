@@ -9,7 +9,7 @@ import pytest
 from corotui.rollout.execute import resources
 from corotui.rollout.model import RolloutStatus, ServiceRequest
 from corotui.rollout.node import service
-from corotui.rollout.plan.planner import plan_service_change
+from corotui.rollout.plan.services import plan_service_change
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS

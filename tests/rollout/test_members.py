@@ -26,9 +26,10 @@ from corotui.rollout.members import (
     node_from_json,
     node_to_json,
 )
-from corotui.rollout.model import Consent, Plan, RolloutStatus
+from corotui.rollout.model import Plan, RolloutStatus
 from corotui.rollout.node.service import PacemakerState, set_boot
 from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.overrides import Override
 from corotui.rollout.plan.members import MemberJudgement
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.ssh.fanout import NodeResults, Shells
@@ -45,6 +46,7 @@ from tests.support.rollout.plan_builder import (
     inputs_of,
     on_node,
     planned,
+    quorum,
     ring_conf,
     with_device,
 )
@@ -93,7 +95,7 @@ def test_a_former_member_that_runs_leaves_first() -> None:
     assert plan.summary[0].startswith("node3 leaves the cluster first: `systemctl stop corosync`")
     assert "Quorum is kept: 3 of 3 votes now, 2 of 3" in plan.summary[1]
     assert "then 2 of 2 (1 needed)" in plan.summary[1]
-    assert plan.report.price == "quorum kept: 2 of 3"
+    assert quorum(plan) == ("kept", 2, 3)
     assert (plan.report.steps[0].nodes, plan.report.steps[0].command) == (("node3",), "systemctl stop corosync")
     assert set(actions(plan)) == {"reload"}
     kept = plan_from_json(plan_to_json(plan), plan.conf)
@@ -161,7 +163,7 @@ def unnumbered(name: str, *joined: str, named: bool = True) -> NodeSnapshot:
 def test_a_node_that_gets_another_number_stays_the_same(target: bytes, *, named: bool) -> None:
     running = {name: unnumbered(name, named=named) for name in NAMES}
     plan = judged(target, MemberRequest(), names=NAMES, snapshots=running)
-    assert codes(plan) == []
+    assert codes(plan) == ["quorum"], "a new node ID needs a restart of all nodes"
     assert set(actions(plan)) == {"restart"}
 
 
@@ -177,7 +179,7 @@ def test_a_dead_node_must_not_run() -> None:
 def test_removing_the_dead_of_a_ring_without_quorum_needs_consent() -> None:
     dead = MemberRequest(dead=(record("node2", MemberState.DEAD), record("node3", MemberState.DEAD)))
     plan = judged(ring_conf(1), dead, joined=(1,), names=("node1",))
-    assert [(refusal.code, refusal.consent) for refusal in plan.refusals] == [("quorum-taken", "quorum")]
+    assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("quorum-taken", "quorum")]
 
 
 def test_a_node_that_waits_for_a_dead_one_gets_quorum_by_consent_only() -> None:
@@ -185,18 +187,18 @@ def test_a_node_that_waits_for_a_dead_one_gets_quorum_by_consent_only() -> None:
     waiting = replace(alone, cmap={**alone.cmap, "runtime.votequorum.wait_for_all_status": "1"})
     dead = MemberRequest(dead=(record("node2", MemberState.DEAD),))
     plan = judged(ring_conf(1), dead, names=("node1",), snapshots={"node1": alone})
-    assert (codes(plan), plan.report.price) == ([], "quorum kept: 1 of 1")
+    assert (codes(plan), quorum(plan)) == ([], ("kept", 1, 1))
     plan = judged(ring_conf(1), dead, names=("node1",), snapshots={"node1": waiting})
-    assert (codes(plan), plan.report.price) == (["quorum-taken"], "quorum comes back: 1 of 1")
+    assert (codes(plan), quorum(plan)) == (["quorum-taken"], ("forced", 1, 2))
 
 
 def test_stopping_two_of_three_at_once_needs_consent() -> None:
     request = MemberRequest(former=(record("node2"), record("node3")))
     answers = {name: snapshot(name) for name in ("node2", "node3")}
     plan = judged(ring_conf(1), request, answers, names=("node1",))
-    assert [(refusal.code, refusal.consent) for refusal in plan.refusals] == [("quorum-lost", "quorum")]
+    assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("quorum-lost", "quorum")]
     assert "Quorum is lost meanwhile" in " ".join(plan.summary)
-    assert plan.report.price == "no quorum from the stop of node2 and node3 until the others reload"
+    assert quorum(plan) == ("interrupted", 1, 3)
 
 
 @pytest.mark.parametrize(
@@ -216,7 +218,7 @@ def test_a_quorum_device_counts_only_while_it_votes(cast: int, said: str, refuse
 def test_pacemaker_on_a_leaving_node_needs_consent() -> None:
     answer = replace(snapshot("node3"), pacemaker=PacemakerState(running=True, follows=True, resources=("db",)))
     plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": answer})
-    assert [(refusal.code, refusal.consent) for refusal in plan.refusals] == [("pacemaker", "pacemaker")]
+    assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("pacemaker", "pacemaker")]
     assert "Pacemaker does not start at boot on node3 any more" in " ".join(plan.summary)
 
 
@@ -276,9 +278,10 @@ async def test_resources_move_where_a_node_leaves_while_others_restart(formed: M
     plan = await leaving_plan(formed, ring_conf(2, version=2, extra="    link_mode: rr\n"))
     assert set(actions(plan)) == {"restart"}
     assert not plan.kept_resources
-    assert [(refusal.node, refusal.consent) for refusal in plan.refusals] == [
-        ("node1", Consent.PACEMAKER),
-        ("node2", Consent.PACEMAKER),
+    assert [(refusal.node, refusal.override) for refusal in plan.refusals] == [
+        (None, Override.QUORUM),
+        ("node1", Override.PACEMAKER),
+        ("node2", Override.PACEMAKER),
     ]
 
 
@@ -320,7 +323,7 @@ async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, 
     plan = await leaving_plan(formed)
 
     with pytest.raises(BaseExceptionGroup):
-        await formed.apply(plan, at(kill, "leave", state="done", node="node3"), consents={Consent.PACEMAKER})
+        await formed.apply(plan, at(kill, "leave", state="done", node="node3"), allow={Override.PACEMAKER})
     assert not formed["node3"].runs_pacemaker
     outcome = await formed.recover(undo=undo)
     gone = formed["node3"]

@@ -6,10 +6,11 @@ import pytest
 
 from corotui.cluster.commands import ServiceManager
 from corotui.errors import WorkError
+from corotui.rollout.impact import ResourceEffect
 from corotui.rollout.model import NodePlan, ServiceAction, StartOrder
 from corotui.rollout.node import service
 from corotui.rollout.node.service import PacemakerState, parse_pacemaker, start_pacemaker
-from corotui.rollout.plan.refusals import refuse_pacemaker
+from corotui.rollout.plan.forecast import resource_impacts
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Handler, Reply, Request
 from tests.support.rollout.fixtures import Machines
@@ -38,29 +39,28 @@ def sections(processes: str = "pacemakerd 9", name: str = "node1", status: str =
 def test_the_resources_of_the_node_itself_are_named_with_what_becomes_of_them() -> None:
     state = parse_pacemaker(sections())
     assert state == PacemakerState(running=True, resources=("db", "vip"), seconds=3.5)
-    assert "db, vip, which move to another node" in state.sentence()
-    assert "down for 3.5 s" in state.sentence()
-    assert "db, vip are down until it runs again" in state.sentence(all_stop=True)
+    (impact,) = resource_impacts({"node1": state}, ["node1"], StartOrder.ROLLING)
+    assert (impact.resources, impact.effect, impact.downtime) == (("db", "vip"), ResourceEffect.MOVED, 3.5)
     kept = parse_pacemaker(sections(status=STATUS.replace('managed="true"', 'managed="false"')))
-    assert not list(refuse_pacemaker({"node1": kept}, ["node1"], StartOrder.TOGETHER)), "they are not touched"
+    (impact,) = resource_impacts({"node1": kept}, ["node1"], StartOrder.TOGETHER)
+    assert impact.effect is ResourceEffect.UNMANAGED
 
 
 @pytest.mark.parametrize(
-    ("third_runs", "stopped", "order", "said"),
+    ("third_runs", "stopped", "order", "effect"),
     [
-        (False, NAMES[:2], StartOrder.TOGETHER, "db is down until it runs again"),
-        (True, NAMES, StartOrder.TOGETHER, "db is down until it runs again"),
-        (False, NAMES[:1], StartOrder.TOGETHER, "moves"),
-        (False, NAMES[:2], StartOrder.ROLLING, "moves"),
+        (False, NAMES[:2], StartOrder.TOGETHER, ResourceEffect.STOPPED),
+        (True, NAMES, StartOrder.TOGETHER, ResourceEffect.STOPPED),
+        (False, NAMES[:1], StartOrder.TOGETHER, ResourceEffect.MOVED),
+        (False, NAMES[:2], StartOrder.ROLLING, ResourceEffect.MOVED),
     ],
 )
 def test_all_resources_are_down_only_where_all_nodes_stop_together(
-    third_runs: bool, stopped: tuple[str, ...], order: StartOrder, said: str
+    third_runs: bool, stopped: tuple[str, ...], order: StartOrder, effect: ResourceEffect
 ) -> None:
     states = dict.fromkeys(NAMES[:2], PacemakerState(running=True, resources=("db",)))
-    refusals = list(refuse_pacemaker(states | {"node3": PacemakerState(running=third_runs)}, stopped, order))
-    assert tuple(each.node for each in refusals) == stopped[:2]
-    assert said in refusals[0].what
+    impacts = resource_impacts(states | {"node3": PacemakerState(running=third_runs)}, stopped, order)
+    assert [(impact.node, impact.effect) for impact in impacts] == [(node, effect) for node in stopped[:2]]
 
 
 def test_a_node_without_pacemaker_has_none() -> None:

@@ -14,9 +14,11 @@ from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.conf.summary import summarise
 from corotui.facts.daemons import Service
 from corotui.facts.model import Address, Interface, NodeFacts
-from corotui.rollout.model import ConfAction, Consent, KeyAction, Plan, Refusal, ServiceAction, StartOrder
+from corotui.rollout.model import ConfAction, KeyAction, Plan, PlanOptions, ServiceAction, StartOrder
+from corotui.rollout.node.key_file import KeyFile
 from corotui.rollout.node.service import PacemakerState
-from corotui.rollout.node.snapshot import KeyFile, NodeSnapshot
+from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.members import name_warnings
 from corotui.ssh.file_scripts import sha256_of
 from tests.support.package_conf import PACKAGE_CONF
@@ -33,6 +35,7 @@ from tests.support.rollout.plan_builder import (
     inputs_of,
     on_node,
     planned,
+    quorum,
     ring_conf,
     with_device,
 )
@@ -77,8 +80,7 @@ def test_bare_nodes_get_everything() -> None:
     }
     assert result.order is StartOrder.TOGETHER
     assert not result.refusals
-    assert "A new key is made on node1." in result.summary
-    assert "A copy of node1's key is written on node2, node3." in result.summary
+    assert result.report.steps[0].command.startswith("corosync-keygen")
 
 
 def test_without_crypto_there_is_no_key() -> None:
@@ -115,7 +117,7 @@ def test_a_node_that_was_upgraded_too_early_comes_back_with_encryption() -> None
 def test_a_node_without_corosync_is_to_be_installed_first() -> None:
     result = plan(CONF, other={"node2": facts("node2", version="")})
     assert [node.needs_install for node in result.nodes] == [False, True, False]
-    assert result.summary[0] == "corosync is installed on node2."
+    assert result.report.steps[0].nodes == ("node2",)
 
 
 def test_the_key_of_running_nodes_wins_over_the_majority() -> None:
@@ -145,15 +147,17 @@ def test_the_distributions_sample_is_replaced_without_a_question() -> None:
 
 def test_a_foreign_ring_is_refused_and_can_be_allowed() -> None:
     result = plan(CONF, {"node2": snapshot("node2", conf("other", ("node2", "x")), running=True)})
-    assert codes(result) == ["running-cluster"]
+    assert codes(result) == ["running-cluster", "quorum"]
     assert result.refusals[0].node == "node2"
-    assert result.refusals[0].consent is Consent.RUNNING
+    assert result.refusals[0].override is Override.RUNNING
     assert not result.is_empty
 
 
 def test_a_conf_that_was_rolled_out_from_here_is_ours() -> None:
     old = conf("other", ("node2", "x"))
-    assert not plan(CONF, {"node2": snapshot("node2", old, running=True)}, known_digests=(sha256_of(old),)).refusals
+    assert not plan(
+        CONF, {"node2": snapshot("node2", old, running=True)}, known_digests=(sha256_of(old),)
+    ).failed_checks
 
 
 def test_an_earlier_state_of_the_same_file_is_ours() -> None:
@@ -168,7 +172,7 @@ def test_a_changed_token_needs_a_reload() -> None:
     result = plan(ring_conf(extra=TOKEN), ring())
     assert set(actions(result)) == {"reload"}
     assert "totem.token: not set becomes 5000." in result.summary
-    assert "by a reload" in result.summary[-1]
+    assert result.report.steps[-1].command == "corosync-cfgtool -R"
     assert result.changes[0]["needs"] == "reload"
 
 
@@ -184,7 +188,7 @@ def test_a_changed_priority_rolls() -> None:
     result = plan(ROLLED, ring())
     assert result.order is StartOrder.ROLLING
     assert set(actions(result)) == {"restart"}
-    assert "quorum kept: 2 of 3" in " ".join(result.summary)
+    assert quorum(result) == ("kept", 2, 3)
 
 
 def test_mixed_point_releases_are_not_reloaded() -> None:
@@ -212,7 +216,7 @@ def test_pacemaker_needs_its_own_consent() -> None:
     runs = PacemakerState(running=True, resources=("db",))
     result = plan(CONF, {"node3": replace(snapshot("node3"), pacemaker=runs)})
     assert codes(result) == ["pacemaker"]
-    assert result.refusals[0].consent is Consent.PACEMAKER
+    assert result.refusals[0].override is Override.PACEMAKER
     running = ring(pacemaker=PacemakerState(running=True))
     assert plan(CONF, running).is_empty
 
@@ -241,12 +245,12 @@ def test_resources_run_on_while_nodes_restart_and_nobody_is_asked() -> None:
     running = ring(pacemaker=state)
     target = ring_conf(extra="    link_mode: rr\n")
     result = plan(target, running)
-    assert (result.kept_resources, codes(result)) == (("db",), [])
-    assert any("db running unwatched" in sentence for sentence in result.summary)
+    assert (result.kept_resources, codes(result)) == (("db",), ["quorum"])
+    assert {impact.effect for impact in result.impact.resources} == {"unmanaged"}
     in_use = running | {"node1": replace(running["node1"], pacemaker=replace(state, can_detach=False))}
-    for asked in (plan(target, in_use), plan(target, running, moves_resources=True)):
-        assert (asked.kept_resources, set(codes(asked))) == ((), {"pacemaker"})
-        assert not any("unwatched" in sentence for sentence in asked.summary)
+    for asked in (plan(target, in_use), plan(target, running, options=PlanOptions(move_resources=True))):
+        assert (asked.kept_resources, set(codes(asked))) == ((), {"quorum", "pacemaker"})
+        assert {impact.effect for impact in asked.impact.resources} == {"stopped"}
 
 
 def test_a_node_that_pacemaker_knows_keeps_its_name() -> None:
@@ -260,8 +264,8 @@ def test_a_node_that_pacemaker_knows_keeps_its_name() -> None:
 def test_a_node_that_answers_much_later_than_another_needs_consent(seconds: tuple[float, ...], refused: bool) -> None:
     snapshots = {name: replace(snapshot(name), seconds=each) for name, each in zip(NAMES, seconds, strict=True)}
     result = plan(CONF, snapshots)
-    assert [(refusal.code, refusal.node, refusal.consent) for refusal in result.refusals] == (
-        [("slow-node", "node3", Consent.SLOW)] if refused else []
+    assert [(refusal.code, refusal.node, refusal.override) for refusal in result.refusals] == (
+        [("slow-node", "node3", Override.SLOW)] if refused else []
     )
     running = {
         name: replace(snapshot(name, CONF, key="k", running=True), seconds=each.seconds)
@@ -319,8 +323,7 @@ def test_where_proxmox_manages_the_cluster_one_node_takes_the_change() -> None:
     made = plan(changed, ring(), other=managed("proxmox"))
     assert not proxmox_refusals(made)
     assert made.publisher == "node1"
-    sentence = "/etc/pve/corosync.conf, which Proxmox VE brings to all nodes, is replaced on node1."
-    assert sentence in made.summary
+    assert [step.nodes for step in made.report.steps if "/etc/pve/" in step.command] == [("node1",)]
     step = next(step for step in made.report.steps if "Proxmox" in step.what)
     assert (step.nodes, step.command) == (("node1",), "mv /etc/pve/corosync.conf.new /etc/pve/corosync.conf")
     assert plan(changed, ring()).publisher == ""
@@ -331,7 +334,7 @@ def test_what_proxmox_does_by_its_own_tools_is_refused() -> None:
     assert [refusal.node for refusal in proxmox_refusals(stopped)][:3] == list(NAMES)
     smaller = plan(conf(names=NAMES[:2]), ring(), other=managed("proxmox"))
     assert any("`pvecm delnode NAME`" in refusal.next_step for refusal in proxmox_refusals(smaller))
-    assert all(refusal.consent is None for refusal in proxmox_refusals(smaller))
+    assert all(refusal.override is None for refusal in proxmox_refusals(smaller))
 
 
 @pytest.mark.parametrize(("missed", "step"), [(False, "Start it first"), (True, f"Copy {CONF_PATH} of node1 to node3")])
@@ -346,7 +349,8 @@ def test_a_node_of_proxmox_outside_the_ring_starts_with_the_file_of_the_others(m
 def test_no_full_stop_where_proxmox_runs_ha_resources() -> None:
     changed = ring_conf(extra="    ip_version: ipv4\n")
     made = plan(changed, ring(), other=managed("proxmox", "proxmox-ha"))
-    assert any("resets itself" in refusal.what for refusal in proxmox_refusals(made))
+    assert made.impact.reset
+    assert [refusal.override for refusal in proxmox_refusals(made)] == [None]
     assert not proxmox_refusals(plan(changed, ring(), other=managed("proxmox")))
 
 

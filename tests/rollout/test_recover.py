@@ -10,14 +10,18 @@ import pytest
 
 from corotui.directory import Directory
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, WorkError
-from corotui.rollout.execute.transaction import forget, preview_forget, recover
+from corotui.rollout.execute.forget import plan_forget
+from corotui.rollout.execute.recovery import plan_recovery
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import Consent, RolloutStatus
+from corotui.rollout.model import PlanOptions, RolloutStatus, ServiceRequest
+from corotui.rollout.overrides import Override
+from corotui.rollout.plan.services import plan_service_change
 from corotui.ssh.fanout import Shells, StopRequest
+from tests.support.rollout.approved import forget, recover
 from tests.support.rollout.crashing_rollout import DEAD
 from tests.support.rollout.fixtures import Machines, at
-from tests.support.rollout.plan_builder import CONF, ROLLED, STOPPED
-from tests.support.rollout.voting_ring import KilledError, kill
+from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, ROLLED, STOPPED
+from tests.support.rollout.voting_ring import KilledError, commands, kill
 
 
 def die(machines: Machines, step: str = "commit", state: str = "running", node: str | None = "node1") -> None:
@@ -136,8 +140,8 @@ async def test_a_node_that_runs_on_the_earlier_values_again_is_restarted_once_mo
     """The operator tried the earlier file there, and put the new one back, after the rollout had failed elsewhere."""
     formed["node3"].write("no-start")
     rolls = ROLLED.replace(b"config_version: 1", b"config_version: 2")
-    plan = await formed.plan(rolls)
-    await formed.apply(plan, consents={Consent.KEEP_FAILED})
+    plan = await formed.plan(rolls, options=PlanOptions(keep_failed=True))
+    await formed.apply(plan)
     (formed["node3"].root / "no-start").unlink()
     (formed["node1"].root / "running").write_bytes(CONF)
     formed.clear_logs()
@@ -149,8 +153,8 @@ async def test_a_node_that_runs_on_the_earlier_values_again_is_restarted_once_mo
 async def test_a_ring_that_runs_on_the_new_files_is_not_stopped_again(formed: Machines) -> None:
     """All daemons restart together for this change, which costs quorum once and not twice."""
     plan = await formed.plan(STOPPED)
-    with pytest.raises(KilledError):
-        await formed.apply(plan, at(kill, "ring"))
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await formed.apply(plan, at(kill, "ring"), allow={Override.QUORUM})
     (formed["node3"].root / "running").write_bytes(CONF)  # somebody started it on the earlier file
     formed.clear_logs()
     assert (await formed.recover()).status is RolloutStatus.DONE
@@ -196,7 +200,7 @@ async def test_a_rollout_with_a_node_that_is_gone_for_ever_can_be_forgotten(
     shells = Shells({**machines, "node3": NodeUnreachableError("no route", node="node3", stage="connect")})
     with pytest.raises(NodeUnreachableError):
         await recover(shells, directory)
-    preview = await preview_forget(shells, directory)
+    preview = await plan_forget(shells, directory)
     assert preview is not None
     left = dict(preview.left)
     assert left["node3"] == "it does not answer (no route), so what is there is not known"
@@ -206,7 +210,7 @@ async def test_a_rollout_with_a_node_that_is_gone_for_ever_can_be_forgotten(
     assert (await forget(shells, directory)).status is RolloutStatus.FORGOTTEN
     assert not machines.interrupted
     assert (await forget(shells, directory)).status is RolloutStatus.NOTHING
-    assert await preview_forget(shells, directory) is None
+    assert not (await plan_forget(shells, directory)).title
 
 
 async def test_a_node_that_has_a_connection_and_runs_nothing_keeps_no_rollout_open(
@@ -226,3 +230,24 @@ async def test_a_journal_whose_kept_file_was_changed_can_be_forgotten(machines: 
     with pytest.raises(FileError, match="was changed after it was rolled out"):
         await machines.recover()
     assert (await forget(Shells(machines), directory)).status is RolloutStatus.FORGOTTEN
+
+
+async def test_recovery_inherits_overrides_of_interrupted_change(running: Machines) -> None:
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await running.apply(STOPPED, at(kill, "commit", state="done", node=None), allow={Override.QUORUM})
+    plan = await plan_recovery(Shells(running), running.directory)
+    assert (plan.action, plan.impact.quorum.effect) == ("finish", "interrupted")
+    assert (await running.recover()).status is RolloutStatus.DONE
+
+
+async def test_recovery_needs_override_for_quorum_loss_that_was_not_approved(running: Machines) -> None:
+    request = ServiceRequest("restart", ("node1", "node2"))
+    plan = await plan_service_change(Shells(running), CLUSTER, CONF, FACTS, request)
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await running.apply(plan, at(kill, "start", state="done", node="node1"))
+    await running["node3"].run("systemctl stop corosync")
+    with pytest.raises(RefusedError, check=lambda error: error.codes == ("quorum",)):
+        await running.recover()
+    assert commands(running["node2"]) == []
+    await running.recover(allow={Override.QUORUM})
+    assert commands(running["node2"]) == ["restart corosync"]

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
 
 from corotui.conf.constants import AUTHKEY_PATH
+from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.node.snapshot import parse_snapshot
 from corotui.rollout.plan.report import diff
 from corotui.ssh.file_scripts import sha256_of
@@ -21,6 +23,7 @@ from tests.support.rollout.plan_builder import (
     facts,
     on_node,
     planned,
+    quorum,
     ring_conf,
     with_device,
 )
@@ -29,42 +32,59 @@ RESTART = "system {\n    sched_rr: no\n}\n"
 
 
 @pytest.mark.parametrize(
-    ("target", "price"),
+    ("target", "expected"),
     [
-        (ring_conf(version=2, extra=TOKEN), "quorum kept: 3 of 3"),
-        (ring_conf(version=2, after=RESTART), "quorum kept: 2 of 3"),
-        (ring_conf(version=2, extra="    link_mode: rr\n"), "no quorum for about 3 to 7 s"),
-        (ring_conf(after="# by hand\n"), "none: no daemon that runs is touched"),
-        (CONF, ""),
+        (ring_conf(version=2, extra=TOKEN), ("kept", 3, 3)),
+        (ring_conf(version=2, after=RESTART), ("kept", 2, 3)),
+        (ring_conf(version=2, extra="    link_mode: rr\n"), ("interrupted", 0, 3)),
+        (ring_conf(after="# by hand\n"), ("unaffected",)),
+        (CONF, ("unaffected",)),
     ],
 )
-def test_the_price_in_quorum(target: bytes, price: str) -> None:
+def test_plan_predicts_effect_on_quorum(target: bytes, expected: tuple[object, ...]) -> None:
     result = planned(target, everywhere())
-    assert result.report.price == price
-    assert result.to_json()["price"] == price
-    assert bool(result.report.way_back) is bool(price)
+    assert quorum(result) == expected
+    document = result.to_json()
+    assert document["impact"]["quorum"]["effect"] == expected[0]
+    assert bool(document["price"]) is bool(document["way_back"]) is (target != CONF)
 
 
-def test_a_node_that_is_down_counts_in_the_price() -> None:
+def test_simultaneous_restart_predicts_outage() -> None:
+    impact = planned(ring_conf(version=2, extra="    link_mode: rr\n"), everywhere()).impact
+    assert impact.quorum.outage == impact.duration == Duration(3, 7)
+    assert impact.restarted == NAMES
+
+
+def test_rolling_restart_counts_stopped_node_that_starts_first() -> None:
     nodes = everywhere() | {"node3": on_node("node3", CONF)}
     result = planned(ring_conf(version=2, after=RESTART), nodes)
-    assert result.report.price.startswith("no quorum for about ")
-    assert result.report.price.endswith(" s, 2 times")
+    assert quorum(result) == ("kept", 2, 3)
+    assert result.impact.started == ("node3",)
+    assert result.guards_quorum, "the executor checks the real votes before each stop"
+
+
+def test_rolling_restart_does_not_count_absent_node() -> None:
+    result = planned(ring_conf(version=2, after=RESTART), everywhere(names=NAMES[:2]))
+    assert quorum(result) == ("interrupted", 1, 3)
+    assert result.impact.quorum.interruptions == 2
+
+
+def test_reload_that_raises_required_votes_loses_quorum() -> None:
+    result = planned(ring_conf(5, version=2), everywhere(names=NAMES[:2]))
+    assert quorum(result) == ("lost", 2, 5)
+    assert "quorum" in [refusal.code for refusal in result.refusals]
 
 
 def test_two_nodes_with_two_node_keep_quorum() -> None:
-    names = NAMES[:2]
-    assert (
-        planned(ring_conf(2, version=2, after=RESTART), everywhere(ring_conf(2), names=names)).report.price
-        == "quorum kept: 1 of 2"
-    )
+    nodes = everywhere(ring_conf(2), names=NAMES[:2])
+    assert quorum(planned(ring_conf(2, version=2, after=RESTART), nodes)) == ("kept", 1, 2)
 
 
-@pytest.mark.parametrize(("cast", "price"), [(1, "quorum kept: 2 of 3"), (0, "no quorum for about 3 s, 2 times")])
-def test_a_quorum_device_that_votes_counts_in_the_price(cast: int, price: str) -> None:
+@pytest.mark.parametrize(("cast", "expected"), [(1, ("kept", 2, 3)), (0, ("interrupted", 1, 3))])
+def test_quorum_device_counts_only_while_voting(cast: int, expected: tuple[object, ...]) -> None:
     present = with_device(ring_conf(2))
     nodes = everywhere(present, names=NAMES[:2], device_votes=cast)
-    assert planned(with_device(ring_conf(2, version=2, after=RESTART)), nodes).report.price == price
+    assert quorum(planned(with_device(ring_conf(2, version=2, after=RESTART)), nodes)) == expected
 
 
 @pytest.mark.parametrize(
@@ -76,28 +96,23 @@ def test_a_snapshot_has_the_votes_that_a_device_casts(answer: str, votes: int) -
 
 def test_a_first_start_costs_nothing() -> None:
     result = planned(CONF, {name: on_node(name, ring_conf(version=1, extra="# other\n")) for name in NAMES})
-    assert result.report.price == "none: no ring runs yet"
-    assert result.report.way_back == "a step that fails is undone on all nodes."
+    assert result.impact == Impact(QuorumImpact(QuorumEffect.NOT_RUNNING), started=NAMES, rollback=Rollback.AUTOMATIC)
+    assert not result.report.revert
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "way_back"),
-    [
-        (3, 3, "`corotui restore` rolls the earlier configuration out again."),
-        (2, 3, "`corotui member remove` takes node3 out again."),
-        (3, 2, "`corotui member add` takes node3 in again."),
-    ],
+    ("before", "after", "command"), [(3, 3, "restore"), (2, 3, "member remove"), (3, 2, "member add")]
 )
-def test_the_way_back_is_a_verb_that_does_it(before: int, after: int, way_back: str) -> None:
+def test_plan_names_command_that_reverts_it(before: int, after: int, command: str) -> None:
     nodes = everywhere(ring_conf(before), names=NAMES[:before])
     if after > before:
         nodes |= {name: on_node(name, ring_conf(1)) for name in NAMES[before:after]}
     result = planned(ring_conf(after, version=2, extra=TOKEN), nodes)
-    assert result.report.way_back == f"a step that fails is undone on all nodes; afterwards {way_back}"
+    assert re.findall(r"`corotui ([^`]*)`", result.report.revert) == [command]
 
 
-def test_a_ring_never_has_more_votes_than_the_new_file_gives() -> None:
-    assert planned(ring_conf(2, version=2), everywhere()).report.price == "quorum kept: 2 of 2"
+def test_votes_never_exceed_total_of_new_file() -> None:
+    assert quorum(planned(ring_conf(2, version=2), everywhere())) == ("kept", 2, 2)
 
 
 def test_what_each_setting_takes_is_said() -> None:
@@ -128,7 +143,7 @@ def test_steps_are_ordered_and_complete() -> None:
         (("node2",), "systemctl restart corosync"),
         (("node3",), "systemctl restart corosync"),
     ]
-    assert {step.risk for step in steps[3:]} == {"quorum kept: 2 of 3"}
+    assert all("2 of 3" in step.risk for step in steps[3:])
     assert all(step.undo for step in steps)
     reload = planned(ring_conf(extra=TOKEN), everywhere()).report.steps[-1]
     assert (reload.nodes, reload.command) == (("node1",), "corosync-cfgtool -R")

@@ -164,7 +164,7 @@ def test_a_node_is_not_stopped_unless_the_operator_was_told_what_it_costs() -> N
     keeping = Plan("db", b"", "", (), keeps_quorum=True)
     assert "quorum lost: 1 of 2 votes, 2 needed" in said(keeping, ring)
     assert "there is no quorum now" in said(keeping, without)
-    assert said(replace(keeping, keeps_quorum=False), ring) == ""
+    assert said(replace(keeping, keeps_quorum=False, may_lose_quorum=True), ring) == ""
     silent = replace(keeping, keeps_quorum=False, may_lose_quorum=False)
     assert "quorum lost" in said(silent, ring), "it came back since the plan was made"
     assert said(silent, without) == ""

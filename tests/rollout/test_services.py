@@ -17,19 +17,14 @@ from corotui.facts.gather import PROXMOX
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
-from corotui.rollout.model import (
-    Consent,
-    KeyAction,
-    Outcome,
-    Plan,
-    RolloutStatus,
-    ServiceRequest,
-    StartOrder,
-)
-from corotui.rollout.plan.planner import make_service_plan, plan_key_rotation, plan_service_change, take_situation
+from corotui.rollout.model import KeyAction, Outcome, Plan, RolloutStatus, ServiceRequest, StartOrder
+from corotui.rollout.overrides import Override
+from corotui.rollout.plan.key_rotation import plan_key_rotation
+from corotui.rollout.plan.services import make_service_plan, plan_service_change
+from corotui.rollout.plan.situation import take_situation
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at
-from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, actions, facts
+from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, actions, facts, quorum
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
 
@@ -45,9 +40,7 @@ async def test_three_nodes_are_restarted_one_by_one(running: Machines) -> None:
     made = await plan(running, "restart")
     assert made.order is StartOrder.ROLLING
     assert made.keeps_quorum
-    assert made.summary[0] == (
-        "corosync is restarted on node1, node2, node3, one after another; quorum kept: 2 of 3 votes, 2 needed."
-    )
+    assert (made.impact.restarted, quorum(made)) == (NAMES, ("kept", 2, 3))
     assert not made.refusals
     outcome = await running.apply(made)
     assert outcome.status is RolloutStatus.DONE, outcome
@@ -64,7 +57,7 @@ async def test_no_file_and_no_generation_comes_of_it(running: Machines, director
 
 async def test_only_the_named_node_is_stopped_and_started(running: Machines) -> None:
     made = await plan(running, "stop", "node3")
-    assert made.summary[0] == "corosync is stopped on node3; quorum kept: 2 of 3 votes, 2 needed."
+    assert (made.impact.stopped, quorum(made)) == (("node3",), ("kept", 2, 3))
     outcome = await running.apply(made)
     assert "One ring of 2 nodes, quorate" in outcome.what
     assert [machine.running for machine in running.values()] == [True, True, False]
@@ -123,25 +116,27 @@ async def test_no_node_restarts_alone_with_what_all_must_agree_on(running: Machi
     made = make_service_plan(moved_situation, ("node2",), ServiceRequest("restart"))
     assert "10.0.0.2 -> 10.0.9.2" in made.refusals[0].sentence
     together = make_service_plan(edited_situation, NAMES, ServiceRequest("restart", order=StartOrder.TOGETHER))
-    assert [refusal.consent for refusal in together.refusals] == [Consent.QUORUM]
+    assert [refusal.override for refusal in together.refusals] == [Override.QUORUM]
 
 
 @pytest.mark.parametrize(
-    ("request_", "said"),
+    ("request_", "expected"),
     [
-        (ServiceRequest("stop", ("node1", "node2")), "quorum lost: 1 of 3 votes, 2 needed"),
-        (ServiceRequest("stop"), "no node is left"),
-        (ServiceRequest("restart", order=StartOrder.TOGETHER), "no quorum for about"),
+        (ServiceRequest("stop", ("node1", "node2")), ("lost", 1, 3)),
+        (ServiceRequest("stop"), ("lost",)),
+        (ServiceRequest("restart", order=StartOrder.TOGETHER), ("interrupted",)),
     ],
 )
-async def test_lost_quorum_is_said_and_needs_consent(running: Machines, request_: ServiceRequest, said: str) -> None:
+async def test_lost_quorum_is_said_and_needs_consent(
+    running: Machines, request_: ServiceRequest, expected: tuple
+) -> None:
     made = await plan(running, request_.verb, *request_.nodes, order=request_.order)
-    assert said in made.summary[0]
-    assert [refusal.consent for refusal in made.refusals] == [Consent.QUORUM]
-    with pytest.raises(RefusedError, match="loses quorum"):
+    assert quorum(made) == expected
+    assert [refusal.override for refusal in made.refusals] == [Override.QUORUM]
+    with pytest.raises(RefusedError, check=lambda error: error.codes == ("quorum",)):
         await running.apply(made)
     assert all(not commands(machine) for machine in running.values())
-    assert (await running.apply(made, consents={Consent.QUORUM})).status is RolloutStatus.DONE
+    assert (await running.apply(made, allow={Override.QUORUM})).status is RolloutStatus.DONE
 
 
 async def test_a_node_that_misses_a_change_is_not_started_on_its_old_file(running: Machines) -> None:
@@ -239,13 +234,12 @@ async def test_all_nodes_get_one_new_key_and_are_restarted_together(running: Mac
         "1766100019.500000 node1 corosync[7]:   [QUORUM] This node is within the primary component and will provide.\n",
     )
     made = await rotation(running)
-    assert made.summary[0] == "A new key is made on node1."
-    assert "all at once; no quorum for about" in made.summary[-1]
+    assert (made.impact.restarted, made.impact.quorum.effect) == (NAMES, "interrupted")
     assert [node.key_action for node in made.nodes] == [KeyAction.CREATE, KeyAction.COPY, KeyAction.COPY]
     assert set(actions(made)) == {"restart"}
-    outcome = await running.apply(made, consents={Consent.QUORUM})
+    outcome = await running.apply(made, allow={Override.QUORUM})
     assert outcome.status is RolloutStatus.DONE, outcome
-    assert outcome.price.startswith("no quorum for about 20 s; the plan said: no quorum for about")
+    assert "20 s" in outcome.overrun
     after = keys(running)
     assert len(after) == 1
     assert after != before
@@ -256,7 +250,7 @@ async def test_all_nodes_get_one_new_key_and_are_restarted_together(running: Mac
 async def test_it_needs_a_consent_and_changes_nothing_without(running: Machines) -> None:
     before = running.files()
     made = await rotation(running)
-    with pytest.raises(RefusedError, match="loses quorum"):
+    with pytest.raises(RefusedError, check=lambda error: error.codes == ("quorum",)):
         await running.apply(made)
     assert running.files() == before
 
@@ -265,7 +259,7 @@ async def test_the_old_key_comes_back_if_a_node_does_not_start_with_the_new_one(
     before = running.files()
     made = await rotation(running)
     running["node3"].write("no-start")
-    outcome = await running.apply(made, consents={Consent.QUORUM})
+    outcome = await running.apply(made, allow={Override.QUORUM})
     assert outcome.status is not RolloutStatus.DONE
     assert running.files() == before
 
@@ -276,7 +270,7 @@ async def test_a_ring_without_encryption_has_no_key_to_rotate(running: Machines)
         (machine.etc / "corosync.conf").write_bytes(plain)
     made = await rotation(running)
     assert made.refusals[0].code == "no-key"
-    assert made.refusals[0].consent is None
+    assert made.refusals[0].override is None
 
 
 @pytest.mark.parametrize("stopped", [["node3"], ["node1", "node2", "node3"]])
@@ -292,7 +286,7 @@ async def test_no_daemon_is_restarted_while_corosync_is_stopped_somewhere(
     assert refusal.what.startswith(f"corosync does not run on {', '.join(stopped)}, so the new key")
     assert refusal.next_step == "Start it (`corotui start`) first."
     with pytest.raises(RefusedError, match="does not run"):
-        await running.apply(made, consents={Consent.QUORUM})
+        await running.apply(made, allow={Override.QUORUM})
 
 
 async def test_every_node_has_to_answer(running: Machines) -> None:
@@ -301,3 +295,11 @@ async def test_every_node_has_to_answer(running: Machines) -> None:
     known = {name: facts(name) for name in ("node1", "node2")}
     with pytest.raises(NodeUnreachableError, match="no answer"):
         await plan_key_rotation(shells, CLUSTER, CONF, known)
+
+
+@pytest.mark.parametrize("nodes", [("node3",), NAMES])
+async def test_stop_fails_if_corosync_is_started_again(running: Machines, nodes: tuple[str, ...]) -> None:
+    restart = at(lambda: running["node3"].write("running"), "start", state="done", node="node3")
+    outcome = await running.apply(await plan(running, "stop", *nodes), restart, allow={Override.QUORUM})
+    assert outcome.status is RolloutStatus.FAILED
+    assert "node3" in outcome.problems

@@ -20,8 +20,9 @@ from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
-from corotui.rollout.model import Consent, RolloutStatus
+from corotui.rollout.model import PlanOptions, RolloutStatus
 from corotui.rollout.node.service import reload
+from corotui.rollout.overrides import Override
 from corotui.ssh.fanout import StopRequest
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import ring_of, view
@@ -46,10 +47,10 @@ async def test_all_nodes_get_the_same_files(machines: Machines, directory: Direc
 async def test_what_ran_before_can_be_restored(machines: Machines, directory: Directory) -> None:
     present = CONF.replace(b"config_version: 1", b"config_version: 7")
     first = await machines.apply(present)
-    assert first.way_back == ""
+    assert first.revert == ""
     shutil.rmtree(directory.state_dir)  # as another directory that has adopted this cluster
     second = await machines.apply()
-    assert second.way_back == "`corotui restore` rolls the earlier configuration out again."
+    assert "`corotui restore`" in second.revert
     with Journal(directory) as journal:
         generations = GenerationStore(directory, journal)
         raised = CONF.replace(b"config_version: 1", b"config_version: 8")
@@ -64,8 +65,9 @@ async def test_a_price_other_than_planned_is_said(formed: Machines) -> None:
         "1766100009.500000 node1 corosync[7]:   [QUORUM] This node is within the primary component and will provide.\n",
     )
     plan = await formed.plan(STOPPED)
-    outcome = await formed.apply(plan)
-    assert outcome.price == f"no quorum for about 10 s; the plan said: {plan.report.price}."
+    outcome = await formed.apply(plan, allow={Override.QUORUM})
+    assert "10 s" in outcome.overrun
+    assert str(plan.impact.quorum.outage) in outcome.overrun
 
 
 async def test_the_key_is_written_nowhere_else(machines: Machines, directory: Directory, tmp_path: Path) -> None:
@@ -85,7 +87,7 @@ async def test_the_majoritys_key_wins(machines: Machines) -> None:
         (machines[name].etc / "authkey").write_bytes(byte * 256)
         (machines[name].etc / "authkey").chmod(0o400)
     plan = await machines.plan()
-    outcome = await machines.apply(plan, consents={Consent.KEY_SOURCE})
+    outcome = await machines.apply(plan, allow={Override.KEY_SOURCE})
     assert outcome.status is RolloutStatus.DONE
     assert {(machine.etc / "authkey").read_bytes() for machine in machines.values()} == {b"b" * 256}
 
@@ -159,7 +161,7 @@ async def test_a_new_key_alone_leaves_no_tested_file(formed: Machines) -> None:
     key.write_bytes(b"x" * 256)
     key.chmod(0o400)
     plan = await formed.plan()
-    await formed.apply(plan, consents={Consent.KEY_SOURCE})
+    await formed.apply(plan, allow={Override.KEY_SOURCE})
     for machine in formed.values():
         assert sorted(path.name for path in machine.etc.iterdir()) == ["authkey", "corosync.conf"]
 
@@ -178,8 +180,8 @@ async def test_a_failed_start_quotes_the_cause_since_the_start(machines: Machine
 
 async def test_an_undo_says_whether_the_ring_is_back(formed: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     formed["node2"].write("refuses", "sched_rr")
-    plan = await formed.plan(ROLLED, ring_limit=0.0)
-    await formed.apply(plan, consents={Consent.KEEP_FAILED})
+    plan = await formed.plan(ROLLED, ring_limit=0.0, options=PlanOptions(keep_failed=True))
+    await formed.apply(plan)
     monkeypatch.setattr(ring_query, "query_ring", split(formed))
     outcome = await formed.recover(undo=True)
     assert outcome.status is RolloutStatus.UNDONE
@@ -312,8 +314,8 @@ async def test_a_ring_that_does_not_form_is_undone_unless_kept(
 ) -> None:
     before = machines.files()
     monkeypatch.setattr(ring_query, "query_ring", split(machines))
-    plan = await machines.plan(ring_limit=0.0)
-    outcome = await machines.apply(plan, consents={Consent.KEEP_FAILED} if keep else ())
+    plan = await machines.plan(ring_limit=0.0, options=PlanOptions(keep_failed=keep))
+    outcome = await machines.apply(plan)
     assert outcome.status is (RolloutStatus.FAILED if keep else RolloutStatus.UNDONE)
     assert outcome.problems["node1"] == "does not see node2, node3"
     assert outcome.recent_logs["node2"] == ("[MAIN  ] from the daemon",)

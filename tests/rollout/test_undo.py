@@ -14,7 +14,8 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
 from corotui.rollout.history.journal import describe_interrupted
-from corotui.rollout.model import Consent, RolloutStatus
+from corotui.rollout.model import PlanOptions, RolloutStatus
+from corotui.rollout.overrides import Override
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine, ring_of, view
@@ -66,7 +67,7 @@ async def test_pacemaker_runs_again_after_an_undo(formed: Machines, changed: byt
         await machine.start_pacemaker()
     formed["node3"].write("refuses", option)
     plan = await formed.plan(changed)
-    outcome = await formed.apply(plan, consents={Consent.PACEMAKER, Consent.QUORUM})
+    outcome = await formed.apply(plan, allow={Override.PACEMAKER, Override.QUORUM})
     assert outcome.status is RolloutStatus.UNDONE
     assert [name for name, machine in formed.items() if not machine.runs_pacemaker] == []
 
@@ -209,7 +210,7 @@ async def test_a_ring_daemon_without_its_service_is_started_again(formed: Machin
     plan = await formed.plan(STOPPED)
     nodes = tuple(replace(node, replaces_unmanaged=node.name == "node1") for node in plan.nodes)
     formed["node2"].write("refuses", "ip_version")
-    outcome = await formed.apply(replace(plan, nodes=nodes))
+    outcome = await formed.apply(replace(plan, nodes=nodes), allow={Override.QUORUM})
     assert outcome.status is RolloutStatus.UNDONE
     assert outcome.healthy
     assert formed["node1"].running
@@ -218,6 +219,6 @@ async def test_a_ring_daemon_without_its_service_is_started_again(formed: Machin
 async def test_kept_changes_are_not_undone(formed: Machines) -> None:
     formed["node3"].write("refuses", "sched_rr")
     events: list[Event] = []
-    plan = await formed.plan(ROLLED)
-    await formed.apply(plan, events.append, consents={Consent.KEEP_FAILED})
+    plan = await formed.plan(ROLLED, options=PlanOptions(keep_failed=True))
+    await formed.apply(plan, events.append)
     assert undo_steps(events) == []

@@ -16,12 +16,8 @@ from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.facts.model import NodeFacts, Os
 from corotui.rollout.execute.run import plan_from_json, plan_to_json
 from corotui.rollout.model import Plan, RolloutStatus
-from corotui.rollout.plan.planner import (
-    choose_version,
-    make_build_upgrade_plan,
-    make_upgrade_plan,
-    take_situation,
-)
+from corotui.rollout.plan.situation import take_situation
+from corotui.rollout.plan.upgrade import choose_version, make_build_upgrade_plan, make_upgrade_plan
 from corotui.source.build_plan import upstream_version
 from corotui.source.package_store import Package, PackageStore
 from corotui.source.upgrade import (
@@ -39,7 +35,7 @@ from corotui.ssh.shell import Shell
 from tests.support.fake_shell import FakeShell, always
 from tests.support.next_release import FOLDER
 from tests.support.rollout.fixtures import Machines, at
-from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
+from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, quorum
 from tests.support.rollout.voting_ring import KilledError, commands
 
 OLD, NEW = "3.1.7-1+deb12u2", "3.1.8-1"
@@ -188,7 +184,7 @@ async def plan(machines: Machines, *, target: str = NEW) -> Plan:
 async def test_series_that_do_not_talk_are_refused(running: Machines) -> None:
     made = await plan(running, target="2.4.6-1")
     assert made.refusals[0].code == "series-apart"
-    assert made.refusals[0].consent is None
+    assert made.refusals[0].override is None
     with pytest.raises(RefusedError, match=r"does not talk to 2\.4\.6-1"):
         await running.apply(made)
 
@@ -218,7 +214,7 @@ def swapped(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 async def test_all_are_prepared_before_the_first_is_stopped(running: Machines, swapped: list[str]) -> None:
     made = await plan(running)
     assert made.summary[0] == f"node1, node2, node3: corosync {OLD} becomes {NEW}, with corosync."
-    assert "quorum kept: 2 of 3 votes" in made.summary[1]
+    assert (quorum(made), made.impact.rollback) == (("kept", 2, 3), "failed-node")
     outcome = await running.apply(made)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert sorted(swapped[:3]) == ["node1 prepare", "node2 prepare", "node3 prepare"]

@@ -12,7 +12,7 @@ from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.errors import WorkError
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.model import Ring
-from corotui.rollout.model import Consent, Refusal
+from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
 from tests.support.states import NAMES, NOW, facts
@@ -83,10 +83,10 @@ def _refused_plan() -> WorkflowState:
     planned = states.planned()
     assert planned.plan is not None
     refusals = (
-        Refusal("pacemaker", "Pacemaker runs there.", "node2", consent=Consent.PACEMAKER),
+        Refusal("pacemaker", "Pacemaker runs there.", "node2", override=Override.PACEMAKER),
         Refusal("release", "corosync 1.4.2 cannot read this file.", "node3", next_step="Upgrade it."),
     )
-    return replace(planned, plan=replace(planned.plan, refusals=refusals))
+    return replace(planned, plan=replace(planned.plan, failed_checks=refusals))
 
 
 def _without_ring(*, busy: bool) -> WorkflowState:

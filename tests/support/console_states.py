@@ -14,6 +14,7 @@ from corotui.facts.model import Firewall
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observe import STEPS
 from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, PlanReport, PlanStep, ServiceAction
 from corotui.workflow.state import (
     NodeStatus,
@@ -205,9 +206,8 @@ def planned() -> WorkflowState:
                         "start", NAMES, "systemctl start corosync", "none: no ring runs there", "it is stopped again"
                     ),
                 ),
-                price="none: no ring runs yet",
-                way_back="a step that fails is undone on all nodes.",
             ),
+            impact=Impact(QuorumImpact(QuorumEffect.NOT_RUNNING), started=NAMES, rollback=Rollback.AUTOMATIC),
         ),
     )
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from corotui.cluster.events import Connection, Event
@@ -15,15 +15,28 @@ from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError
 from corotui.facts.model import IpNetwork
 from corotui.ring.model import LoggedLine
-from corotui.rollout.execute.transaction import ForgetPreview
-from corotui.rollout.model import Consent, KeyChoice, Plan
-from corotui.rollout.qdevice.plan import Algorithm, QdevicePlan, QdeviceStep
+from corotui.rollout.approval import Approved
+from corotui.rollout.execute.forget import ForgetPlan
+from corotui.rollout.model import (
+    DEFAULT_OPTIONS,
+    ConfRequest,
+    Outcome,
+    Plan,
+    PlanOptions,
+    Request,
+    RolloutStatus,
+)
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan, QdeviceStep
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.edit import Edit
-from corotui.workflow.rollout import LifecycleRequest
+from corotui.workflow.fix_plan import FixPlan, installation_plan
+from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import MemberEdit, NodeStatus, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.console_states import CONF
+
+DONE = Outcome(RolloutStatus.DONE, "Done.")
 
 
 class FakeWorkflow(Workflow):
@@ -43,7 +56,10 @@ class FakeWorkflow(Workflow):
         self.service_plan = Plan("db", CONF, "", ())
 
     # It is each of its groups of operations.
-    edit = nodes = members = rollout = qdevice = ring = doctor = fixes = recovery = property(lambda self: self)
+    edit = nodes = members = rollout = ring = doctor = property(lambda self: self)
+    qdevice = property(lambda self: FakeQdevice(self))
+    fixes = property(lambda self: FakeFixes(self))
+    recovery = property(lambda self: FakeRecovery(self))
 
     def show(self, state: WorkflowState) -> None:
         """Takes a new state and tells the listeners, as an operation would."""
@@ -141,9 +157,9 @@ class FakeWorkflow(Workflow):
         self._call("choose_links", tuple(networks))
         self.update(chosen_links=tuple(networks))
 
-    def choose_key(self, choice: KeyChoice) -> None:
-        self._call("choose_key", choice)
-        self.update(key_choice=choice)
+    def set_plan_options(self, options: PlanOptions) -> None:
+        self._call("set_plan_options", options)
+        self.update(plan_options=options)
 
     def propose_conf(self, *, anew: bool = False) -> bytes:
         self._call("propose_conf")
@@ -174,59 +190,29 @@ class FakeWorkflow(Workflow):
     async def probe(self) -> None:
         await self._work("probe")
 
-    async def fix(self, findings: Sequence[Finding]) -> None:
-        await self._work("fix", tuple(finding.code for finding in findings))
-        if self.fix_error is not None:
-            self.update(error=str(self.fix_error))
-            raise self.fix_error
+    async def plan(self) -> Plan | None:
+        await self._work("plan")
+        return self.state.plan
 
-    async def install(self) -> None:
-        await self._work("install")
+    async def plan_request(self, request: Request, options: PlanOptions = DEFAULT_OPTIONS) -> Plan:
+        await self._work("plan_request", request)
+        if isinstance(request, ConfRequest):
+            return replace(self.state.plan, request=request)
+        return replace(self.service_plan, kept_resources=()) if options.move_resources else self.service_plan
 
-    def _device_plan(self, action: str, host: str) -> QdevicePlan:
-        names = tuple(node.name for node in self.state.nodes)
-        steps = (
-            QdeviceStep("service", "node1, node2", "It starts.", "systemctl start corosync-qdevice", "none", "no"),
+    async def execute(self, approved: Approved[Plan]) -> Outcome:
+        """Records the requested file for a rollout, and the whole plan for other changes."""
+        plan = approved.plan
+        await self._work(
+            "execute", plan.request.conf if isinstance(plan.request, ConfRequest) else plan, approved.overrides.checks
         )
-        return QdevicePlan(action, "db", host, names, CONF, "lms", "odd", ("Now: 3 of 3 votes, 2 needed.",), steps)
+        return self.state.outcome or DONE
 
-    async def add(self, host: Node, algorithm: Algorithm | None = None) -> None:
-        await self._work("add_device", host.host)
-
-    async def remove(self) -> None:
-        await self._work("remove_device")
-
-    async def plan(self, *host: Node | None) -> QdevicePlan | None:
-        """That of a rollout, or with a host that of the quorum device."""
-        await self._work("plan_device" if host else "plan")
-        if not host:
-            return None
-        return self._device_plan("add", host[0].host) if host[0] else self._device_plan("remove", "10.77.0.9")
-
-    async def apply(self, consents: frozenset[Consent] = frozenset(), *, is_last: bool = False) -> None:
-        await self._work("apply", consents)
-
-    async def recover(self, *, undo: bool = False) -> None:
-        await self._work("recover", undo)
-
-    async def preview_forget(self) -> ForgetPreview | None:
-        await self._work("preview_forget")
-        return ForgetPreview("A rollout to 3 nodes", (("node1", "corosync.conf is the new one"),))
-
-    async def forget(self, why: str = "") -> None:
-        await self._work("forget", why)
-
-    def generation(self, number: int | None) -> tuple[int, bytes]:
-        return number or 1, CONF
+    def generation(self, number: int | None) -> ConfRequest:
+        return ConfRequest(CONF, f"Restore of generation {number or 1}")
 
     def update(self, **changes: object) -> None:
         self.show(replace(self.state, **changes))
-
-    async def plan_conf(self, conf: bytes) -> Plan | None:
-        return self.state.plan
-
-    async def restore(self, generation: int | None, consents: frozenset[Consent] = frozenset()) -> None:
-        await self._work("restore", generation)
 
     async def follow(self) -> None:
         await self._work("follow")
@@ -255,10 +241,66 @@ class FakeWorkflow(Workflow):
     async def close(self) -> None:
         self._call("close")
 
-    async def plan_service_change(self, request: LifecycleRequest) -> Plan | None:
-        await self._work("plan_service_change", request)
-        plan = self.service_plan
-        return replace(plan, kept_resources=()) if plan and self.state.moves_resources else plan
 
-    async def change_services(self, plan: Plan, consents: frozenset[Consent] = frozenset()) -> None:
-        await self._work("change_services", plan, consents)
+@dataclass
+class FakeFixes:
+    workflow: FakeWorkflow
+
+    async def plan(self, findings: Sequence[Finding]) -> FixPlan:
+        return FixPlan(tuple(findings), summary=("Fix.",), commands=remedy_commands(findings))
+
+    async def plan_install(self) -> FixPlan:
+        return installation_plan(self.workflow.state, {})
+
+    async def execute(self, approved: Approved[FixPlan]) -> Outcome:
+        workflow = self.workflow
+        if approved.plan.installs:
+            await workflow._work("install")
+            return DONE
+        await workflow._work("fix", tuple(finding.code for finding in approved.plan.findings))
+        if workflow.fix_error is not None:
+            workflow.update(error=str(workflow.fix_error))
+            raise workflow.fix_error
+        return Outcome(RolloutStatus.INTERRUPTED, "Stopped.") if workflow.stop_requested() else DONE
+
+
+@dataclass
+class FakeQdevice:
+    workflow: FakeWorkflow
+
+    async def plan(self, request: DeviceRequest) -> QdevicePlan:
+        await self.workflow._work("plan_device")
+        action, host = ("add", request.host.host) if request.host else ("remove", "10.77.0.9")
+        step = QdeviceStep("service", "node1, node2", "It starts.", "systemctl start corosync-qdevice", "none", "no")
+        votes = ("Now: 3 of 3 votes, 2 needed.",)
+        names = self.workflow.state.node_names
+        return QdevicePlan(action, "db", host, names, CONF, "lms", "odd", votes, (step,), request=request)
+
+    async def execute(self, approved: Approved[QdevicePlan]) -> Outcome:
+        host = approved.plan.request.host
+        await (self.workflow._work("add_device", host.host) if host else self.workflow._work("remove_device"))
+        return DONE
+
+
+@dataclass
+class FakeRecovery:
+    workflow: FakeWorkflow
+
+    def device_request(self, *, undo: bool = False) -> None:
+        return None
+
+    async def plan(self, *, undo: bool = False) -> RecoveryPlan:
+        action = RecoveryAction.ROLL_BACK if undo else RecoveryAction.FINISH
+        return RecoveryPlan(action, 1, self.workflow.state.interrupted, undo)
+
+    async def execute(self, approved: Approved[RecoveryPlan]) -> Outcome:
+        await self.workflow._work("recover", approved.plan.undo)
+        return DONE
+
+    async def plan_forget(self) -> ForgetPlan:
+        await self.workflow._work("plan_forget")
+        return ForgetPlan("A rollout to 3 nodes", (("node1", "corosync.conf is the new one"),))
+
+    async def forget(self, approved: Approved[ForgetPlan], why: str = "") -> Outcome:
+        await self.workflow._work("forget", why)
+        return DONE

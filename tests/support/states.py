@@ -13,7 +13,8 @@ from corotui.cluster.model import Cluster, Node, Ssh
 from corotui.conf.constants import CONF_PATH
 from corotui.facts.model import Address, Corosync, File, Interface, NodeFacts, Os
 from corotui.network.model import Endpoint, LinkProposal
-from corotui.rollout.model import ConfAction, NodePlan, Plan, Refusal
+from corotui.rollout.model import ConfAction, NodePlan, Plan
+from corotui.rollout.overrides import Refusal
 from corotui.workflow.state import NodeStatus, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses
 
@@ -77,11 +78,11 @@ def finding(code: str = "host-firewall", node: str = "node2", *, commands: tuple
     return Finding(Severity.ERROR, code, f"{code} on {node}.", node=node, remedies=(remedy,))
 
 
-def plan(*, empty: bool = False, summary: tuple[str, ...] = (), refusals: tuple[Refusal, ...] = ()) -> Plan:
+def plan(*, empty: bool = False, summary: tuple[str, ...] = (), failed_checks: tuple[Refusal, ...] = ()) -> Plan:
     """corosync.conf is written on every node, or nothing happens at all where it is `empty`."""
     action = ConfAction.KEEP if empty else ConfAction.WRITE
     nodes = tuple(NodePlan(name, version="3.1.7", conf_action=action) for name in NAMES)
-    return Plan("db", b"", "", nodes, summary=summary, refusals=refusals)
+    return Plan("db", b"", "", nodes, summary=summary, failed_checks=failed_checks)
 
 
 def workflow_state(*, live: bool = True, corosync: str = "3.1.7", known: bool = True) -> WorkflowState:

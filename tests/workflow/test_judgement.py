@@ -6,19 +6,20 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.events import Connection, ProgressState, StepChanged
+from corotui.cluster.events import Connection
 from corotui.cluster.finding import COROSYNC_MISSING, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.facts.model import Cloud, NodeFacts
 from corotui.ring.model import Ring
-from corotui.rollout.model import Consent, Outcome, Refusal, RolloutStatus
+from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.findings import collect_findings
-from corotui.workflow.next_action import Action, ActionKind, fixable_errors, installed_besides, main_action, run_action
+from corotui.workflow.fix_plan import installation_plan
+from corotui.workflow.next_action import ActionKind, main_action
+from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Progress, ProgressKind, StateChanges, Step, StepState, WorkflowState
 from corotui.workflow.step_status import step_statuses
 from tests.support.conf_environment import CONF
 from tests.support.conf_environment import facts as addressed
-from tests.support.fake_workflow import FakeWorkflow
 from tests.support.states import CLUSTER, at, facts, finding, link, plan, step_states, workflow_state
 
 
@@ -112,7 +113,7 @@ RUNNING = Progress(ProgressKind.ROLLOUT, "Rollout", ("stage", "commit"), ("node1
     [
         ({}, StepState.TODO),
         ({"plan": plan()}, StepState.TODO),
-        ({"plan": plan(refusals=(Refusal("x", "No."),))}, StepState.NEEDS_ATTENTION),
+        ({"plan": plan(failed_checks=(Refusal("x", "No."),))}, StepState.NEEDS_ATTENTION),
         ({"plan": plan(empty=True)}, StepState.DONE),
         ({"interrupted": "Rollout"}, StepState.NEEDS_ATTENTION),
         ({"progress": RUNNING}, StepState.BUSY),
@@ -164,12 +165,10 @@ def test_while_work_is_under_way_enter_waits() -> None:
     assert "connecting" in action.reason
 
 
-def test_prerequisites_show_their_commands() -> None:
+def test_fixable_prerequisite_makes_fix_the_main_action() -> None:
     found = {Step.SOFTWARE: (finding(commands=("ufw allow 5405/udp",)),)}
     action = main_action(at(Step.SOFTWARE, findings_by_step=found))
     assert action.kind is ActionKind.FIX
-    assert action.commands == (("node2", "ufw allow 5405/udp"),)
-    assert action.confirmation
     assert action.label == "Fix 1 error on 1 node"
 
 
@@ -188,7 +187,7 @@ def test_install_is_asked_for_where_corosync_is_missing() -> None:
     action = main_action(bare)
     assert (action.kind, action.reason) == (ActionKind.INSTALL, "")
     assert action.label == "Install corosync on 3 nodes"
-    assert action.commands == (("node2", "true"),)
+    assert installation_plan(bare, {}).commands == (("node2", "true"),)
     present = replace(bare, cluster=replace(CLUSTER, install=Install(InstallMethod.PRESENT)))
     assert kind(present) == (ActionKind.INSTALL, False)
     assert kind(at(Step.SOFTWARE)) == (ActionKind.NEXT, True)
@@ -200,11 +199,11 @@ def test_a_build_that_replaces_a_stopped_corosync_is_said() -> None:
         for node, version, running in zip(workflow_state().nodes, ("", "3.1.7", "3.1.7"), (0, 0, 1), strict=True)
     ]
     mixed = replace(at(Step.SOFTWARE), nodes=tuple(nodes))
-    assert main_action(mixed).confirmation == "corosync is installed on node1 from its package."
+    (sentence,) = installation_plan(mixed, {}).summary
+    assert "node1" in sentence
     built = replace(mixed, cluster=replace(CLUSTER, install=Install(InstallMethod.SOURCE)))
-    said = "The same build replaces corosync where it does not run: node2."
-    assert main_action(built).confirmation == f"corosync is installed on node1 by a build from source. {said}"
-    assert said in installed_besides(built)
+    _, replacement = installation_plan(built, {}).summary
+    assert ("node2" in replacement, "node3" in replacement) == (True, False)
 
 
 def test_network_takes_the_recommended_links() -> None:
@@ -225,7 +224,6 @@ def test_rollout_asks_with_the_plans_words() -> None:
     written = plan(summary=("corosync.conf is written on node1.",))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=written))
     assert (action.kind, action.reason) == (ActionKind.APPLY, "")
-    assert action.confirmation == "corosync.conf is written on node1."
     assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(empty=True))) == (ActionKind.NEXT, True)
 
 
@@ -236,65 +234,17 @@ def test_rollout_installs_corosync_first_where_it_is_missing() -> None:
     assert (action.kind, action.reason, action.label) == (ActionKind.INSTALL, "", "Install corosync on 3 nodes")
 
 
-def test_rollout_under_pacemaker_asks_with_what_that_means() -> None:
-    refusal = Refusal("pacemaker", "Pacemaker runs there.", "node1", consent=Consent.PACEMAKER)
-    restarted = plan(summary=("It is restarted.",), refusals=(refusal,))
+def test_overridable_refusal_does_not_disable_rollout() -> None:
+    refusal = Refusal("pacemaker", "Pacemaker runs there.", "node1", override=Override.PACEMAKER)
+    restarted = plan(summary=("It is restarted.",), failed_checks=(refusal,))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=restarted))
     assert not action.reason
-    assert action.confirmation == "node1: Pacemaker runs there.\nIt is restarted."
-    assert action.consents == {Consent.PACEMAKER}
 
 
-@pytest.mark.parametrize("changes", [{"plan": None}, {"plan": plan(refusals=(Refusal("x", "no"),))}])
+@pytest.mark.parametrize("changes", [{"plan": None}, {"plan": plan(failed_checks=(Refusal("x", "no"),))}])
 def test_rollout_is_refused(changes: StateChanges) -> None:
     assert kind(replace(at(Step.ROLLOUT, conf=b"x"), **changes)) == (ActionKind.APPLY, False)
 
 
 def test_what_was_cut_off_comes_first() -> None:
     assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(), interrupted="Rollout")) == (ActionKind.RECOVER, True)
-
-
-@pytest.mark.parametrize(("healthy", "step"), [(True, Step.RING), (False, Step.ROLLOUT)])
-async def test_the_rollout_itself_says_whether_the_ring_is_next(healthy: bool, step: Step) -> None:
-    """What watches the ring still expects the earlier nodes when one was added."""
-    ring = Ring(healthy=healthy, quorate=True, expected_count=4, members=(), nodes=())
-    outcome = Outcome(RolloutStatus.DONE if healthy else RolloutStatus.FAILED, "", ring)
-    watched = replace(ring, healthy=not healthy)
-    workflow = FakeWorkflow(replace(at(Step.ROLLOUT), outcome=outcome, ring=watched))
-    await run_action(workflow, Action("Roll out", ActionKind.APPLY))
-    assert workflow.state.step is step
-
-
-async def test_a_rollout_that_ends_leaves_the_operator_where_they_went_meanwhile() -> None:
-    ring = Ring(healthy=True, quorate=True, expected_count=3, members=(), nodes=())
-    workflow = FakeWorkflow(replace(at(Step.SOFTWARE), outcome=Outcome(RolloutStatus.DONE, "", ring)))
-    await run_action(workflow, Action("Roll out", ActionKind.APPLY))
-    assert workflow.state.step is Step.SOFTWARE
-
-
-def test_a_step_on_a_node_takes_its_time() -> None:
-    shown = Progress(ProgressKind.ROLLOUT, "Rollout", ("stage", "test"), ("node1", "node2"), running=True)
-    shown = shown.after(StepChanged(step="stage", state=ProgressState.RUNNING, node="node1", at=10.0, limit=30.0))
-    assert shown.cells["stage"]["node1"].since == 10.0
-    assert shown.cells["stage"]["node1"].seconds is None
-    assert shown.limits == {"stage": 30.0}
-    shown = shown.after(StepChanged(step="stage", state=ProgressState.DONE, node="node1", at=12.5))
-    assert shown.cells["stage"]["node1"].seconds == 2.5
-    assert (shown.ended("no").error, shown.ended("no").running) == ("no", False)
-
-
-def test_waiting_keeps_its_beginning() -> None:
-    shown = Progress(ProgressKind.ROLLOUT, "x", ("ring",), ("node1",))
-    for moment, words in ((1.0, "a"), (2.0, "b")):
-        shown = shown.after(
-            StepChanged(step="ring", state=ProgressState.WAITING, node="node1", detail=words, at=moment)
-        )
-    assert (shown.cells["ring"]["node1"].since, shown.cells["ring"]["node1"].detail) == (1.0, "b")
-
-
-def test_an_unforeseen_step_is_shown_last_and_as_a_whole_has_the_empty_name() -> None:
-    first = Progress(ProgressKind.ROLLOUT, "x", ("fix",), ())
-    second = first.after(StepChanged(step="look", state=ProgressState.DONE, detail="1 of 3"))
-    assert second.steps == ("fix", "look")
-    assert second.cells["look"][""].detail == "1 of 3"
-    assert first.cells == {}

@@ -7,17 +7,19 @@ import pytest
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, parse
 from corotui.directory import Directory
-from corotui.errors import RefusedError, UsageError
-from corotui.rollout.execute.transaction import recover
+from corotui.errors import PlanChangedError, UsageError
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry, MemberState
 from corotui.rollout.model import RolloutStatus
+from corotui.rollout.overrides import Override
 from corotui.ssh.fanout import Shells
-from corotui.workflow import earlier_files, headless
+from corotui.workflow import earlier_files
 from corotui.workflow.earlier_files import read_files
+from corotui.workflow.members import free_nodeid
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections
-from tests.support.open_workflow import opened, rolled_out
+from tests.support.open_workflow import opened, planned_setup, recovered, rolled_out
+from tests.support.rollout.approved import recover, with_flags
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import with_device
@@ -108,7 +110,7 @@ async def test_a_removal_that_was_killed_and_undone_gives_the_directory_its_file
     killed(directory, at, "remove", "node3")
     assert read_files(directory) != before
     later = opened(directory, machines)
-    await later.recovery.recover(undo=True)
+    await recovered(later, undo=True)
     outcome = later.state.outcome
     assert outcome.status is RolloutStatus.UNDONE
     assert outcome.what.endswith("cluster.toml and corosync.conf are what they were when the change began.")
@@ -126,7 +128,7 @@ async def test_files_that_changed_since_an_interrupted_removal_are_kept(
     directory.write_conf(directory.read_conf() + b"# mine\n")
     mine = read_files(directory)
     later = opened(directory, machines)
-    await later.recovery.recover(undo=True)
+    await recovered(later, undo=True)
     assert "cluster.toml or corosync.conf was changed since" in later.state.outcome.what
     assert read_files(directory) == mine
 
@@ -141,7 +143,7 @@ async def test_a_removal_that_was_killed_before_its_rollout_is_taken_back_as_wel
     earlier_files.replace_files(directory, (edit.cluster_toml, edit.conf))
     (directory.cluster_toml).write_bytes(before[0])
     later = opened(directory, machines)
-    await later.recovery.recover()
+    await recovered(later)
     assert later.state.outcome.what == (
         "No rollout was interrupted. The directory's cluster.toml and corosync.conf are what they were when the change "
         "began."
@@ -155,7 +157,7 @@ async def test_a_removal_that_was_killed_and_finished_stays(
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "remove", "node3")
     written = read_files(directory)
-    await opened(directory, machines).recovery.recover()
+    await recovered(opened(directory, machines))
     assert read_files(directory) == written
     assert not machines["node3"].running
     assert not list(directory.state_dir.rglob("before.json"))
@@ -163,10 +165,10 @@ async def test_a_removal_that_was_killed_and_finished_stays(
 
 async def test_files_that_changed_since_the_proposal_are_kept(ring: Workflow, directory: Directory) -> None:
     ring.members.propose_removal("node3")
-    preview = await headless.preview(ring)
+    preview = await planned_setup(ring)
     directory.write_conf(directory.read_conf() + b"# mine\n")
-    with pytest.raises(RefusedError, match="changed meanwhile"):
-        await headless.run(ring, preview)
+    with pytest.raises(PlanChangedError, check=lambda error: error.parts == ("corosync.conf",)):
+        await ring.fixes.execute(with_flags(preview))
     assert directory.read_conf().endswith(b"# mine\n")
 
 
@@ -217,7 +219,7 @@ async def test_who_adds_a_node_is_told_how_it_gets_the_quorum_device(ring: Workf
     await ring.members.propose_addition(Node("node3", "10.0.0.3"))
     step = "`corotui qdevice add arbiter` then sets the quorum device up on node3, too."
     assert step in ring.state.member_edit.notes
-    outcome = await rolled_out(ring)
+    outcome = await rolled_out(ring, Override.QUORUM)  # the device does not vote, so two of four votes are present
     assert (outcome.status, outcome.next_step) == (RolloutStatus.DONE, step)
 
 
@@ -281,8 +283,13 @@ async def test_a_change_without_a_node_is_owed_until_it_has_it(
     assert "node3 (generation" in (await recover(Shells(dict(machines)), directory)).next_step
     machines["node3"].lost = False
     later = opened(directory, machines)
-    preview = await headless.preview(later)
-    assert any("node3 misses generation" in warning for warning in preview.plan.warnings)
+    preview = await planned_setup(later)
+    assert any("node3 misses generation" in warning for warning in preview.rollout.warnings)
     assert (await rolled_out(opened(directory, machines))).status is RolloutStatus.DONE
     assert not MemberRegistry(directory).debts()
     assert (machines["node3"].etc / "corosync.conf").read_bytes() == directory.read_conf()
+
+
+def test_free_nodeid_stays_within_knet_range() -> None:
+    document = parse(b"nodelist {\nnode {\nnodeid: 1\n}\nnode {\nnodeid: 65535\n}\n}\n")
+    assert free_nodeid(document, Node("new", "new"), ()) == 2

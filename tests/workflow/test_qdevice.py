@@ -12,12 +12,13 @@ from corotui.directory import Directory
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.facts.model import NodeFacts
 from corotui.rollout.execute.run import JournaledRun
+from corotui.rollout.model import ConfRequest
 from corotui.rollout.qdevice import execute
 from corotui.rollout.qdevice.execute import QnetdHost
-from corotui.rollout.qdevice.plan import CERTIFICATES, QdevicePlan
+from corotui.rollout.qdevice.plan import CERTIFICATES, DeviceRequest, QdevicePlan
 from corotui.workflow import qdevice
 from corotui.workflow.workflow import Workflow
-from tests.support.open_workflow import opened, rolled_out
+from tests.support.open_workflow import changed_device, opened, rolled_out
 from tests.support.rollout.machines import Machine
 
 ARBITER = Node("arbiter", "10.0.0.9")
@@ -33,17 +34,27 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
     conf = before.replace(b"config_version: 1", b"config_version: 2\n    token: 5000")
     names = tuple(machines)
 
+    host = QnetdHost("arbiter", NodeFacts("arbiter", 1.0))
+
+    async def planned(action: str, request: DeviceRequest) -> QdevicePlan:
+        rollout = await made.rollout.plan_request(ConfRequest(conf))
+        return QdevicePlan(action, "db", "10.0.0.9", names, conf, request=request, rollout=rollout)
+
     async def plan_adding(*_: object) -> tuple[QdevicePlan, QnetdHost]:
-        return QdevicePlan("add", "db", "10.0.0.9", names, conf), QnetdHost("arbiter", NodeFacts("arbiter", 1.0))
+        return await planned("add", DeviceRequest(ARBITER)), host
 
     async def plan_removing(*_: object) -> QdevicePlan:
-        return QdevicePlan("remove", "db", "10.0.0.9", names, conf)
+        return await planned("remove", DeviceRequest())
+
+    async def query_host(*_: object) -> QnetdHost:
+        return host
 
     async def nothing(*_: object) -> None:
         return None
 
     monkeypatch.setattr(qdevice.Qdevice, "_plan_adding", plan_adding)
     monkeypatch.setattr(qdevice.Qdevice, "_plan_removing", plan_removing)
+    monkeypatch.setattr(qdevice, "look_at_host", query_host)
     steps = ("prepare", "make_certificates", "start_device", "stop_device")
     for name in (*steps, "end_certificates"):
         monkeypatch.setattr(execute, name, nothing)
@@ -63,7 +74,7 @@ async def test_a_stop_does_not_stop_the_way_back(
 ) -> None:
     monkeypatch.setattr(execute, "wait_for_vote", failing(WorkError("no vote", changed=""), workflow.stop))
     with pytest.raises(WorkError):
-        await workflow.qdevice.add(ARBITER)
+        await changed_device(workflow, ARBITER)
     assert "It was undone" in workflow.state.error
     (conf,) = {(machine.etc / "corosync.conf").read_bytes() for machine in machines.values()}
     assert b"config_version: 3" in conf
@@ -80,7 +91,7 @@ async def test_each_error_says_what_came_of_the_undo(
         monkeypatch.setattr(execute, "end_certificates", failing(WorkError("no space", node="node3", changed="")))
         monkeypatch.setattr(execute, "make_certificates", began_certificates)
     with pytest.raises(ExceptionGroup) as raised:
-        await workflow.qdevice.add(ARBITER)
+        await changed_device(workflow, ARBITER)
     said = "It was undone: " if undone else "It could not be undone: node3: no space."
     assert [error.changed.startswith(said) for error in known_errors(raised.value)] == [True, True]
     advice = "" if undone else "`corotui qdevice remove` takes out what is left."
@@ -101,7 +112,7 @@ async def test_a_refusal_says_it_only_where_something_is_left(
     if not undone:
         monkeypatch.setattr(execute, "end_certificates", failing(WorkError("no space", node="node3", changed="")))
     with pytest.raises(RefusedError) as caught:
-        await workflow.qdevice.add(ARBITER)
+        await changed_device(workflow, ARBITER)
     said = "Nothing of the ring was changed." if undone else "It could not be undone: node3: no space."
     assert (caught.value.changed, caught.value.next_step) == (said, "Open it.")
 
@@ -118,7 +129,7 @@ async def test_a_removal_that_fails_starts_the_device_again_under_the_locks(
     workflow.subscribe(lambda _: None, notes.append)
     machines["node3"].fail_put = "corosync.conf"
     with pytest.raises(WorkError):
-        await workflow.qdevice.remove()
+        await changed_device(workflow)
     assert locked == [True]
     assert "No space left" in workflow.state.error
     assert any(isinstance(event, Note) and "it does not start" in event.text for event in notes)

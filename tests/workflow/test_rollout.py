@@ -12,7 +12,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from corotui.cli.commands.rollout import consents
+from corotui.cli.gate import overrides_from
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import CopyConf, Remedy, Risk, RollOut, Severity
 from corotui.cluster.model import Install, InstallMethod
@@ -21,20 +21,32 @@ from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.directory import Directory
 from corotui.doctor import Examination
-from corotui.errors import LockedError, NodeUnreachableError, RefusedError, UsageError, WorkError
+from corotui.errors import LockedError, NodeUnreachableError, PlanChangedError, RefusedError, UsageError, WorkError
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
+from corotui.rollout.approval import approve
 from corotui.rollout.history.journal import Journal, RunState, RunSubject
-from corotui.rollout.model import Consent, KeyChoice, RolloutStatus, ServiceRequest
+from corotui.rollout.model import KeyChoice, PlanOptions, RolloutStatus, ServiceRequest
+from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice.execute import DeviceChange
+from corotui.rollout.qdevice.plan import DeviceRequest
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells
-from corotui.workflow import headless, qdevice
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.next_action import ActionKind, main_action, run_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer, use
-from tests.support.open_workflow import opened, rolled_out
+from tests.support.open_workflow import (
+    applied,
+    fixed,
+    installed_packages,
+    opened,
+    planned_setup,
+    recovered,
+    restored,
+    rolled_out,
+)
+from tests.support.rollout.approved import with_flags
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.secrets.forms import Secret, search
@@ -64,6 +76,9 @@ async def test_enter_from_the_first_step_to_the_ring(workflow: Workflow, machine
         assert not action.reason
         assert len(kinds) < 20
         kinds.append(action.kind)
+        if action.kind is ActionKind.APPLY:
+            assert (await workflow.rollout.execute(approve(workflow.state.plan))).healthy
+            break
         await run_action(workflow, action)
     assert kinds == [
         ActionKind.DISCOVER,
@@ -93,14 +108,14 @@ async def test_the_table_moves_while_it_runs(workflow: Workflow) -> None:
 
 
 async def test_unattended_a_second_time_nothing_is_meant_to_be_done(workflow: Workflow) -> None:
-    first = await headless.preview(workflow)
+    first = await planned_setup(workflow)
     assert first.proposed_conf is not None
-    assert not first.empty
-    outcome = await headless.run(workflow, first)
+    assert not first.is_empty
+    outcome = await workflow.fixes.execute(with_flags(first))
     assert outcome.healthy
-    second = await headless.preview(workflow)
-    assert second.empty
-    assert (await headless.run(workflow, second)).status is RolloutStatus.NOTHING
+    second = await planned_setup(workflow)
+    assert second.is_empty
+    assert (await workflow.fixes.execute(with_flags(second))).status is RolloutStatus.NOTHING
 
 
 async def test_nobody_asks_the_nodes_again_after_the_last_rollout(workflow: Workflow, first: bytes) -> None:
@@ -111,7 +126,7 @@ async def test_nobody_asks_the_nodes_again_after_the_last_rollout(workflow: Work
 
 @pytest.mark.parametrize(("fails_first", "done"), [(False, "add"), (True, "remove")])
 async def test_adding_a_device_that_failed_and_was_being_undone_is_not_tried_again(
-    fails_first: bool, done: str, workflow: Workflow, directory: Directory, monkeypatch: pytest.MonkeyPatch
+    fails_first: bool, done: str, workflow: Workflow, directory: Directory
 ) -> None:
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
         change = DeviceChange("add", "arbiter")
@@ -119,18 +134,9 @@ async def test_adding_a_device_that_failed_and_was_being_undone_is_not_tried_aga
         if fails_first:
             journal.add_entries(run, "undo", ProgressState.RUNNING, ("",))
         journal.end(run, RunState.OPEN)
-    called: list[str] = []
-
-    async def add(*_: object) -> None:
-        called.append("add")
-
-    async def remove(*_: object) -> None:
-        called.append("remove")
-
-    monkeypatch.setattr(qdevice.Qdevice, "add", add)
-    monkeypatch.setattr(qdevice.Qdevice, "remove", remove)
-    await workflow.recovery.recover()
-    assert called == [done]
+    request = workflow.recovery.device_request()
+    assert (request == DeviceRequest()) is (done == "remove")
+    assert done == "remove" or request.host.host == "arbiter"
 
 
 async def test_a_daemon_that_refuses_is_reported_by_the_state_too(
@@ -157,7 +163,7 @@ async def configured(workflow: Workflow) -> None:
 async def test_failed_rollout_raises_and_shows_its_error(workflow: Workflow, machines: dict[str, Machine]) -> None:
     machines["node3"].fail_put = "corosync.conf"
     with pytest.raises(WorkError) as raised:
-        await workflow.rollout.apply()
+        await applied(workflow)
     assert "No space left" in workflow.state.error
     assert raised.value.node == "node3"
     assert workflow.state.outcome is None
@@ -168,20 +174,20 @@ async def test_what_was_cut_off_is_offered_first(workflow: Workflow, machines: d
     machines["node3"].lost_at = "sh -s commit"
     workflow.go_to(Step.ROLLOUT)
     with pytest.raises(NodeUnreachableError):
-        await workflow.rollout.apply()
+        await applied(workflow)
     assert workflow.state.interrupted
     machines["node3"].lost, machines["node3"].lost_at = False, ""
     action = main_action(workflow.state)
     assert action.kind is ActionKind.RECOVER
-    await run_action(workflow, action)
+    await recovered(workflow)
     assert workflow.state.outcome.status is RolloutStatus.UNDONE
     assert not workflow.state.interrupted
 
 
 async def test_going_back_a_generation(workflow: Workflow, first: bytes, machines: dict[str, Machine]) -> None:
     workflow.edit.save_conf(changed(first, 2))
-    await workflow.rollout.apply()
-    await workflow.rollout.restore(None)
+    await applied(workflow)
+    await restored(workflow, None)
     back = first.replace(b"config_version: 1", b"config_version: 3")
     assert workflow.state.conf == back
     assert workflow.directory.read_conf() == back
@@ -204,11 +210,11 @@ async def test_the_state_says_whether_there_is_an_earlier_file(workflow: Workflo
 async def test_a_restore_is_planned_without_touching_the_directory(workflow: Workflow, first: bytes) -> None:
     second = changed(first, 2)
     workflow.edit.save_conf(second)
-    await workflow.rollout.apply()
-    number, conf = workflow.rollout.generation(None)
-    assert number == 1
+    await applied(workflow)
+    request = workflow.rollout.generation(None)
+    assert request.conf == first
     shown = workflow.state.plan
-    plan = await workflow.rollout.plan_conf(conf)
+    plan = await workflow.rollout.plan_request(request)
     assert workflow.state.plan is shown
     assert (plan.version_raise.old, plan.version_raise.new) == (1, 3)
     assert "config_version 3 in place of 1" in plan.summary[0]
@@ -220,9 +226,9 @@ async def test_a_number_that_goes_backwards_is_raised_in_the_directory(
     workflow: Workflow, first: bytes, machines: dict[str, Machine]
 ) -> None:
     workflow.edit.save_conf(first.replace(b"config_version: 1", b"config_version: 118"))
-    await workflow.rollout.apply()
+    await applied(workflow)
     workflow.edit.save_conf(changed(first, 50))
-    await workflow.rollout.apply()
+    await applied(workflow)
     raised = changed(first, 119)
     assert workflow.directory.read_conf() == raised
     assert on_machines(machines) == {raised}
@@ -235,7 +241,7 @@ async def test_a_raised_number_is_taken_back_with_the_rollout(
     workflow.edit.save_conf(second)
     machines["node3"].fail_put = "corosync.conf"
     with pytest.raises(WorkError):
-        await workflow.rollout.apply()
+        await applied(workflow)
     assert "No space left" in workflow.state.error
     assert workflow.directory.read_conf() == second
 
@@ -254,19 +260,20 @@ async def test_a_name_that_means_loopback_stops_no_ring(
 
     later = opened(directory, machines, gather_facts=gatherer(looped))
     later.edit.save_conf(named)
-    preview = await headless.preview(later)
+    preview = await planned_setup(later)
     with pytest.raises(RefusedError, match=r"node1 resolves to a loopback .* node3 means 127\.0\.0\.1") as caught:
-        await headless.run(later, preview)
+        await later.fixes.execute(with_flags(preview))
     assert "--allow-finding conf-address-loopback --allow-finding name-on-loopback" in caught.value.next_step
-    assert not preview.plan.warnings, "what is refused is said once"
+    assert not preview.rollout.warnings, "what is refused is said once"
     assert on_machines(machines) == {first}
 
     codes = ["name-on-loopback", "conf-address-loopback"]
-    assert consents(Namespace(allow_finding=codes[:1]), preview.plan) == frozenset()
-    allowed = consents(Namespace(allow_finding=codes), preview.plan)
-    assert (await headless.run(later, preview, allowed)).status is RolloutStatus.DONE
+    with pytest.raises(RefusedError, check=lambda error: error.codes == ("conf-address-loopback", "quorum")):
+        approve(preview, overrides_from(Namespace(allow_finding=codes[:1])))
+    approved = approve(preview, overrides_from(Namespace(allow_finding=codes, overrides=["quorum"])))
+    assert (await later.fixes.execute(approved)).status is RolloutStatus.DONE
     assert (await rolled_out(later)).status is RolloutStatus.NOTHING
-    restart = await later.rollout.plan_service_change(ServiceRequest("restart"))
+    restart = await later.rollout.plan_request(ServiceRequest("restart"))
     assert set(codes) <= {refusal.code for refusal in restart.refusals}
 
 
@@ -293,12 +300,12 @@ async def test_a_restore_that_was_killed_and_undone_gives_the_directory_its_file
 ) -> None:
     second = changed(first, 2)
     workflow.edit.save_conf(second)
-    await workflow.rollout.apply()
+    await applied(workflow)
     await workflow.close()
     killed(directory, ("commit", "done", "node2"), "restore", "1")
     assert directory.read_conf() != second
     later = opened(directory, machines)
-    await later.recovery.recover(undo=True)
+    await recovered(later, undo=True)
     assert later.state.outcome.what.endswith(
         "The directory's cluster.toml and corosync.conf are what they were when the change began."
     )
@@ -340,14 +347,14 @@ async def test_a_build_locks_each_node_that_it_changes_and_is_checked(
     workflow = opened(directory, machines, gather_facts=gather, install_from_source=build)
     workflow.edit.set_install(Install(InstallMethod.SOURCE))
     await workflow.nodes.discover()
-    await workflow.fixes.install()
+    await installed_packages(workflow)
     assert locked == list(NAMES)
     assert step_states(workflow.state)[Step.SOFTWARE] is StepState.DONE
 
 
 async def test_pacemaker_that_is_wanted_is_planned_work_and_no_error(workflow: Workflow) -> None:
     workflow.edit.set_install(Install(pacemaker=True))
-    assert "Pacemaker is installed on node1, node2, node3." in (await headless.preview(workflow)).sentences
+    assert (await planned_setup(workflow)).installs == {"Pacemaker": NAMES}
     workflow.go_to(Step.SOFTWARE)
     assert step_states(workflow.state)[Step.SOFTWARE] is StepState.TODO
     assert main_action(workflow.state).label == "Install Pacemaker on 3 nodes"
@@ -369,7 +376,7 @@ async def test_a_build_that_is_stopped_ends_at_once(directory: Directory, machin
     stopped.edit.set_install(Install(InstallMethod.SOURCE))
     await stopped.nodes.discover()
     with pytest.raises(WorkError):
-        await stopped.fixes.install()
+        await installed_packages(stopped)
     assert cleaned == [True]
     assert "stopped" in stopped.state.error
     assert stopped.state.busy == ""
@@ -387,10 +394,10 @@ async def test_nothing_is_fixed_where_corosync_cannot_be_installed(
 
     workflow = opened(directory, machines, gather_facts=gatherer(masked))
     workflow.edit.set_install(Install(InstallMethod.PRESENT))
-    preview = await headless.preview(workflow)
+    preview = await planned_setup(workflow)
     assert next(command for _, command in preview.commands) == "systemctl unmask corosync.service"
     with pytest.raises(RefusedError, match="corosync is not installed on node3") as caught:
-        await headless.run(workflow, preview)
+        await workflow.fixes.execute(with_flags(preview))
     assert 'set method = "package"' in caught.value.next_step
     assert not any("unmask" in command for command in machines["node1"].commands)
 
@@ -398,7 +405,7 @@ async def test_nothing_is_fixed_where_corosync_cannot_be_installed(
 @pytest.mark.usefixtures("configured")
 async def test_a_locked_directory_is_said(workflow: Workflow, directory: Directory) -> None:
     with directory.lock(), pytest.raises(LockedError):
-        await workflow.rollout.apply()
+        await applied(workflow)
     assert "works on" in workflow.state.error
     assert workflow.state.busy == ""
 
@@ -407,7 +414,7 @@ async def test_a_locked_directory_is_said(workflow: Workflow, directory: Directo
 async def test_a_remedy_that_is_a_rollout(workflow: Workflow, machines: dict[str, Machine]) -> None:
     by_command = finding("host-firewall", "node2", commands=("echo fixed >> $ROOT/fixed",))
     by_rollout = replace(finding("conf-differs"), remedies=(Remedy("roll out", action=RollOut()),))
-    await workflow.fixes.fix([by_rollout, by_command, by_rollout])
+    await fixed(workflow, [by_rollout, by_command, by_rollout])
     assert (machines["node2"].root / "fixed").read_text() == "fixed\n"
     assert workflow.state.outcome.healthy
 
@@ -426,7 +433,7 @@ async def test_the_doctor_and_its_remedies_take_the_file_that_the_directory_has_
     workflow.edit.save_conf(b"totem {\n}\n")
     directory.write_conf(newer := b"totem {\n    token: 5000\n}\n")
     copy = Remedy("copy the cluster directory's corosync.conf to node2", "node2", action=CopyConf(None))
-    await workflow.fixes.fix([replace(finding("conf-differs", "node2"), remedies=(copy,))])
+    await fixed(workflow, [replace(finding("conf-differs", "node2"), remedies=(copy,))])
     assert (machines["node2"].etc / "corosync.conf").read_bytes() == newer
     use(examine=examine)
     await workflow.doctor.diagnose()
@@ -436,7 +443,7 @@ async def test_the_doctor_and_its_remedies_take_the_file_that_the_directory_has_
 async def test_members_that_are_left_alone_after_a_failure_are_named(workflow: Workflow) -> None:
     restarts = [Remedy(f"restart {name}", name, ("false",), risk=Risk.NODE) for name in NAMES]
     with pytest.raises(WorkError):
-        await workflow.fixes.fix([replace(finding("already-running"), node=None, remedies=tuple(restarts))])
+        await fixed(workflow, [replace(finding("already-running"), node=None, remedies=tuple(restarts))])
     assert workflow.state.error.startswith("node1: ")
     assert "Nothing was done on node2 and node3." in workflow.state.error
 
@@ -445,8 +452,8 @@ async def test_the_nodes_stay_locked_from_the_first_remedy_to_the_last(
     workflow: Workflow, machines: dict[str, Machine]
 ) -> None:
     look = "flock -n /run/corotui/lock true || echo held >> $ROOT/held"
-    await workflow.fixes.fix(
-        [finding(f"fault-{number}", "node2", commands=(f"{look}; : {number}",)) for number in range(3)]
+    await fixed(
+        workflow, [finding(f"fault-{number}", "node2", commands=(f"{look}; : {number}",)) for number in range(3)]
     )
     assert (machines["node2"].root / "held").read_text() == "held\n" * 3
     assert not (machines["node1"].root / "run/corotui/lock").exists(), "no remedy is for this node"
@@ -458,7 +465,7 @@ async def test_a_key_in_the_configuration_stays_in_files_of_its_own(workflow: Wo
     conf = workflow.edit.propose_conf()
     workflow.edit.save_conf(conf.replace(b"totem {", b"totem {\n    key: " + key.value, 1))
     for token in (b"4000", b"5000"):
-        await workflow.rollout.apply()
+        await applied(workflow)
         workflow.edit.save_conf(workflow.state.conf.replace(b"totem {", b"totem {\n    token: " + token, 1))
     assert workflow.edit.undo_conf()
     assert workflow.state.outcome.healthy
@@ -488,26 +495,27 @@ async def test_yes_covers_no_key_that_would_be_replaced(workflow: Workflow, mach
 
 async def test_the_chosen_key_goes_to_all_nodes_once(workflow: Workflow, machines: dict[str, Machine]) -> None:
     give_different_keys(machines)
-    workflow.edit.choose_key(KeyChoice("node2"))
+    workflow.edit.set_plan_options(PlanOptions(KeyChoice("node2")))
     outcome = await rolled_out(workflow)
     assert outcome.healthy
     assert on_machines(machines, "authkey") == {b"2" * 256}
-    assert workflow.state.key_choice == KeyChoice(), "the next rollout asks again"
+    assert workflow.state.plan_options.key == KeyChoice(), "the next rollout asks again"
 
 
 async def test_a_consent_is_for_the_key_that_was_shown(workflow: Workflow, machines: dict[str, Machine]) -> None:
     give_different_keys(machines)
-    preview = await headless.preview(workflow)
+    preview = await planned_setup(workflow)
     (machines["node3"].etc / "authkey").unlink()
     (machines["node3"].etc / "authkey").write_bytes(b"2" * 256)
     (machines["node3"].etc / "authkey").chmod(0o400)  # by now most nodes have node2's
-    await headless.run(workflow, preview, frozenset({Consent.KEY_SOURCE}))
-    assert on_machines(machines, "authkey") == {b"1" * 256}
+    with pytest.raises(PlanChangedError, check=lambda error: "the authkey" in error.parts):
+        await workflow.fixes.execute(approve(preview, Overrides.of(preview.failed_checks)))
+    assert on_machines(machines, "authkey") == {b"1" * 256, b"2" * 256}
 
 
 def test_a_key_cannot_come_from_an_unknown_node(workflow: Workflow) -> None:
     with pytest.raises(UsageError, match="node9"):
-        workflow.edit.choose_key(KeyChoice("node9"))
+        workflow.edit.set_plan_options(PlanOptions(KeyChoice("node9")))
 
 
 PACKAGE = Install()
@@ -546,4 +554,4 @@ def test_findings_use_it_whichever_node_is_the_first(order: str) -> None:
     known = installed(**{name: versions[name] for name in order})
     conf = generate_conf(RingSpec("db", NODES)).replace(b"transport: knet", b"transport: knet\n    ip_version: ipv4-6")
     refused = [found.code for found in conf_findings(conf, known, PACKAGE) if found.severity is Severity.ERROR]
-    assert refused == ["conf-choice"], "corosync 2.4.6 on one of the nodes knows no such ip_version"
+    assert refused == ["conf-transport", "conf-choice"], "corosync 2.4.6 has neither knet nor this ip_version"

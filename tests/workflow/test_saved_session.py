@@ -20,7 +20,7 @@ from corotui.workflow import earlier_files, saved_session
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.workflow import Workflow
-from tests.support.open_workflow import opened, rolled_out
+from tests.support.open_workflow import applied, opened, recovered, rolled_out
 from tests.support.rollout.crashing_workflow import killed
 from tests.support.rollout.machines import Machine
 from tests.support.secrets.forms import Secret, search
@@ -119,9 +119,9 @@ async def test_recover_leaves_the_files_while_another_process_works(ring: Workfl
     old, new = directory.read_conf(), with_token(directory, 5000)
     earlier_files.replace_files(directory, (directory.cluster_toml.read_bytes(), new))
     with directory.lock("rollout"), pytest.raises(LockedError):
-        await ring.recovery.recover()
+        await recovered(ring)
     assert directory.read_conf() == new
-    await ring.recovery.recover()
+    await recovered(ring)
     assert directory.read_conf() == old
 
 
@@ -135,7 +135,7 @@ async def test_a_rollout_that_the_console_left_open_is_undone_elsewhere(
         await rolled_out(ring)
     machines["node1"].lost, machines["node1"].lost_at = False, ""
     assert read_files(directory) != before
-    await opened(directory, machines).recovery.recover(undo=True)
+    await recovered(opened(directory, machines), undo=True)
     assert read_files(directory) == before
 
 
@@ -144,11 +144,11 @@ async def test_an_undo_knows_nothing_of_a_change_that_recover_took_back(
 ) -> None:
     first = directory.read_conf()
     ring.edit.save_conf(with_token(directory, 5000).replace(b"config_version: 1", b"config_version: 2"))
-    await ring.rollout.apply()
+    await applied(ring)
     await ring.close()
     killed(directory, ("commit", "done", "node2"), "restore", "1")
     later = opened(directory, machines)
-    await later.recovery.recover(undo=True)
+    await recovered(later, undo=True)
     assert b"token: 5000" in directory.read_conf()
     assert later.edit.undo_conf()
     assert directory.read_conf() == first

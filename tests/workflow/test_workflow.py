@@ -24,7 +24,7 @@ from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import Step, StepState, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer
-from tests.support.open_workflow import opened
+from tests.support.open_workflow import installed_packages, opened
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes
 from tests.support.states import NAMES, facts, link, step_states
 
@@ -166,7 +166,7 @@ async def test_an_installation_is_shown_as_one(directory: Directory) -> None:
     workflow = opened(directory, gather_facts=gatherer(lambda name: facts(name, corosync="")))
     await workflow.nodes.discover()
     with pytest.raises(WorkError):  # the fake facts still show no corosync afterwards
-        await workflow.fixes.install()
+        await installed_packages(workflow)
     shown = workflow.state.progress
     assert shown.steps == ("install",)
     assert set(shown.cells["install"]) == set(NAMES)

@@ -12,7 +12,6 @@ from corotui.cli.session import open_workflow, report_steps, stop_on_signals
 from corotui.cluster.model import Cluster
 from corotui.errors import CorotuiError, UsageError
 from corotui.source.releases import BuildOptions, options_from_cluster, own_release, read_manifest
-from corotui.workflow.headless import require_nodes
 from corotui.workflow.workflow import Workflow
 
 
@@ -24,7 +23,7 @@ async def build(args: argparse.Namespace, out: Output) -> int:
         raise UsageError("Each --archive needs its --sha256, in the same order.")
     async with open_workflow(args, out) as workflow:
         with report_steps(workflow, args, out):
-            require_nodes(workflow)
+            workflow.require_nodes()
             await workflow.nodes.discover()
             workflow.require_reachable()
             with stop_on_signals(workflow.stop, out) as interrupted:

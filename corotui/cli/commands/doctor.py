@@ -5,15 +5,16 @@ from __future__ import annotations
 import argparse
 import time
 from collections.abc import Awaitable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from io import BufferedReader
 from pathlib import Path
 
 from corotui.cli import exit_codes
+from corotui.cli.gate import Change, Gate, options_from
 from corotui.cli.output import Output
-from corotui.cli.prompts import confirm
-from corotui.cli.session import open_workflow, stop_on_signals
+from corotui.cli.plan_output import print_plan
+from corotui.cli.session import exit_code, open_workflow
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, RollOut, Severity
 from corotui.cluster.phrasing import format_count, format_moment, parse_past
 from corotui.directory import Directory
@@ -23,8 +24,9 @@ from corotui.doctor.afterwards import is_archive, judge_archive, read_archive
 from corotui.doctor.remedies import with_needed
 from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
+from corotui.rollout.model import Outcome
 from corotui.workflow.doctor import make_bundle
-from corotui.workflow.fixes import runnable_remedies
+from corotui.workflow.fix_plan import FixPlan, runnable_remedies
 from corotui.workflow.workflow import Workflow
 
 
@@ -47,9 +49,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
             await _attempt(workflow.nodes.probe(), out)
         await workflow.doctor.diagnose(at)
         if args.fix is not None:
-            found = workflow.state.doctor or ()
-            chosen = with_needed(_select_findings(found, args.fix, args.node), found)
-            failed, interrupted = await _fix(workflow, chosen, args, out)
+            chosen, failed, interrupted = await _fix(workflow, args, out)
             began = time.monotonic()
             await (workflow.doctor.diagnose() if failed or interrupted else workflow.doctor.verify_fix(chosen))
         findings = workflow.state.doctor or ()
@@ -136,23 +136,43 @@ def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -
     raise UsageError(f"{what}; the findings are: {codes}." if codes else f"{what}; nothing is wrong.")
 
 
-async def _fix(
-    workflow: Workflow, chosen: Sequence[Finding], args: argparse.Namespace, out: Output
-) -> tuple[bool, bool]:
-    """Asks, then fixes as the console does. Returns whether something failed, and whether a signal stopped it."""
+async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:
+    """Plan, approve and run the fix. Return the findings that it was for, whether it failed, and whether it stopped."""
+    workflow.edit.set_plan_options(options_from(args))
+    plans: list[FixPlan] = []
+    outcomes: list[Outcome] = []
+
+    async def prepare() -> Change[FixPlan]:
+        if plans:  # the previous plan is out of date, and so may be the diagnosis
+            await workflow.doctor.diagnose()
+        chosen = _fixable_findings(workflow.state.doctor or (), args)
+        out.findings([replace(finding, remedies=finding.chosen_remedies) for finding in chosen], certainty=True)
+        plans.append(await workflow.fixes.plan(chosen))
+        print_plan(out, replace(plans[-1], commands=()))  # the findings above list the commands
+        return Change(plans[-1], workflow.fixes.execute)
+
+    async def run(gate: Gate) -> None:
+        outcomes.append(await gate.run(prepare))
+
+    with closing(Gate(workflow, args, out)) as gate:
+        succeeded = await _attempt(run(gate), out)
+    if succeeded and exit_code(outcomes[0]) == exit_codes.FAILED:
+        out.tell(workflow.state.error or outcomes[0].what)
+        succeeded = False
+    return plans[-1].findings if plans else (), not succeeded, gate.interrupted
+
+
+def _fixable_findings(findings: Sequence[Finding], args: argparse.Namespace) -> tuple[Finding, ...]:
+    """Return the findings that --fix selects. Raises RefusedError if corotui cannot fix them as requested."""
+    chosen = with_needed(_select_findings(findings, args.fix, args.node), findings)
     remedies = runnable_remedies(chosen)
     if not remedies:
         manual = " ".join(remedy.manual for finding in chosen for remedy in finding.remedies if remedy.manual)
-        raise RefusedError(f"corotui cannot fix {args.fix} itself.", next_step=manual)
+        raise RefusedError(f"corotui has no automatic fix for {args.fix}.", next_step=manual)
     if args.node and any(remedy.action == RollOut() for remedy in remedies):
-        what = f"What fixes {args.fix} is a rollout: it changes all nodes, not only {args.node}."
-        raise RefusedError(what, next_step="Leave out --node if that may be.")
-    out.findings([replace(each, remedies=tuple(runnable_remedies([each]))) for each in chosen], certainty=True)
-    nodes = ", ".join(dict.fromkeys(remedy.node for remedy in remedies if remedy.node))
-    await confirm(out, f"Run this on {nodes}?" if nodes else "Run this?", yes=args.yes, refusal="Not run.")
-    with stop_on_signals(workflow.stop, out) as interrupted:
-        succeeded = await _attempt(workflow.fixes.fix(chosen), out)
-    return not succeeded, interrupted()
+        what = f"The fix for {args.fix} is a rollout, which changes all nodes and not only {args.node}."
+        raise RefusedError(what, next_step="Run the command again without --node.")
+    return chosen
 
 
 async def _attempt(work: Awaitable[None], out: Output) -> bool:

@@ -9,17 +9,18 @@ from functools import partial
 
 from corotui.cli import exit_codes
 from corotui.cli.commands.clusters import parse_node
-from corotui.cli.commands.rollout import approve_run
+from corotui.cli.commands.rollout import prepare_setup
+from corotui.cli.commands.services import prepare_request
+from corotui.cli.gate import Change, Gate, overrides_from, run_command
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
-from corotui.cli.session import Work, run_rollout
 from corotui.cluster.phrasing import format_moment
 from corotui.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.rollout.members import MemberRegistry
-from corotui.rollout.model import Consent, KeyRotationRequest, Outcome, RolloutStatus
-from corotui.workflow import headless
-from corotui.workflow.headless import RunPreview
+from corotui.rollout.model import KeyRotationRequest, Outcome, RolloutStatus
+from corotui.rollout.overrides import Override
+from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.workflow import Workflow
 
 
@@ -30,7 +31,7 @@ async def member(args: argparse.Namespace, out: Output) -> int:
     if args.what == "remove":
         _sort_names(args)
     new_key = args.what == "remove" and args.new_key
-    if new_key and not (args.dead and "quorum" in (args.consents or ())):
+    if new_key and not (args.dead and Override.QUORUM in overrides_from(args).checks):
         raise UsageError(
             "--new-key is for a node that is --dead, and restarts all daemons at once.",
             changed="",
@@ -50,18 +51,21 @@ async def link(args: argparse.Namespace, out: Output) -> int:
 async def _change(
     args: argparse.Namespace, out: Output, propose: Callable[[Workflow], Awaitable[None]], *, new_key: bool = False
 ) -> int:
-    async def prepare(workflow: Workflow) -> Work:
+    async def prepare(workflow: Workflow) -> Change[FixPlan]:
         await propose(workflow)
         workflow.require_reachable()
         edit = workflow.state.member_edit
         if edit is not None and not args.yes:
             out.lines(edit.notes)
-        preview, granted = await approve_run(workflow, args, out)
-        if new_key:
-            return partial(_remove_with_new_key, workflow, preview, granted, ", ".join((args.node, *args.others)))
-        return partial(headless.run, workflow, preview, granted)
+        return await prepare_setup(workflow, args, out)
 
-    return await run_rollout(args, out, prepare)
+    async def work(gate: Gate) -> Outcome:
+        outcome = await gate.run(partial(prepare, gate.workflow))
+        if new_key and outcome.status is RolloutStatus.DONE:
+            return await _rotate_key(gate, out, outcome, ", ".join((args.node, *args.others)))
+        return outcome
+
+    return await run_command(args, out, work)
 
 
 def _sort_names(args: argparse.Namespace) -> None:
@@ -84,29 +88,24 @@ async def _propose(args: argparse.Namespace, workflow: Workflow) -> None:
         workflow.members.propose_rename(args.node, args.new_name)
 
 
-async def _remove_with_new_key(
-    workflow: Workflow, preview: RunPreview, granted: frozenset[Consent], removed: str
-) -> Outcome:
-    """Gives the nodes that stay a new key after a removal. Returns what came of both."""
-    removal = await headless.run(workflow, preview, granted)
-    if removal.status is not RolloutStatus.DONE:
-        return removal
-    status, why = RolloutStatus.INTERRUPTED, "Stopped before a new key was made."
+async def _rotate_key(gate: Gate, out: Output, removal: Outcome, removed: str) -> Outcome:
+    """Give the remaining nodes a new key after a removal, and return the outcome of both changes."""
+    status = RolloutStatus.INTERRUPTED
+    reason = "Stopped before a new key was created."
     try:
-        if not workflow.stop_requested():  # each operation begins without the stop request of the one before
-            plan = await workflow.rollout.plan_service_change(KeyRotationRequest())
-            if not workflow.stop_requested():
-                await workflow.rollout.change_services(plan, granted)
-                outcome = headless.outcome_of(workflow)
-                return replace(outcome, what=f"{removal.what} Then a new key: {outcome.what}")
+        if not gate.interrupted:
+            rotation = await gate.run(partial(prepare_request, gate.workflow, out, KeyRotationRequest()))
+            if rotation.status is not RolloutStatus.INTERRUPTED or rotation.next_step:
+                return replace(rotation, what=f"{removal.what} Key rotation: {rotation.what}")
     except* CorotuiError as group:
         errors = list(leaves(group))
         for error in errors:
-            if error.changed == NOTHING_CHANGED:  # the removal has changed something
+            if error.changed == NOTHING_CHANGED:  # the removal has changed the cluster
                 error.changed = ""
-        status, why = RolloutStatus.FAILED, f"Then a new key failed: {' '.join(map(str, errors))}"
-    next_step = f"`corotui key rotate` makes one. Until then the ring accepts the old key of {removed}."
-    return replace(removal, status=status, what=f"{removal.what} {why}", next_step=next_step)
+        status = RolloutStatus.FAILED
+        reason = f"The key rotation failed: {' '.join(map(str, errors))}"
+    next_step = f"Run `corotui key rotate`. Until then, the cluster accepts the old key of {removed}."
+    return replace(removal, status=status, what=f"{removal.what} {reason}", next_step=next_step)
 
 
 def _list(args: argparse.Namespace, out: Output) -> int:

@@ -8,18 +8,18 @@ from functools import partial
 
 from corotui.cli import exit_codes
 from corotui.cli.commands.clusters import parse_node
-from corotui.cli.commands.rollout import step_lines
+from corotui.cli.gate import PROCEED, Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
-from corotui.cli.prompts import confirm
-from corotui.cli.session import Work, open_workflow, run_rollout
+from corotui.cli.plan_output import step_lines
+from corotui.cli.session import open_workflow
 from corotui.cluster.finding import Finding
 from corotui.conf.document import cluster_name, parse
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import QdeviceReport, day, find_qdevice_faults
+from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
-from corotui.rollout.qdevice.plan import Algorithm, QdevicePlan
-from corotui.workflow import headless
+from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest, QdevicePlan
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.qdevice import describe_device, require_outside
 from corotui.workflow.ring import votes_words, voting_view
@@ -33,21 +33,27 @@ async def qdevice(args: argparse.Namespace, out: Output) -> int:
     if args.action == "add" and is_cluster(args.host):  # `qdevice add DIR HOST` is allowed, too
         args.host, args.directory = args.directory, args.host
 
-    async def prepare(workflow: Workflow) -> Work:
-        host = algorithm = None
+    async def prepare(workflow: Workflow) -> Change[QdevicePlan]:
+        request = DeviceRequest()
         if args.action == "add":
             cluster = workflow.state.cluster
             host = with_ssh_defaults(parse_node(args.host, sudo=args.sudo, key=args.key), cluster.ssh)
             require_outside(host, cluster)
-            algorithm = args.algorithm and Algorithm(args.algorithm)
-        await headless.connect(workflow)
-        plan = await workflow.qdevice.plan(host, algorithm)
-        print_plan(out, plan)
-        if not (plan.is_done or args.dry_run):
-            await confirm(out, "Do this?", yes=args.yes, refusal="Not done.")
-        return workflow.qdevice.remove if host is None else partial(workflow.qdevice.add, host, algorithm)
+            request = DeviceRequest(host, Algorithm(args.algorithm) if args.algorithm else None)
+        return await prepare_device(workflow, out, request)
 
-    return await run_rollout(args, out, prepare)
+    return await run_command(args, out, lambda gate: gate.run(partial(prepare, gate.workflow)))
+
+
+async def prepare_device(
+    workflow: Workflow, out: Output, request: DeviceRequest, *, show: bool = True
+) -> Change[QdevicePlan]:
+    """Plan a change of the quorum device, and print the plan if `show` is set."""
+    await workflow.connect_all()
+    plan = await workflow.qdevice.plan(request)
+    if show:
+        print_plan(out, plan)
+    return Change(plan, workflow.qdevice.execute, "" if plan.is_done else PROCEED)
 
 
 async def _status(args: argparse.Namespace, out: Output) -> int:
@@ -69,7 +75,7 @@ def print_plan(out: Output, plan: QdevicePlan) -> None:
         out.data("Nothing to change.")
     else:
         notes = [f"{out.mark('warning')} {note}" for note in plan.notes]
-        out.lines([*describe_device(plan), *notes, *step_lines(plan.steps)])
+        out.lines([*describe_device(plan), *notes, *step_lines(plan.steps)], impact_lines(plan.impact))
 
 
 def print_status(

@@ -8,15 +8,15 @@ from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.cli.commands.ring import print_overview
-from corotui.cli.commands.rollout import approve_conf
+from corotui.cli.commands.rollout import prepare_conf
+from corotui.cli.gate import Change, run_command
 from corotui.cli.output import Output
 from corotui.cli.prompts import TerminalPrompter
-from corotui.cli.session import Work, run_rollout
 from corotui.cluster.commands import command
 from corotui.directory.known_clusters import known_clusters
 from corotui.errors import UsageError
 from corotui.ring.ready import Need
-from corotui.workflow import headless
+from corotui.rollout.model import ConfRequest, Plan
 from corotui.workflow.clusters import survey
 from corotui.workflow.workflow import Workflow
 
@@ -27,7 +27,7 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
         if len(args.directories) > 1:
             raise UsageError("--apply is for one cluster.", changed="")
         args.directory = next(iter(args.directories), ".")
-        return await run_rollout(args, out, partial(_prepare, args, out))
+        return await run_command(args, out, lambda gate: gate.run(partial(_prepare, args, out, gate.workflow)))
     directories = [Path(each) for each in args.directories] or known_clusters(Path())
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     clusters = [cluster async for cluster in survey(directories, prompter, on_disk=True)]
@@ -52,9 +52,9 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
     return max(codes, default=exit_codes.DONE)
 
 
-async def _prepare(args: argparse.Namespace, out: Output, workflow: Workflow) -> Work:
-    await headless.connect(workflow)
+async def _prepare(args: argparse.Namespace, out: Output, workflow: Workflow) -> Change[Plan]:
+    await workflow.connect_all()
     await workflow.nodes.refresh_facts()
-    conf = workflow.edit.ready_conf()
-    granted = await approve_conf(workflow, args, out, conf)
-    return partial(workflow.rollout.replace_conf, conf, "Ready for corosync 3.2", granted)
+    workflow.local.reload_files()
+    request = ConfRequest(workflow.edit.ready_conf(), "Preparation for corosync 3.2")
+    return await prepare_conf(workflow, args, out, request)

@@ -1,147 +1,86 @@
-"""What changes all nodes or none: `corotui plan`, `apply`, `pull`, `restore` and `recover`; and `restart`, `stop`,
-`start`, `upgrade` and `key`, which need no new corosync.conf."""
+"""`corotui plan`, `apply`, `pull` and `restore`: the commands that compare and roll out corosync.conf."""
 
 from __future__ import annotations
 
 import argparse
 import re
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
 from corotui.cli import exit_codes
-from corotui.cli.output import Output, has_terminal
-from corotui.cli.prompts import confirm
-from corotui.cli.session import Work, open_workflow, run_rollout, take_directory
+from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
+from corotui.cli.output import Output
+from corotui.cli.plan_output import as_fix_plan, plan_document, print_plan
+from corotui.cli.session import open_workflow, take_directory
 from corotui.cluster.phrasing import format_moment
-from corotui.cluster.text import lines_of
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.directory import Directory
 from corotui.errors import UsageError
-from corotui.rollout.execute.transaction import raise_refusals
+from corotui.rollout.approval import refusals_of
 from corotui.rollout.history.generations import AS_FOUND, LINKS_OUT, RECORD_LOST, GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal, describe_interrupted
-from corotui.rollout.model import (
-    Consent,
-    KeyChoice,
-    KeyRotationRequest,
-    Plan,
-    PlanStep,
-    ServiceRequest,
-    StartOrder,
-    UpgradeRequest,
-)
-from corotui.rollout.plan.report import diffs_by_content
-from corotui.rollout.qdevice.plan import QdeviceStep
-from corotui.workflow import headless
-from corotui.workflow.headless import RunPreview
-from corotui.workflow.next_action import needed_consents
-from corotui.workflow.rollout import LifecycleRequest
+from corotui.rollout.model import ConfRequest, Outcome, Plan
+from corotui.rollout.overrides import QUORUM_LOSS
+from corotui.workflow.fix_plan import FixPlan
 from corotui.workflow.workflow import Workflow
 
 
 async def plan(args: argparse.Namespace, out: Output) -> int:
-    """Prints what `apply` would do. Returns the exit code."""
+    """Print what `apply` would do."""
     open_run = describe_interrupted(Directory.open(args.directory))
     if open_run:
         out.data(f"{out.mark('warning')} {open_run}")
     async with open_workflow(args, out, show_waiting=True) as workflow:
-        choose_key(args, workflow)
+        workflow.edit.set_plan_options(options_from(args))
         workflow.members.go_without(args.without)
-        preview = await headless.preview(workflow)
-        # If nothing is to be changed, no rollout can have been left half done.
-        lost_journal = "" if preview.empty else workflow.state.lost_journal
-    out.document(plan_document(preview, open_run or lost_journal))
+        await workflow.connect_all()
+        setup = await workflow.fixes.plan_setup()
+        # If there is nothing to change, no rollout can have been left half done.
+        lost_journal = "" if setup.is_empty else workflow.state.lost_journal
+    out.document(plan_document(setup, open_run or lost_journal))
     if lost_journal:
         out.data(f"{out.mark('warning')} {lost_journal}")
-    print_preview(out, preview, verbose=args.verbose)
-    return exit_codes.REFUSED if preview.plan.refusals else exit_codes.DONE
-
-
-def choose_key(args: argparse.Namespace, workflow: Workflow) -> None:
-    """Passes on what the command line says about the key. Raises UsageError for an unknown node."""
-    workflow.edit.choose_key(KeyChoice(args.key_from, args.accept_key_file))
-
-
-def consents(args: argparse.Namespace, plan: Plan) -> frozenset[Consent]:
-    """Returns what the command line allows of that which a plan refuses. --yes allows nothing of it.
-
-    Findings are allowed only if --allow-finding names the code of each one.
-    """
-    given = frozenset(map(Consent, vars(args).get("consents") or ()))
-    if vars(args).get("move_resources"):
-        given |= {Consent.PACEMAKER}
-    allowed_codes = set(vars(args).get("allow_finding", ()))
-    found_codes = {refusal.code for refusal in plan.refusals if refusal.consent is Consent.FINDING}
-    if found_codes and found_codes <= allowed_codes:
-        given |= {Consent.FINDING}
-    return given
+    print_plan(out, setup, verbose=args.verbose)
+    # Released versions exit with 0 for a plan whose restart interrupts quorum, and `plan` has no flag to allow it.
+    is_refused = any(refusal.code != QUORUM_LOSS for refusal in refusals_of(setup))
+    return exit_codes.REFUSED if is_refused else exit_codes.DONE
 
 
 async def apply(args: argparse.Namespace, out: Output) -> int:
-    """Shows and asks, then does all steps up to the ring. Returns the exit code."""
+    """Fix prerequisites, install corosync and roll out corosync.conf."""
 
-    async def prepare(workflow: Workflow) -> Work:
-        workflow.members.go_without(args.without)
-        return partial(headless.run, workflow, *await approve_run(workflow, args, out))
+    async def work(gate: Gate) -> Outcome:
+        gate.workflow.members.go_without(args.without)
+        return await gate.run(partial(prepare_setup, gate.workflow, args, out))
 
-    return await run_rollout(args, out, prepare)
-
-
-async def approve_run(
-    workflow: Workflow, args: argparse.Namespace, out: Output
-) -> tuple[RunPreview, frozenset[Consent]]:
-    """Shows all that `headless.run` would do, and asks. Returns the preview and the consents that `run` takes."""
-    choose_key(args, workflow)
-    preview = await headless.preview(workflow)
-    return replace(preview, is_current=args.yes), await _approve_preview(args, out, preview)
+    return await run_command(args, out, work)
 
 
-async def approve_conf(
-    workflow: Workflow, args: argparse.Namespace, out: Output, conf: bytes, question: str = ""
-) -> frozenset[Consent]:
-    """Shows what another corosync.conf would change, and asks; without `question` only if it changes anything."""
-    choose_key(args, workflow)
-    plan = await workflow.rollout.plan_conf(conf)
+async def prepare_setup(workflow: Workflow, args: argparse.Namespace, out: Output) -> Change[FixPlan]:
+    """Plan and print all steps of `apply`."""
+    await workflow.connect_all()
+    setup = await workflow.fixes.plan_setup()
+    _show(args, out, setup)
+    return Change(setup, partial(workflow.fixes.execute, refresh=False), "" if setup.is_empty else PROCEED)
+
+
+async def prepare_conf(
+    workflow: Workflow, args: argparse.Namespace, out: Output, request: ConfRequest, *, always_prompt: bool = False
+) -> Change[Plan]:
+    """Plan and print the rollout of a file that replaces the directory's corosync.conf."""
+    rollout = await workflow.rollout.plan_request(request)
     workflow.require_reachable()
-    return await _approve_preview(
-        args, out, RunPreview(() if plan.is_empty else plan.summary, (), None, plan), question
-    )
+    _show(args, out, as_fix_plan(rollout))
+    question = PROCEED if always_prompt or not rollout.is_empty else ""
+    return Change(rollout, partial(workflow.rollout.execute, refresh=False), question)
 
 
-async def _approve_preview(
-    args: argparse.Namespace, out: Output, preview: RunPreview, question: str = ""
-) -> frozenset[Consent]:
-    """Shows the preview for the question, or for --dry-run, and asks."""
+def _show(args: argparse.Namespace, out: Output, shown: FixPlan) -> None:
     if args.dry_run:
-        out.document(plan_document(preview))
-    if args.dry_run or not (args.yes or preview.empty):
-        print_preview(out, preview)
-    return await approve(args, out, preview.plan, question or ("" if preview.empty else "Do this?"))
-
-
-async def approve(args: argparse.Namespace, out: Output, plan: Plan, question: str) -> frozenset[Consent]:
-    """Asks for each consent that the plan needs, then the question, unless that is "". Returns the consents.
-
-    Consents are asked for on a terminal only, and not with --yes or --json. Raises RefusedError for what the operator
-    does not allow.
-    """
-    raise_refusals(plan, frozenset(Consent))  # first the refusals that no consent can lift
-    granted = consents(args, plan)
-    can_ask = not (args.yes or args.dry_run or out.json) and has_terminal()
-    if can_ask:
-        for consent in {refusal.consent: None for refusal in plan.refusals if refusal.consent not in granted}:
-            refusals = [refusal for refusal in plan.refusals if refusal.consent is consent]
-            for refusal in refusals:
-                out.tell(refusal.sentence)
-            refused = f"{refusals[0].what} {refusals[0].next_step}"
-            await confirm(out, "Go on all the same?", yes=False, refusal=refused)
-        granted |= needed_consents(plan)
-    raise_refusals(plan, granted)
-    if question and not args.dry_run:
-        await confirm(out, question, yes=args.yes, refusal="Not done.")
-    return granted
+        out.document(plan_document(shown))
+    if args.dry_run or not (args.yes or shown.is_empty):
+        print_plan(out, shown)
 
 
 async def pull(args: argparse.Namespace, out: Output) -> int:
@@ -165,13 +104,14 @@ async def restore(args: argparse.Namespace, out: Output) -> int:
     if args.list:
         return _list_generations(Directory.open(args.directory), out)
 
-    async def prepare(workflow: Workflow) -> Work:
-        number, conf = workflow.rollout.generation(generation)
-        await headless.connect(workflow)
-        granted = await approve_conf(workflow, args, out, conf, f"Roll out generation {number}?")
-        return partial(workflow.rollout.restore, number, granted)
+    async def prepare(workflow: Workflow) -> Change[Plan]:
+        request = workflow.rollout.generation(generation)
+        await workflow.connect_all()
+        if not args.yes:
+            out.data(f"{request.title}:")
+        return await prepare_conf(workflow, args, out, request, always_prompt=True)
 
-    return await run_rollout(args, out, prepare)
+    return await run_command(args, out, lambda gate: gate.run(partial(prepare, gate.workflow)))
 
 
 def _generation(words: Sequence[str]) -> int | None:
@@ -197,119 +137,3 @@ def _list_generations(directory: Directory, out: Output) -> int:
     if not generations:
         out.say("Nothing was rolled out from this directory yet.")
     return exit_codes.DONE
-
-
-async def recover(args: argparse.Namespace, out: Output) -> int:
-    """Finishes, undoes or forgets an interrupted rollout. Returns the exit code."""
-
-    async def prepare(workflow: Workflow) -> Work:
-        await workflow.nodes.connect()
-        if not args.forget:
-            workflow.require_reachable()
-            return partial(workflow.recovery.recover, undo=args.undo)
-        preview = await workflow.rollout.preview_forget()
-        if preview is not None:
-            say = out.say if args.yes else out.tell  # --quiet must not hide what the question is about
-            say(f"{preview.title} was interrupted. This is left:")
-            for sentence in preview.sentences:
-                say(f"  {sentence}")
-            await confirm(out, "Close it and leave this as it is?", yes=args.yes, refusal="Not forgotten.")
-        return partial(workflow.rollout.forget, args.why)
-
-    return await run_rollout(args, out, prepare)
-
-
-async def restart(args: argparse.Namespace, out: Output) -> int:
-    """Restarts nodes. Returns the exit code."""
-    order = StartOrder.ROLLING if args.rolling else StartOrder.TOGETHER if args.together else None
-    return await run_request(args, out, ServiceRequest("restart", take_directory(args, args.nodes), order))
-
-
-async def stop(args: argparse.Namespace, out: Output) -> int:
-    """Stops nodes. Returns the exit code."""
-    return await run_request(args, out, ServiceRequest("stop", take_directory(args, args.nodes)))
-
-
-async def start(args: argparse.Namespace, out: Output) -> int:
-    """Starts nodes. Returns the exit code."""
-    return await run_request(args, out, ServiceRequest("start", take_directory(args, args.nodes)))
-
-
-async def upgrade(args: argparse.Namespace, out: Output) -> int:
-    """Upgrades the packages. Returns the exit code."""
-    return await run_request(args, out, UpgradeRequest(args.to))
-
-
-async def key(args: argparse.Namespace, out: Output) -> int:
-    """Rotates the key. Returns the exit code."""
-    return await run_request(args, out, KeyRotationRequest())
-
-
-async def run_request(args: argparse.Namespace, out: Output, request: LifecycleRequest) -> int:
-    """Shows what the request does and what it costs, asks, and does it. Returns the exit code."""
-    args.directory = vars(args).get("place") or args.directory
-
-    async def prepare(workflow: Workflow) -> Work:
-        headless.require_nodes(workflow)
-        await workflow.nodes.connect()
-        plan = await workflow.rollout.plan_service_change(request)
-        out.document({"event": "plan", **plan.to_json()})
-        # Refusals without consent show up later: with their question, or as the error that ends the verb.
-        allowed = consents(args, plan)
-        warnings = [refusal.sentence for refusal in plan.refusals if refusal.consent in allowed]
-        sentences = [f"{out.mark('warning')} {warning}" for warning in (*warnings, *plan.warnings)]
-        out.lines([*(plan.summary or ("Nothing to do.",)), *sentences])
-        granted = await approve(args, out, plan, "" if plan.is_empty else "Do this?")
-        return partial(workflow.rollout.change_services, plan, granted)
-
-    return await run_rollout(args, out, prepare)
-
-
-def print_preview(out: Output, preview: RunPreview, *, verbose: bool = False) -> None:
-    """Prints what would be done on stdout: what was found, one line for each step, commands, the proposed file or the
-    diff of each node, and at the end the price in quorum and the way back.
-
-    `verbose` adds what each setting takes, and each step with its nodes, command, risk and undo. Each sentence stays on
-    one line, unlike in the console, since programs search for it.
-    """
-    plan = preview.plan
-    files = {f"corosync.conf on {', '.join(names)}:": diff for diff, names in diffs_by_content(plan).items()}
-    if preview.proposed_conf is not None:
-        files = {"The proposed corosync.conf:": preview.proposed_conf.decode("utf-8", "replace")}
-    out.lines(
-        [
-            *(f"{out.mark('error')} {each.sentence} {each.next_step}".rstrip() for each in plan.refusals),
-            *(f"{out.mark('warning')} {sentence}" for sentence in plan.report.found),
-            *(preview.sentences or ("Nothing to change.",)),
-            *(f"{out.mark('warning')} {warning}" for warning in plan.warnings),
-        ],
-        [f"{node:10} $ {command}" for node, command in preview.commands],
-        *([title, *(line.expandtabs(4) for line in lines_of(text))] for title, text in files.items()),
-        *((plan.report.settings, step_lines(plan.report.steps)) if verbose else ()),
-        plan.report.conclusion,
-    )
-
-
-def step_lines(steps: Sequence[PlanStep | QdeviceStep]) -> list[str]:
-    """Each step of a plan with where it is done, its command, risk and undo."""
-    lines = []
-    for number, step in enumerate(steps, 1):
-        where = ", ".join(step.nodes) if isinstance(step, PlanStep) else step.where
-        lines += [
-            f"{number}. {where}: {step.what}",
-            f"     $ {step.command}",
-            f"     risk: {step.risk}; undo: {step.undo}",
-        ]
-    return lines
-
-
-def plan_document(preview: RunPreview, open_run: str = "") -> dict[str, object]:
-    """The preview as one JSON object. `open_run`: an interrupted change, or why it is not known if there is one."""
-    return {
-        **preview.plan.to_json(),
-        "empty": preview.empty,
-        "words": preview.sentences,
-        "commands": [{"node": node, "command": command} for node, command in preview.commands],
-        "proposed": None if preview.proposed_conf is None else preview.proposed_conf.decode("utf-8", "replace"),
-        "open_run": open_run,
-    }

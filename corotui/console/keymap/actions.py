@@ -14,7 +14,7 @@ SCREENS = (*STEPS, CLUSTER_LIST)
 
 
 @dataclass(frozen=True, slots=True)
-class KeyAction:
+class BindableAction:
     """Something that a key can do."""
 
     name: str
@@ -34,20 +34,20 @@ class KeyAction:
         return screen in self.screens or (self.is_global and screen in STEPS)
 
 
-def _global(name: str, key: str, *screens: str) -> KeyAction:
-    return KeyAction(name, key, screens, is_global=True)
+def _global(name: str, key: str, *screens: str) -> BindableAction:
+    return BindableAction(name, key, screens, is_global=True)
 
 
-def _local(name: str, key: str, *screens: str) -> KeyAction:
-    return KeyAction(name, key, screens)
+def _local(name: str, key: str, *screens: str) -> BindableAction:
+    return BindableAction(name, key, screens)
 
 
-def _disruptive(name: str, key: str, *screens: str) -> KeyAction:
-    return KeyAction(name, key, screens, is_disruptive=True)
+def _disruptive(name: str, key: str, *screens: str) -> BindableAction:
+    return BindableAction(name, key, screens, is_disruptive=True)
 
 
-def _editor(name: str, key: str) -> KeyAction:
-    return KeyAction(name, key, ("configuration",), is_editor_only=True)
+def _editor(name: str, key: str) -> BindableAction:
+    return BindableAction(name, key, ("configuration",), is_editor_only=True)
 
 
 _ALL = (

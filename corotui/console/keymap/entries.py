@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, KeyAction
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, BindableAction
 from corotui.console.keys import KeyNotice, NoticeKind, parse_key
 from corotui.workflow.state import STEP_NAMES
 
@@ -76,7 +76,7 @@ class Layout(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class KeymapEntry:
     """One line of keys.toml, as it was written."""
 
     table: str
@@ -99,20 +99,20 @@ class Entry:
 class Reading:
     """The meaning of an entry."""
 
-    entry: Entry
-    actions: tuple[KeyAction, ...]
+    entry: KeymapEntry
+    actions: tuple[BindableAction, ...]
     """Empty if the entry is ignored."""
     notice: KeyNotice | None = None
 
 
-def interpret(entries: Sequence[Entry]) -> list[Reading]:
+def interpret(entries: Sequence[KeymapEntry]) -> list[Reading]:
     """Return the meaning of each entry."""
     evidence = {layout for entry in entries if (layout := _evidence(entry)) is not None}
     layout = evidence.pop() if len(evidence) == 1 else None
     return [_interpret(entry, layout) for entry in entries]
 
 
-def _current_actions(entry: Entry) -> tuple[KeyAction, ...]:
+def _current_actions(entry: KeymapEntry) -> tuple[BindableAction, ...]:
     screens = TABLES[entry.table]
     available = [action for action in ACTIONS.values() if any(map(action.exists_on, screens))]
     if entry.is_named:
@@ -123,7 +123,7 @@ def _current_actions(entry: Entry) -> tuple[KeyAction, ...]:
     return tuple(action for action in available if action.key == key)
 
 
-def _old_action(entry: Entry) -> KeyAction | None:
+def _old_action(entry: KeymapEntry) -> BindableAction | None:
     """Return the action that the entry had in the old layout, unless it is the same as today."""
     name = OLD_KEYS.get(entry.table, {}).get(parse_key(entry.left))
     if name is None or _current_actions(entry) == (ACTIONS[name],):
@@ -131,7 +131,7 @@ def _old_action(entry: Entry) -> KeyAction | None:
     return ACTIONS[name]
 
 
-def _evidence(entry: Entry) -> Layout | None:
+def _evidence(entry: KeymapEntry) -> Layout | None:
     """Return the only layout for which the entry makes sense, or None if it fits both."""
     if entry.is_named:
         return None  # Replacing one key with a name must not make the other entries look current.
@@ -150,7 +150,7 @@ def _evidence(entry: Entry) -> Layout | None:
     return None
 
 
-def _interpret(entry: Entry, layout: Layout | None) -> Reading:
+def _interpret(entry: KeymapEntry, layout: Layout | None) -> Reading:
     if character := _invisible_character(entry.left) or _invisible_character(entry.right):
         return _ignored(entry, f"it contains a {character}. Remove that character.")
     current = _current_actions(entry)
@@ -170,7 +170,7 @@ def _interpret(entry: Entry, layout: Layout | None) -> Reading:
     return _ambiguous(entry, current, (old,))
 
 
-def _unchanged(entry: Entry, actions: tuple[KeyAction, ...]) -> Reading:
+def _unchanged(entry: KeymapEntry, actions: tuple[BindableAction, ...]) -> Reading:
     """Return the reading of an entry that had no other meaning in the old layout."""
     if not actions:
         return _ignored(entry, "no action here has that name or key. The help of each screen lists the names.")
@@ -187,11 +187,11 @@ def _invisible_character(text: str) -> str:
     return ""
 
 
-def _ignored(entry: Entry, reason: str) -> Reading:
+def _ignored(entry: KeymapEntry, reason: str) -> Reading:
     return Reading(entry, (), KeyNotice(NoticeKind.IGNORED, f"{entry} is ignored: {reason}"))
 
 
-def _ambiguous(entry: Entry, chosen: tuple[KeyAction, ...], others: Sequence[KeyAction]) -> Reading:
+def _ambiguous(entry: KeymapEntry, chosen: tuple[BindableAction, ...], others: Sequence[BindableAction]) -> Reading:
     meaning = format_list([action.name for action in chosen])
     key = excerpt(entry.right, 30)
     choices = [" and ".join(f'{action.name} = "{key}"' for action in chosen)]

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from corotui.cluster.phrasing import excerpt, format_list
-from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, KeyAction
-from corotui.console.keymap.entries import NEW_KEYS, TABLES, TOP_LEVEL, Entry, Reading, interpret
+from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, BindableAction
+from corotui.console.keymap.entries import NEW_KEYS, TABLES, TOP_LEVEL, KeymapEntry, Reading, interpret
 from corotui.console.keys import NO_KEY, Keymap, KeyNotice, NoticeKind, parse_key
 from corotui.directory.files import read_toml
 from corotui.errors import CorotuiError, FileError
@@ -46,7 +46,7 @@ def read_keymap(file: Path) -> Keymap:
     return Keymap(screen_keys, global_keys, tuple(sorted(notices, key=lambda notice: notice.kind)))
 
 
-def _read_entries(file: Path) -> list[Entry]:
+def _read_entries(file: Path) -> list[KeymapEntry]:
     # The file cannot start a command by itself, and is often a link into a repository of dotfiles.
     document = read_toml(file, check_owner=False) or {}
     entries = []
@@ -58,7 +58,7 @@ def _read_entries(file: Path) -> list[Entry]:
         for left, right in (value if isinstance(value, dict) else {name: value}).items():
             if not isinstance(right, str) or not right:
                 raise FileError(str(file), 'needs the name of a key, such as "F1"', key=excerpt(left, 30))
-            entry = Entry(table, left, right)
+            entry = KeymapEntry(table, left, right)
             key = parse_key(right)
             if key != NO_KEY and not entry.is_named:  # Named actions of different screens can share a key.
                 if (table, key) in used_keys:
@@ -76,8 +76,8 @@ class _Assignment:
     def __init__(self, screen: str, readings: Sequence[Reading]) -> None:
         self._screen = screen
         self._actions = [action for action in ACTIONS.values() if action.exists_on(screen)]
-        self._entries: dict[KeyAction, Entry] = {}
-        self.keys: dict[KeyAction, str] = {}
+        self._entries: dict[BindableAction, KeymapEntry] = {}
+        self.keys: dict[BindableAction, str] = {}
         self.conflicts: list[KeyNotice] = []
         applicable = [reading for reading in readings if screen in TABLES[reading.entry.table]]
         # A table wins over the top level, and a name wins over a default key.
@@ -89,7 +89,7 @@ class _Assignment:
         for action, entry in self._entries.items():
             self._resolve_default_keys(action, entry)
 
-    def _bind(self, action: KeyAction, entry: Entry) -> None:
+    def _bind(self, action: BindableAction, entry: KeymapEntry) -> None:
         key = parse_key(entry.right)
         earlier = self._entries.get(action)
         if earlier is not None:
@@ -104,7 +104,7 @@ class _Assignment:
         self._entries[action] = entry
         self.keys[action] = key
 
-    def _resolve_default_keys(self, action: KeyAction, entry: Entry) -> None:
+    def _resolve_default_keys(self, action: BindableAction, entry: KeymapEntry) -> None:
         """Decide between the operator's key for `action` and other actions that have that key by default."""
         key = self.keys[action]
         if key == action.key:
@@ -122,7 +122,7 @@ class _Assignment:
             self.keys[other] = NO_KEY
             self._report(f'{entry} leaves {other.name} without a key. Add {other.name} = "KEY" or "{NO_KEY}".')
 
-    def _keeps_default_key(self, action: KeyAction, entry: Entry) -> bool:
+    def _keeps_default_key(self, action: BindableAction, entry: KeymapEntry) -> bool:
         """True if a step's own key wins over a top-level entry, as it did before actions had names."""
         if entry.table != TOP_LEVEL or entry.is_named or self._screen == CLUSTER_LIST:
             return False

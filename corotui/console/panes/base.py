@@ -12,16 +12,19 @@ from textual.containers import Horizontal, Vertical
 
 from corotui.cluster.finding import Finding
 from corotui.cluster.phrasing import format_clock
+from corotui.console import changes
+from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.render.findings import find_selected, remedy_title
+from corotui.console.render.findings import find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, faint, mark, plain_text, spread
 from corotui.console.render.progress import format_wait
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.errors import UsageError
-from corotui.rollout.model import Consent, Plan
-from corotui.workflow.next_action import Action, ActionKind, main_action, needed_consents, remedy_commands, run_action
+from corotui.rollout.approval import P
+from corotui.workflow.next_action import Action, ActionKind, main_action, run_action
+from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import Step, WorkflowState
 
 _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number of the step
@@ -30,19 +33,6 @@ _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number
 def why_not_interrupted(state: WorkflowState) -> str:
     """Returns why no rollout can be finished or undone; "" if one was interrupted."""
     return "" if state.interrupted else state.lost_journal or "No rollout was interrupted."
-
-
-def allowed_by_yes(plan: Plan) -> frozenset[Consent]:
-    """Returns what a yes to a plan allows. Raises RefusedError if the plan refuses what nobody can allow."""
-    from corotui.rollout.execute.transaction import raise_if_refused  # the console opens sooner without it
-
-    raise_if_refused(plan, needed_consents(plan))
-    return needed_consents(plan)
-
-
-def can_move(plan: Plan) -> bool:
-    """Whether resources that would run on could move first. Without quorum there is no node that may take them."""
-    return bool(plan.kept_resources) and plan.keeps_quorum
 
 
 class StepPane(ConsolePart, Vertical):
@@ -202,26 +192,30 @@ class StepPane(ConsolePart, Vertical):
         """Returns the binding of Enter, which runs the step's main action; without a label where there is none."""
         action = self.action()
         label = "" if action.kind is ActionKind.NONE else action.label[:1].lower() + action.label[1:]
-        changes = action.kind not in (ActionKind.NEXT, ActionKind.DISCOVER, ActionKind.NONE)
-        reason = self.console.refusal(changes=changes) or action.reason
+        is_change = action.kind not in (ActionKind.NEXT, ActionKind.DISCOVER, ActionKind.NONE)
+        reason = self.console.refusal(changes=is_change) or action.reason
         return KeyBinding("enter", label, partial(self._run, action), disabled_reason=reason)
 
     def _run(self, action: Action) -> None:
-        """Runs an action, after asking if it says so."""
-        run = partial(self.start, run_action, self.workflow, action)
-        if action.confirmation:
-            plan = self.state.plan if action.kind is ActionKind.APPLY else None
-            move = partial(self.start, self._move_resources) if plan and can_move(plan) else None
-            text = action.confirmation
-            commands = action.commands
-            self.console.confirm(action.label, run, text=text, commands=commands, on_move=move)
-        else:
-            run()
+        """Run an action. An action that changes nodes shows its plan and prompts first."""
+        console = self.console
+        match action.kind:
+            case ActionKind.FIX:
+                self.fix(*fixable_errors(self.state))
+            case ActionKind.INSTALL:
+                self.confirm_change(partial(changes.plan_install, console, action.label))
+            case ActionKind.APPLY:
+                assert self.state.plan is not None
+                dialog = changes.rollout_dialog(console, action.label, self.state.plan)
+                confirm_plan(console, dialog, partial(changes.plan_rollout, console, action.label))
+            case ActionKind.RECOVER:
+                self.start(changes.recover, console)
+            case _:
+                self.start(run_action, self.workflow, action)
 
-    async def _move_resources(self) -> None:
-        """Plans anew, so that resources move; the next Enter asks again."""
-        self.workflow.update(moves_resources=True)
-        await self.workflow.rollout.plan()
+    def confirm_change(self, prepare: Prepare[P]) -> None:
+        """Make a plan in the background, and prompt for it."""
+        self.start(plan_and_confirm, self.console, prepare)
 
     def start(self, work: Callable[..., Coroutine[object, object, object]], *arguments: object) -> None:
         """Starts work on nodes in the background."""
@@ -259,17 +253,14 @@ class StepPane(ConsolePart, Vertical):
         fix = do_nothing if finding is None else partial(self.fix, finding)
         return KeyBinding("f", label, fix, "fix the selected finding; shows the commands first", reason)
 
-    def fix(self, finding: Finding) -> None:
-        """Shows the commands of a finding's remedy and runs them if the operator agrees."""
-        remedies = finding.chosen_remedies
-        titles = {remedy_title(remedy) for remedy in remedies}
-        text = "\n".join(filter(None, (finding.what, *dict.fromkeys(remedy.consequence for remedy in remedies))))
-        run = partial(self.start, self.run_fix, finding)
-        commands = remedy_commands([finding])
-        self.console.confirm(titles.pop() if len(titles) == 1 else "Fix it", run, text=text, commands=commands)
+    def fix(self, *findings: Finding) -> None:
+        """Show the plan that fixes these findings, and run it if the operator agrees."""
+        self.start(partial(changes.fix, self.console, findings, check_again=self.check_again, on_fixed=self.after_fix))
 
-    async def run_fix(self, finding: Finding) -> bool:
-        """Runs the remedy of a finding. Returns whether all of it was done. Only then subclasses begin more work, which
-        would remove the reason of a failure from the screen."""
-        await self.workflow.fixes.fix([finding])
-        return not self.workflow.stop_requested()
+    async def check_again(self) -> Sequence[Finding]:
+        """Query the nodes again and return the current findings of this pane."""
+        await self.workflow.nodes.discover(again=True)
+        return self.state.findings
+
+    async def after_fix(self, findings: Sequence[Finding]) -> None:
+        """Called after all fixes have run. It is not called after a failure, which has to stay on the screen."""

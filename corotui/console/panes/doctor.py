@@ -79,17 +79,22 @@ class DoctorPane(StepPane):
         finding = find_selected(self.state.doctor or (), self.selected)
         return replace(fix if finding and finding.chosen_remedies else again, key="enter")
 
-    async def run_fix(self, finding: Finding) -> bool:
+    def fix(self, *findings: Finding) -> None:
         self._gone = None
-        if not await super().run_fix(finding):
-            return False
-        await self.workflow.doctor.verify_fix([finding])
-        left = self.state.doctor
-        signs = (finding.code, NODE_UNREACHABLE)  # of a lost node nothing is known
-        is_gone = left is not None and not any(each.node == finding.node and each.code in signs for each in left)
-        self._gone = finding if is_gone else None
+        super().fix(*findings)
+
+    async def check_again(self) -> Sequence[Finding]:
+        await self.workflow.doctor.diagnose()
+        return self.state.doctor or ()
+
+    async def after_fix(self, findings: Sequence[Finding]) -> None:
+        await self.workflow.doctor.verify_fix(findings)
+        fixed = findings[0]
+        remaining = self.state.doctor
+        codes = (fixed.code, NODE_UNREACHABLE)  # nothing is known about an unreachable node
+        if remaining is not None and not any(other.node == fixed.node and other.code in codes for other in remaining):
+            self._gone = fixed
         self.update_content()
-        return True
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal(changes=False)

@@ -83,13 +83,11 @@ class NetworkPane(StepPane):
         choose([each for each in used if each != network] if network in used else [*used, network])
         self.console.push_undo("the links were chosen differently", partial(choose, before))
 
-    async def run_fix(self, finding: Finding) -> bool:
-        """Runs the remedy, and probes again where a probe found what it is for."""
+    async def after_fix(self, findings: Sequence[Finding]) -> None:
+        """Probe again if a probe reported one of the findings."""
         probe = self.state.probe
-        done = await super().run_fix(finding)
-        if done and probe is not None and finding in probe.findings:
+        if probe is not None and any(finding in probe.findings for finding in findings):
             await self.workflow.nodes.probe()
-        return done
 
     def _type_link(self) -> None:
         self.console.open_dialog(LinkForm(lambda: self.state, self.toggle))

@@ -16,10 +16,11 @@ from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_moment
 from corotui.console.activity_log import render_meaning
+from corotui.console.changes import plan_device, plan_request
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.forms import NodeForm
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.panes.base import StepPane, allowed_by_yes, can_move
+from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import (
     GLYPHS,
     SPARKS,
@@ -51,9 +52,9 @@ from corotui.ring.model import LinkView, LoggedLine, NodeView, RingEvent
 from corotui.ring.pacemaker import Pacemaker, Standing
 from corotui.ring.ready import Need
 from corotui.rollout.history.journal import Journal
-from corotui.rollout.model import KeyRotationRequest, ServiceRequest, UpgradeRequest
-from corotui.workflow.qdevice import describe_device, require_outside
-from corotui.workflow.rollout import LifecycleRequest
+from corotui.rollout.model import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
+from corotui.rollout.qdevice.plan import DeviceRequest
+from corotui.workflow.qdevice import require_outside
 from corotui.workflow.state import Step, WorkflowState
 
 _SPANS = {"10 min": 600.0, "hour": 3600.0, "day": 86400.0, "week": 7 * 86400.0}
@@ -412,8 +413,8 @@ class RingPane(StepPane):
         device = "remove qdevice" if _has_device(state) else "add qdevice"
         about_device = "add a quorum device, or take it out; shows first what happens to the quorum"
 
-        def service(key: str, label: str, request: LifecycleRequest, text: str, reason: str = busy) -> KeyBinding:
-            ask = partial(self.start, self._ask_to_change, request)
+        def service(key: str, label: str, request: Request, text: str, reason: str = busy) -> KeyBinding:
+            ask = partial(self.confirm_change, partial(plan_request, self.console, request))
             return KeyBinding(key, label, ask, f"{text}; says before what quorum is left, and asks", reason)
 
         return (
@@ -481,49 +482,24 @@ class RingPane(StepPane):
 
     # Services and the quorum device
 
-    async def _ask_to_change(self, request: LifecycleRequest, moves_resources: bool = False) -> None:
-        workflow = self.workflow
-        workflow.update(moves_resources=moves_resources)
-        try:
-            plan = await workflow.rollout.plan_service_change(request)
-        finally:
-            workflow.update(moves_resources=False)
-        change = partial(self.start, workflow.rollout.change_services, plan, allowed_by_yes(plan))
-        if plan.summary:
-            text = "\n".join((*plan.summary, *(refusal.sentence for refusal in plan.refusals), *plan.warnings))
-            move = partial(self.start, self._ask_to_change, request, True) if can_move(plan) else None
-            self.console.confirm(plan.title, change, text=text, on_move=move)
-        else:
-            self.console.say("Nothing to do.")
-
     def _change_device(self) -> None:
         """Asks for the qnetd host, or plans at once that the device goes; both end in a question."""
         if _has_device(self.state):
-            self.start(self._confirm_device, None)
+            self._confirm_device(None)
             return
         nodes = self.state.cluster.nodes
 
         def accept(host: Node) -> None:
             require_outside(host, self.state.cluster)
-            self.start(self._confirm_device, host)
+            self._confirm_device(host)
 
         title = "Add a quorum device: its qnetd host"
         like = nodes[-1] if nodes else None
         self.console.open_dialog(NodeForm(accept, like=like, title=title))
 
-    async def _confirm_device(self, host: Node | None) -> None:
-        """Asks whether the device of this qnetd host is to be added; for None, whether the device is to be removed."""
-        qdevice = self.workflow.qdevice
-        plan = await qdevice.plan(host)
-        if host and plan.is_done:
-            self.console.say(f"The quorum device on {plan.host} is there and votes.")
-            return
-        self.console.confirm(
-            f"{plan.action.capitalize()} the quorum device on {plan.host}",
-            partial(self.start, partial(qdevice.add, host) if host else qdevice.remove),
-            text="\n".join((*describe_device(plan), *plan.notes)),
-            commands=[(step.where, step.command) for step in plan.steps],
-        )
+    def _confirm_device(self, host: Node | None) -> None:
+        """Prompt for adding the device on this qnetd host, or for removing the device if `host` is None."""
+        self.confirm_change(partial(plan_device, self.console, DeviceRequest(host)))
 
 
 def _runs(directory: Directory, now: float) -> Sequence[Run]:

@@ -8,18 +8,18 @@ from functools import partial
 from itertools import pairwise
 
 from corotui.cluster.events import ProgressState
-from corotui.cluster.phrasing import format_count, format_list
+from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
+from corotui.console import changes
 from corotui.console.activity_log import LogEntry, render_log
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane, allowed_by_yes, why_not_interrupted
+from corotui.console.panes.base import StepPane, why_not_interrupted
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
-from corotui.rollout.model import ABSENT, Consent, KeyAction, NodePlan, Plan
+from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.plan.report import diffs_by_content
-from corotui.workflow.next_action import Action, ActionKind
 from corotui.workflow.state import Progress, Step, WorkflowState
 
 _LIVE_LINES = 40  # newest lines of a node beside the steps
@@ -88,7 +88,7 @@ def render_plan(plan: Plan, context: RenderContext) -> list[Row]:
         rows += context.text(refusal.sentence, first=failed)
         rows += context.note(refusal.next_step, first="  ") if refusal.next_step else []
     rows += context.text(*plan.warnings, first=needs)
-    rows += context.text(*report.conclusion, style="strong")
+    rows += context.text(*plan.conclusion, style="strong")
     steps: list[Row] = []
     for number, step in enumerate(report.steps, 1):
         steps += context.text(f"{step.command}  on {', '.join(step.nodes)}", first=f"{number}. ", indent=3)
@@ -135,12 +135,12 @@ def render_diff(lines: Sequence[str]) -> list[Row]:
 
 
 def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
-    changes = describe_changes(progress)
+    so_far = describe_changes(progress)
     other = _describe_other_process(progress)
     return sections(
         context.text(other, style="needs") if other else [],
         render_progress(progress, context),
-        context.text(changes) if changes else [],
+        context.text(so_far) if so_far else [],
     )
 
 
@@ -215,8 +215,6 @@ class RolloutPane(StepPane):
     point."""
 
     step = Step.ROLLOUT
-    keeps_failed = False
-    """Whether a change that fails stays on the nodes, instead of being undone."""
 
     def activate(self) -> None:
         self.console.plan_if_needed()
@@ -226,16 +224,6 @@ class RolloutPane(StepPane):
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         return render_rollout(state, context, self.console.activity_log.entries)
-
-    def action(self) -> Action:
-        action = super().action()
-        if not self.keeps_failed or action.kind is not ActionKind.APPLY:
-            return action
-        return replace(
-            action,
-            confirmation=f"{action.confirmation}\nIf start, reload or ring fail, the change stays as it is.".lstrip(),
-            consents=action.consents | {Consent.KEEP_FAILED},
-        )
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         progress = state.rollout_progress
@@ -256,13 +244,15 @@ class RolloutPane(StepPane):
         )
         about_keep = "choose whether a change whose start, reload or ring fails stays, or is undone"
         about_key = "where keys differ: take another node's"
-        keep = "undo a failed change" if self.keeps_failed else "keep a failed change"
+        keep = "undo a failed change" if state.plan_options.keep_failed else "keep a failed change"
         plan = KeyBinding("r", "plan again", self._plan, "compare the nodes again", busy or no_conf)
-        go_back = partial(self.start, self._confirm_restore)
+        go_back = partial(self.confirm_change, partial(changes.plan_restore, self.console))
         restore = KeyBinding("b", "roll back", go_back, about_restore, reason or state.no_earlier_conf)
-        undo = KeyBinding("x", "undo rollout", self._ask_to_undo, about_undo, not_interrupted)
+        roll_back = partial(self.start, partial(changes.recover, self.console, undo=True))
+        undo = KeyBinding("x", "undo rollout", roll_back, about_undo, not_interrupted)
         if state.interrupted:
-            forget = KeyBinding("F", "forget", partial(self.start, self._confirm_forget), about_forget, reason)
+            close = partial(self.confirm_change, partial(changes.plan_forget, self.console))
+            forget = KeyBinding("F", "forget", close, about_forget, reason)
             return (undo, forget, restore, plan)
         if state.member_edit is not None:
             undo = KeyBinding("x", "forget it", self._drop_proposal, "forget the proposed change of the members")
@@ -290,13 +280,15 @@ class RolloutPane(StepPane):
         holders = _key_holders(self.state.plan)
         assert plan is not None
         following = dict(pairwise([*holders, *holders]))[plan.node(plan.key_source).key_sha256_before]
-        self.workflow.edit.choose_key(replace(self.state.key_choice, source=holders[following]))
+        options = self.state.plan_options
+        self.workflow.edit.set_plan_options(replace(options, key=replace(options.key, source=holders[following])))
         self._plan()
 
     def _toggle_keep(self) -> None:
-        self.keeps_failed = not self.keeps_failed
-        what = "stays as it is" if self.keeps_failed else "is undone on all nodes"
-        self.console.say(f"A change whose start, reload or ring fails {what}.")
+        options = self.state.plan_options
+        self.workflow.edit.set_plan_options(replace(options, keep_failed=not options.keep_failed))
+        self.console.say(f"A failed change will be {'rolled back' if options.keep_failed else 'left in place'}.")
+        self.console.plan_if_needed()
 
     def _pull(self) -> None:
         """Asks whose file it shall be where they differ."""
@@ -322,36 +314,3 @@ class RolloutPane(StepPane):
             self.push_conf_undo("the nodes' corosync.conf was taken over")
             console.say("The cluster directory has the nodes' corosync.conf now. u brings the one before back.")
         await self.workflow.rollout.plan()
-
-    # An interrupted rollout
-
-    def _ask_to_undo(self) -> None:
-        text = f"{self.state.interrupted} was interrupted. All nodes get back what they had before it."
-        recover = partial(self.workflow.recovery.recover, undo=True)
-        self.console.confirm("Undo the interrupted rollout", partial(self.start, recover), text=text)
-
-    async def _confirm_forget(self) -> None:
-        workflow = self.workflow
-        preview = await workflow.rollout.preview_forget()
-        if preview is not None:
-            text = f"{preview.title} was interrupted. It is closed, and this stays on the nodes:"
-            forget = partial(self.start, workflow.rollout.forget, "from the console")
-            text = "\n".join((text, *preview.sentences))
-            self.console.confirm("Forget the interrupted rollout", forget, text=text)
-
-    # An earlier configuration
-
-    async def _confirm_restore(self) -> None:
-        """Plans the restore, and shows what it would change before it asks."""
-        rollout = self.workflow.rollout
-        number, conf = rollout.generation(None)
-        plan = await rollout.plan_conf(conf)
-        consents = allowed_by_yes(plan)
-        nodes = format_count(len(plan.nodes), "node")
-        lines = [f"The corosync.conf that is {number} in `corotui restore --list` goes to {nodes}: to all or to none."]
-        lines += [refusal.sentence for refusal in plan.refusals]
-        lines += (*plan.summary, *plan.report.conclusion) if not plan.is_empty else ("The nodes have it already.",)
-        for diff, names in diffs_by_content(plan).items():
-            lines += [f"corosync.conf on {', '.join(names)}:", *lines_of(diff)]
-        restore = partial(self.start, rollout.restore, number, consents)
-        self.console.confirm("Roll back", restore, text="\n".join(lines))

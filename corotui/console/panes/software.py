@@ -17,7 +17,7 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, faint,
 from corotui.console.render.progress import render_progress
 from corotui.errors import RefusedError, UsageError
 from corotui.source.releases import known_vulnerabilities, releases_to_build, selectable_versions
-from corotui.workflow.next_action import fixable_errors
+from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import NodeStatus, ProgressKind, Step, WorkflowState
 
 _METHODS = {

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
@@ -21,12 +21,14 @@ from corotui.rollout.history.journal import (
     STEPS,
     TEST,
     Journal,
+    JournalEntry,
     RunRecord,
     RunState,
 )
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.members import LeavingNode
 from corotui.rollout.model import ABSENT, NodePlan, Plan
+from corotui.rollout.overrides import Override
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.lock import ClusterLock
@@ -120,6 +122,8 @@ class RolloutRun(JournaledRun):
     """How the run ended, None while it has not."""
     keep_failed: bool = False
     """Whether a change that fails after its commit stays as it is, instead of being undone."""
+    overrides: frozenset[Override] = frozenset()
+    """The safety checks that were overridden for this change. The journal keeps them for `recover`."""
     tests: dict[str, str | RefusedError] = field(default_factory=dict)
     """Node -> a remark on its corosync's test of the configuration, or why corosync refuses it."""
     has_outdated_pings: bool = False
@@ -156,6 +160,7 @@ class RolloutRun(JournaledRun):
             "generation": self.generation,
             "new_generation": self.new_generation,
             "file_id": self.file_id,
+            "overrides": sorted(self.overrides),
             "operator": self.lock.holder.operator,
         }
 
@@ -165,8 +170,7 @@ class RolloutRun(JournaledRun):
 
         The step RESOURCES runs from the moment when Pacemaker lets go of them until it watches them again.
         """
-        states = [entry.state for entry in self.journal.entries(self.run_id) if entry.step == RESOURCES]
-        return bool(states) and states[-1] is not ProgressState.DONE
+        return is_in_maintenance(self.journal.entries(self.run_id))
 
     def end(self, state: RunState) -> None:
         """Ends the run. If it was undone, its generation is removed.
@@ -180,8 +184,7 @@ class RolloutRun(JournaledRun):
 
     def finished_nodes(self, step: str) -> frozenset[str]:
         """Returns the nodes that a step is done with, by the journal: those of a run that was interrupted, too."""
-        last = {entry.node: entry.state for entry in self.journal.entries(self.run_id) if entry.step == step}
-        return frozenset(name for name, state in last.items() if name and state is ProgressState.DONE)
+        return finished_nodes(self.journal.entries(self.run_id), step)
 
     @property
     def seconds_since_start(self) -> float:
@@ -239,6 +242,18 @@ class RolloutRun(JournaledRun):
             return await operation(by_name[name], await self.shell(name))
 
         return await on_each(by_name, on_node)
+
+
+def is_in_maintenance(entries: Iterable[JournalEntry]) -> bool:
+    """True if the run with these entries has set Pacemaker's maintenance mode and has not ended it."""
+    states = [entry.state for entry in entries if entry.step == RESOURCES]
+    return bool(states) and states[-1] is not ProgressState.DONE
+
+
+def finished_nodes(entries: Iterable[JournalEntry], step: str) -> frozenset[str]:
+    """Return the nodes on which a step has completed."""
+    last = {entry.node: entry.state for entry in entries if entry.step == step}
+    return frozenset(name for name, state in last.items() if name and state is ProgressState.DONE)
 
 
 def steps_of(plan: Plan | None) -> tuple[str, ...]:

@@ -1,11 +1,10 @@
-"""Carries out a plan on all nodes or none, and finishes, undoes or forgets a rollout that was interrupted."""
+"""Runs an approved plan on all nodes or none."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import ceil
 
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
@@ -16,6 +15,8 @@ from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, kno
 from corotui.messages.start_reasons import causal_lines
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.model import Ring
+from corotui.rollout.approval import Approved, all_overrides, verify
+from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.daemons import (
     ask_ring,
     confirm_ring,
@@ -45,30 +46,20 @@ from corotui.rollout.execute.resources import detach_resources, forget_nodes, wi
 from corotui.rollout.execute.run import (
     Diagnose,
     RolloutRun,
-    read_rolled_out,
-    rollout_nodes,
 )
 from corotui.rollout.history.generations import AS_FOUND, LINKS_OUT, GenerationStore
 from corotui.rollout.history.journal import (
-    COMMIT,
     RING,
-    SEE_DIFFERENCES,
     START,
     UNDO,
     Journal,
-    RunRecord,
     RunState,
-    nothing_interrupted,
 )
-from corotui.rollout.history.plan_json import plan_from_json
-from corotui.rollout.members import PARKED_SUFFIX, MemberRegistry
+from corotui.rollout.members import MemberRegistry
 from corotui.rollout.model import (
-    ABSENT,
     STARTS,
     ConfAction,
-    Consent,
     LinkMove,
-    NodePlan,
     Outcome,
     Plan,
     RolloutStatus,
@@ -76,9 +67,8 @@ from corotui.rollout.model import (
     name_links,
 )
 from corotui.rollout.node import service
-from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
-from corotui.rollout.plan.members import describe_debts, with_departures
-from corotui.rollout.plan.report import way_back_from
+from corotui.rollout.plan.members import with_departures
+from corotui.rollout.plan.report import revert_sentence
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import lock_nodes
@@ -188,21 +178,22 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
     await forget_nodes(run)
     run.end(RunState.DONE)
     what = f"One ring of {count} nodes, quorate." if count > 1 else "A ring of one node, quorate."
-    return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, price=await _other_price(run))
+    return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, overrun=await _outage_overrun(run))
 
 
-async def _other_price(run: RolloutRun) -> str:
-    """Returns how long the ring had no quorum because all its daemons restarted at once, if the plan said less.
+async def _outage_overrun(run: RolloutRun) -> str:
+    """Return a sentence with the length of the quorum outage if it was longer than planned, otherwise "".
 
-    One restarted node tells the time for all: they stop together, and get quorum together.
+    One restarted node gives the time for all, because they stop together and regain quorum together.
     """
-    planned = run.plan.report.price
-    stopped = [node.name for node in run.plan.nodes if node.rejoins]
-    if not planned or run.plan.rolling_nodes or not stopped or stopped[0] not in run.shells.ok:
+    planned = run.plan.impact.quorum.outage
+    restarted = run.plan.impact.restarted
+    if planned is None or run.plan.rolling_nodes or not restarted or restarted[0] not in run.shells.ok:
         return ""
-    lost = await service.seconds_without_quorum(run.shells.ok[stopped[0]], run.seconds_since_start)
-    said = max(map(int, re.findall(r"(\d+) s\b", planned)), default=0)
-    return f"no quorum for about {ceil(lost)} s; the plan said: {planned}." if lost and lost > said else ""
+    seconds = await service.seconds_without_quorum(run.shells.ok[restarted[0]], run.seconds_since_start)
+    if not seconds or seconds <= planned.longest:
+        return ""
+    return f"The cluster was without quorum for about {ceil(seconds)} s. The plan predicted {planned}."
 
 
 async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[str]) -> Outcome:
@@ -348,6 +339,10 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     else:
         ring = await ask_ring(run)
         run.report_step(RING, ProgressState.DONE)
+    if change.verb == "stop":
+        # systemd's Restart=, Pacemaker or another operator can start corosync again.
+        views = (await ask_ring(run)).nodes if change.quorate else ring.nodes
+        problems |= {view.name: "runs corosync again" for view in views if view.running and view.name in change.nodes}
     await forget_packages(run, present)
     run.end(RunState.FAILED if problems else RunState.DONE)
     count = format_count(len(present), "node")
@@ -355,7 +350,7 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
     if problems:
         return Outcome(
             RolloutStatus.FAILED,
-            f"{change.title} is done, and the ring is not whole again within {run.plan.ring_limit:.0f} s.",
+            f"{change.title}: all commands ran, but the cluster is not in the planned state.",
             ring=replace(ring, healthy=False),
             problems=problems,
             next_step="`corotui doctor` looks for the cause.",
@@ -365,27 +360,28 @@ async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
 
 
 async def apply(
-    plan: Plan,
+    approved: Approved[Plan],
     shells: Shells,
     directory: Directory,
     report: EventSink = ignore_event,
     *,
+    plan_again: Callable[[], Awaitable[Plan]],
+    on_verified: Callable[[], None] = lambda: None,
     title: str = "",
-    consents: Collection[Consent] = (),
     stop: StopRequest | None = None,
     diagnose: Diagnose | None = None,
 ) -> Outcome:
-    """Carries out a plan. If the calling task is cancelled, the work goes on to its next safe point first.
+    """Run an approved plan. If the calling task is cancelled, the work first continues to its next safe point.
 
-    `title`: what the journal calls it, such as "Removal of node2"; "" for a plain rollout. `diagnose` finds the reason
-    of a start, reload or ring that fails.
+    The plan is verified under the locks, using `plan_again`. `on_verified` is called next, before any node changes.
+    `title` is the name in the journal, such as "Removal of node2". `diagnose` finds the cause of a failure.
 
-    Raises RefusedError if nothing was changed: a refusal without consent, or corosync refuses the new configuration.
-    Raises LockedError if another corotui works on this directory. Raises the CorotuiError that ended the rollout before
-    the commit, or in it; an ExceptionGroup of several. What comes of a commit is an Outcome: a start, reload or ring
-    that fails is undone, or stays with Consent.KEEP_FAILED.
+    Raises PlanChangedError if the plan is out of date, LockedError if another corotui holds a lock, and RefusedError if
+    corosync rejects the configuration. Errors up to and including the commit are raised, several as an ExceptionGroup.
+    Everything after the commit is reported in the Outcome.
     """
-    raise_if_refused(plan, consents)
+    plan = approved.plan
+    raise_if_not_installed(plan)
     stop = stop or StopRequest()
     names = (*plan.names, *plan.members.leaving_names)
     shells = shells.for_nodes(names)
@@ -396,9 +392,15 @@ async def apply(
                 f"An earlier rollout ({interrupted.title}) was interrupted.",
                 next_step="`corotui recover` finishes or undoes it; `corotui recover --forget` if it does neither.",
             )
+        raise_if_directory_changed(directory, plan.directory_files)
         if plan.changes_nothing:
+            await verify(approved, plan_again)
+            on_verified()
             return await _confirm_unchanged(plan, shells, report, stop)
         async with lock_nodes(shells, held.holder, held.show_step) as lock:
+            await verify(approved, plan_again)
+            raise_if_directory_changed(directory, plan.directory_files)
+            on_verified()
             generations = GenerationStore(directory, journal)
             current = plan.current_conf
             if current is not None and sha256_of(current) not in generations.digests():
@@ -423,7 +425,8 @@ async def apply(
                     generation=number,
                     new_generation=is_new,
                     diagnose=diagnose,
-                    keep_failed=Consent.KEEP_FAILED in consents,
+                    keep_failed=plan.options.keep_failed,
+                    overrides=all_overrides(plan).checks,
                 )
                 run.run_id = journal.begin(part_title, run.to_json())
                 registry.add_debts(part.members.absent, run.run_id, number)
@@ -437,31 +440,23 @@ async def apply(
                 work = roll_out(plan, plan.title or title or f"Rollout to {format_count(len(plan.nodes), 'node')}")
             else:
                 work = move_links(plan, plan.link_move, roll_out, generations, journal, registry)
-            return _with_way_back(with_departures(await run_to_safe_point(work, stop.request), plan), plan)
+            return _with_revert(with_departures(await run_to_safe_point(work, stop.request), plan), plan)
 
 
-def raise_if_refused(plan: Plan, consents: Collection[Consent] = ()) -> None:
-    """Raises RefusedError with all refusals that the operator did not consent to, or if corosync is missing."""
-    raise_refusals(plan, consents)
+def raise_if_not_installed(plan: Plan) -> None:
+    """Raise RefusedError if the plan has to start corosync on a node where it is not installed."""
     missing = [node.name for node in plan.nodes if node.needs_install]
     if missing:
-        raise RefusedError(f"corosync is not on {', '.join(missing)}.", next_step="Install it first.")
+        raise RefusedError(
+            f"corosync is not installed on {', '.join(missing)}.", next_step="Install it with `corotui apply`."
+        )
 
 
-def raise_refusals(plan: Plan, consents: Collection[Consent]) -> None:
-    """Raises RefusedError with all refusals that the operator did not consent to."""
-    refusals = [refusal for refusal in plan.refusals if refusal.consent is None or refusal.consent not in consents]
-    if refusals:
-        first, *others = refusals
-        more = "".join(f" {refusal.sentence}" for refusal in others)
-        raise RefusedError(first.what + more, node=first.node, next_step=first.next_step)
-
-
-def _with_way_back(outcome: Outcome, plan: Plan) -> Outcome:
-    """Returns the outcome with the way back from a configuration that replaced an earlier one."""
+def _with_revert(outcome: Outcome, plan: Plan) -> Outcome:
+    """Add the command that reverts the change, if it replaced a configuration."""
     if outcome.status is not RolloutStatus.DONE or plan.current_conf is None or plan.current_conf == plan.conf:
         return outcome
-    return replace(outcome, way_back=way_back_from(plan.conf, plan.current_conf))
+    return replace(outcome, revert=revert_sentence(plan.conf, plan.current_conf))
 
 
 async def _confirm_unchanged(plan: Plan, shells: Shells, report: EventSink, stop: StopRequest) -> Outcome:
@@ -616,193 +611,4 @@ def with_links_out(outcome: Outcome, links: Sequence[int]) -> Outcome:
         outcome,
         what=f"{outcome.what} {subject} {'is' if is_one else 'are'} still out on all nodes.",
         next_step=f"{outcome.next_step} `corotui apply` adds {'it' if is_one else 'them'} again.".lstrip(),
-    )
-
-
-async def recover(
-    shells: Shells,
-    directory: Directory,
-    report: EventSink = ignore_event,
-    *,
-    undo: bool = False,
-    stop: StopRequest | None = None,
-) -> Outcome:
-    """Finishes the interrupted rollout of this directory. Every node has to answer.
-
-    The rollout is undone instead with `undo`, if it did not reach its commit, or if its files cannot be put in place.
-
-    Files that somebody else wrote since are never touched: RefusedError says which file is on which node. Raises as
-    `apply` does.
-    """
-    stop = stop or StopRequest()
-    with directory.lock("recovery", report) as held, Journal(directory) as journal:
-        record = journal.unfinished_run()
-        if record is None:
-            debts = describe_debts(MemberRegistry(directory).debts())
-            outcome = nothing_interrupted(directory)
-            return replace(outcome, next_step=f"{outcome.next_step} {debts}".strip())
-        generations = GenerationStore(directory, journal)
-        shells = shells.for_nodes(rollout_nodes(journal))
-        async with lock_nodes(shells, held.holder, held.show_step) as lock:
-            run = RolloutRun(
-                shells=shells,
-                journal=journal,
-                run_id=record.id,
-                report=report,
-                plan=plan_from_json(record.plan, read_rolled_out(record, generations)),
-                generations=generations,
-                lock=lock,
-                stop=stop,
-                generation=int(record.plan["generation"]),
-                new_generation=bool(record.plan["new_generation"]),
-                file_id=str(record.plan.get("file_id", "")),
-                commit_began=journal.step_began(record.id, COMMIT),
-            )
-            # A rollout that failed and was being undone is not tried again.
-            goes_back = undo or journal.step_began(record.id, UNDO)
-            if run.commit_began:
-                await _raise_if_foreign(run, goes_back=goes_back)
-            journal.resume(record.id)
-            work = with_resources(run, _carry_out(run, record.title, goes_back=goes_back))
-            outcome = await run_to_safe_point(work, stop.request)
-            state = journal.run_state(record.id)
-            if state is RunState.UNDONE:
-                MemberRegistry(directory).cancel_debts(record.id)
-            outcome = with_departures(outcome, run.plan)
-            links_out = record.plan.get(_LINKS_OUT.get(state, ""))
-            return with_links_out(outcome, links_out) if links_out else outcome
-
-
-_LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState.UNDONE: "links_back"}
-"""State of a run -> where its plan says which links are out on the nodes then."""
-
-
-async def _raise_if_foreign(run: RolloutRun, *, goes_back: bool) -> None:
-    """Raises RefusedError if a node holds a file of another change."""
-    if run.plan.publisher and goes_back:
-        return  # `publish_earlier` brings a file with another sha256, and refuses the files of others itself
-    plan = run.plan
-    snapshots = await take_snapshots(run.shells.for_nodes(plan.names), key_path=plan.key_path)
-    foreign = [
-        node
-        for node in plan.nodes
-        for file in plan.changed_files(node)
-        if snapshots[node.name].sha256_of(file.path) not in (file.before, file.after)
-    ]
-    if foreign:
-        found = "; ".join(f"{node.name}: {describe_files(plan, node, snapshots[node.name])}" for node in plan.nodes)
-        raise RefusedError(
-            f"Somebody else changed nodes since this rollout was interrupted ({found})",
-            next_step="`corotui recover --forget` closes the journal and leaves all files as they are; then "
-            "`corotui plan` shows how the nodes differ, and `corotui apply` makes them the same.",
-        )
-
-
-async def _carry_out(run: RolloutRun, title: str, *, goes_back: bool) -> Outcome:
-    if not run.commit_began:
-        run.note(f"{title} was interrupted before its commit. The staged files are removed.")
-        await roll_back_staging(run, NodeResults())
-        return Outcome(RolloutStatus.UNDONE, f"It had changed nothing: the staged files are removed. {UNCHANGED}")
-    if not goes_back:
-        run.note(f"{title} was interrupted after its commit began. It is finished now.")
-        return await run_from_commit(run)
-    run.note(f"{title} is undone: files and daemons go back to what they were.")
-    undone, remaining = await take_back(run)
-    for error in remaining.errors.values():
-        error.changed = undone.what
-        error.next_step = (
-            "Fix that, then run `corotui recover --undo` again; if it cannot be, `corotui recover --forget`."
-        )
-    remaining.raise_all()
-    look = "`corotui status` shows the ring." if run.stop.requested else "`corotui doctor` looks for the cause."
-    return replace(undone, next_step=look if undone.problems else "")
-
-
-def describe_files(plan: Plan, node: NodePlan, snapshot: NodeSnapshot) -> str:
-    """Returns in words whether each file that the rollout changes on a node is new, earlier or somebody else's."""
-    words = []
-    for file in plan.changed_files(node):
-        path = file.path
-        now = snapshot.sha256_of(path)
-        if now == file.after:
-            words.append(f"{path} is the new one")
-        elif now == file.before:
-            words.append(f"there is no {path}, as before" if now == ABSENT else f"{path} is the earlier one")
-        else:
-            what = "was removed" if now == ABSENT else f"is of somebody else (sha256 {now[:12]})"
-            words.append(f"{path} {what}")
-    return ", ".join(words) or "it changes no file there"
-
-
-@dataclass(frozen=True, slots=True)
-class ForgetPreview:
-    """What closing an interrupted rollout leaves behind."""
-
-    title: str
-    """The rollout, for people."""
-    left: tuple[tuple[str, str], ...]
-    """(node, what is there), each node of the rollout."""
-
-    @property
-    def sentences(self) -> tuple[str, ...]:
-        """What is left on each node, one sentence a node."""
-        return tuple(f"{node}: {what}." for node, what in self.left)
-
-
-_UNKNOWN = "another version of corotui worked on it, so what is there is not known"
-
-
-_LEAVING = (
-    "it was to leave: corosync may be stopped and disabled there, its files renamed to names that end with "
-    f"{PARKED_SUFFIX}-…"
-)
-
-
-async def preview_forget(shells: Shells, directory: Directory) -> ForgetPreview | None:
-    """Returns what `forget` would leave on which node; None if no rollout was interrupted. Changes nothing.
-
-    A node that does not answer is part of it, and so is each node where the plan cannot be read.
-    """
-    with Journal(directory) as journal:
-        record = journal.unfinished_run()
-        return None if record is None else await _preview(shells, record, journal)
-
-
-async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> ForgetPreview:
-    try:
-        plan = plan_from_json(record.plan, b"")
-    except RefusedError:
-        nodes = dict.fromkeys(entry.node for entry in journal.entries(record.id) if entry.node)
-        return ForgetPreview(record.title, tuple((node, _UNKNOWN) for node in nodes))
-
-    async def describe(name: str) -> str:
-        snapshot = await take_snapshot(shells.shell(name), key_path=plan.key_path)
-        return describe_files(plan, plan.node(name), snapshot)
-
-    results = await on_each(plan.names, describe)
-    left = [
-        (name, found if isinstance(found, str) else f"it does not answer ({found.what}), so what is there is not known")
-        for name, found in results.by_node.items()
-    ]
-    left += [(name, _LEAVING) for name in plan.members.leaving_names]
-    return ForgetPreview(record.title, tuple(left))
-
-
-async def forget(shells: Shells, directory: Directory, report: EventSink = ignore_event, *, why: str = "") -> Outcome:
-    """Closes the interrupted rollout of this directory as forgotten: the journal keeps who, when, why and what is left.
-
-    No node is changed: the next rollout removes the staged files. Raises LockedError if another corotui works on this
-    directory.
-    """
-    with directory.lock("forgetting", report) as held, Journal(directory) as journal:
-        record = journal.unfinished_run()
-        if record is None:
-            return nothing_interrupted(directory)
-        found = await _preview(shells, record, journal)
-        journal.forget(record.id, held.holder.operator, why, found.left)
-    return Outcome(
-        RolloutStatus.FORGOTTEN,
-        f"{record.title} is closed as forgotten. The nodes stay as they are.",
-        problems=dict(found.left),
-        next_step=SEE_DIFFERENCES,
     )

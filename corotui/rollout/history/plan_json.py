@@ -33,7 +33,8 @@ _KEYS = {
 }
 """Field of a plan -> its key in the journal, where they differ. The first releases gave the keys: they never change."""
 _NOT_KEPT = (
-    *("conf", "current_conf", "version_raise", "link_move", "summary", "changes", "report", "warnings", "refusals"),
+    *("conf", "current_conf", "version_raise", "link_move", "summary", "changes", "report", "warnings"),
+    *("failed_checks", "impact", "request", "options", "directory_files"),
     *("needs_install", "conf_owner", "diff", "goes_back"),
 )
 """Fields of a plan that the journal does not keep: only the question to the operator needs them, or they are kept
@@ -93,7 +94,8 @@ def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON 
     """
     try:
         # The first releases wrote a single log file.
-        older = {"logfiles": list(filter(None, [saved.get("logfile")]))}
+        # They also had no `may_lose_quorum`, and guarded quorum only if `keeps_quorum` was set.
+        older = {"logfiles": list(filter(None, [saved.get("logfile")])), "may_lose_quorum": True}
         return _read(Plan, {**older, **saved}, conf=conf)
     except (KeyError, ValueError, TypeError, AttributeError) as error:
         raise RefusedError(

@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.limits import joined
-from corotui.cluster.phrasing import excerpt, format_duration
+from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR
 from corotui.errors import CorotuiError, WorkError
@@ -80,10 +79,6 @@ exit 2
 )
 """`start SECONDS`: starts the service and waits until Pacemaker has the node back. Exit code 2: it has not."""
 
-_DOWN = "about 30 s"
-"""How long resources are down while all nodes restart: 26 and 33 s on three nodes, 20 of which Pacemaker waits for a
-coordinator (dc-deadtime)."""
-
 
 @dataclass(frozen=True, slots=True)
 class PacemakerState:
@@ -101,17 +96,6 @@ class PacemakerState:
     """How long the slowest of them took to stop and to start last; 0 if Pacemaker does not know."""
     can_detach: bool = False
     """Whether these resources can run on in maintenance mode while corosync restarts."""
-
-    def sentence(self, *, all_stop: bool = False) -> str:
-        """What becomes of the resources there when corosync stops. `all_stop`: on all nodes together."""
-        names = joined(self.resources)
-        is_one = len(self.resources) == 1
-        if all_stop:
-            down = f"{names} {'is' if is_one else 'are'} down until it runs again"
-            return f"Pacemaker stops on all nodes together: {down}. A restart takes it {_DOWN}."
-        down = f" (down for {format_duration(self.seconds)} by the last stop and start)" if self.seconds else ""
-        fate = "moves to another node, or stops" if is_one else "move to another node, or stop"
-        return f"Pacemaker runs there with {names}, which {fate}, before corosync stops{down}."
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:

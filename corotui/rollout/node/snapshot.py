@@ -2,87 +2,27 @@
 
 from __future__ import annotations
 
-import re
-import stat
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from corotui.cluster.commands import ServiceManager
+from corotui.cluster.limits import bounded_conf
 from corotui.cluster.text import lines_of
-from corotui.conf.constants import CONF_DIR, CONF_PATH, MIN_KEY_SIZE
+from corotui.conf.constants import CONF_PATH
 from corotui.errors import WorkError
 from corotui.facts import daemons
 from corotui.facts.daemons import Service
 from corotui.ring import tools
 from corotui.rollout.model import ABSENT
+from corotui.rollout.node.key_file import KeyFile, parse_key_file, parse_open_directory
 from corotui.rollout.node.service import PACEMAKER_SECTIONS, PacemakerState, parse_pacemaker
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.ssh.file_scripts import MAX_KEY_SIZE, FileOwner
+from corotui.ssh.file_scripts import FileOwner
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
 from corotui.ssh.shell import Shell
-
-_FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
-
-
-@dataclass(frozen=True, slots=True)
-class KeyFile:
-    """The file at the path of the key. Where that is a link: the link itself, but with the size of its target."""
-
-    size: int = 0
-    """Bytes."""
-    mode: int = stat.S_IFREG | 0o400
-    """Type and mode bits, as st_mode has them."""
-    uid: int = 0
-    """Number of the owner."""
-    gid: int = 0
-    """Number of the group."""
-    mtime: int = 0
-    """When its content changed last, in Unix seconds."""
-    ctime: int = 0
-    """When its content, its name or its mode changed last, in Unix seconds. Unlike `mtime`, no tool can set it back."""
-
-    @property
-    def is_regular(self) -> bool:
-        """Whether it is a file, not a link, a device, a pipe or a directory."""
-        return stat.S_ISREG(self.mode)
-
-    @property
-    def has_key_size(self) -> bool:
-        """Whether corosync could read it as a key."""
-        return (self.is_regular or stat.S_ISLNK(self.mode)) and MIN_KEY_SIZE <= self.size <= MAX_KEY_SIZE
-
-
-def key_problem(path: str, file: KeyFile | None, *, in_use: bool) -> str:
-    """Returns why the file at `path` may be no key of corosync's, as the rest of a sentence that begins with the path.
-
-    "" if it looks like a key. `in_use`: whether the daemon that runs there reads its key from this path.
-    """
-    if file is None:
-        return ""
-    if not file.is_regular:
-        return "is no regular file"
-    others_can_use = file.uid != 0 or file.mode & 0o007
-    group_can_write = file.mode & 0o020 and file.gid != 0
-    if others_can_use or group_can_write:
-        return (
-            f"has the owner {file.uid}:{file.gid} and the mode {stat.S_IMODE(file.mode):04o}, so not only root uses it"
-        )
-    if in_use or path.startswith(f"{CONF_DIR}/"):
-        return ""
-    return f"is outside {CONF_DIR}, and no corosync that runs there reads it"
-
-
-def parse_key_file(text: str) -> KeyFile | None:
-    """Parses what the snapshot's script prints of the key; None if there is no such file. Never raises."""
-    found = _FILE.fullmatch(text.strip())
-    if found is None:
-        return None
-    size, mode, uid, gid, mtime, ctime = found.groups()
-    return KeyFile(int(size), int(mode, 16), int(uid), int(gid), int(mtime), int(ctime))
-
 
 SCRIPT = FramedScript(
     file_scripts.PREAMBLE
@@ -107,11 +47,23 @@ key_file() {
   [ -e "$key" ] || [ -L "$key" ] || return 0
   stat -c "file $(stat -L -c %s "$key" || echo 0) %f %u %g %Y %Z" "$key"
 }
+# The existing directories above a key that is not beside corosync.conf, innermost first.
+key_directories() {
+  [ "${key%/*}" != "${conf%/*}" ] || return 0
+  d=$(readlink -m "${key%/*}/") || return 0
+  while :; do
+    [ ! -d "$d" ] || stat -c 'dir %f %u %g %n' "$d"
+    [ "$d" != / ] || break
+    d=${d%/*}
+    d=${d:-/}
+  done
+}
 # Whether a quorum device votes is in no map.
 quorum() { ! grep -q '^[[:space:]]*device' "$conf" || ask corosync-quorumtool -s -i; }
 section sums say_sums "$conf" "$conf$previous" "$key" "$key$previous"
 section missing missing "$@"
 section key key_file
+section key-directories key_directories
 section conf limit 5 head -c 1048576 "$conf"
 section conf-stat stat -L -c '%a %u %g %Y' "$conf"
 section service service_state
@@ -136,6 +88,8 @@ class NodeSnapshot:
     """Path -> sha256 or ABSENT, of the target files and of the previous ones beside them."""
     key: KeyFile | None = None
     """What is at the path of the key, None if nothing is."""
+    key_open_directory: str = ""
+    """A directory above the key that users other than root can write to, or "" if there is none."""
     conf: bytes | None = None
     """Content of corosync.conf, None if there is none."""
     conf_owner: FileOwner | None = None
@@ -186,7 +140,11 @@ async def take_snapshot(shell: Shell, *, key_path: str, directories: tuple[str, 
     sections = await SCRIPT.run(shell, "", CONF_PATH, key_path, *directories)
     seconds = time.monotonic() - began
     _require_whole(shell.node, sections)
-    return replace(parse_snapshot(shell.node, sections), seconds=seconds)
+    snapshot = parse_snapshot(shell.node, sections)
+    _, excess = bounded_conf(snapshot.conf or b"")
+    if excess:
+        raise WorkError(f"{excess[0]}.", node=shell.node, next_step=f"Move {CONF_PATH} out of the way on that node.")
+    return replace(snapshot, seconds=seconds)
 
 
 async def take_snapshots(
@@ -231,6 +189,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         node=node,
         sums=file_scripts.parse_sums(text("sums")),
         key=parse_key_file(text("key")),
+        key_open_directory=parse_open_directory(text("key-directories")),
         conf=text("conf").encode("latin-1", "replace") or None,
         conf_owner=file_scripts.parse_owner(owner),
         conf_mtime=_parse_time(mtime),

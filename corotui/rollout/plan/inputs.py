@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import IntEnum, auto
 from functools import cached_property
-from math import ceil
 
 from corotui.cluster.model import Cluster
 from corotui.conf import summary
@@ -15,15 +14,16 @@ from corotui.conf.check import check
 from corotui.conf.cmap import Cmap
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.diagnostic import Diagnostic
-from corotui.conf.document import ConfNode, conf_nodes, numbered_nodes, parse, running_nodes
-from corotui.conf.effects import ConfEffects, compute_effects, compute_quorum, default_pings, is_encrypted
+from corotui.conf.document import ConfNode, parse, running_nodes
+from corotui.conf.effects import ConfEffects, compute_effects, default_pings, is_encrypted
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
 from corotui.conf.summary import ConfSummary, summarise
 from corotui.conf.version import Version
 from corotui.facts.model import NodeFacts
 from corotui.prerequisites.corosync import conf_environment
 from corotui.ring import tools
-from corotui.rollout.model import NO_KEY_CHOICE, ConfAction, KeyAction, KeyChoice, ServiceAction, StartOrder
+from corotui.ring.model import Ring
+from corotui.rollout.model import DEFAULT_OPTIONS, ConfAction, KeyAction, PlanOptions, ServiceAction, StartOrder
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.source.releases import release_for
@@ -111,13 +111,11 @@ class PlanInputs:
     """Files and daemon of each node of the cluster."""
     known_digests: Collection[str] = ()
     """sha256 of every configuration that was ever rolled out from this directory."""
-    key_choice: KeyChoice = NO_KEY_CHOICE
-    """What the operator said about the key."""
-
+    options: PlanOptions = DEFAULT_OPTIONS
+    ring: Ring | None = None
+    """The cluster as the running daemons report it, or None if it was not queried."""
     renews_key: bool = False
     """Whether all nodes get a new key, whatever they have."""
-    moves_resources: bool = False
-    """Whether Pacemaker's resources move before a node stops, although they could run on in maintenance mode."""
     given_sha256: str = ""
     """sha256 of the directory's file, where `conf` has another config_version; else ""."""
 
@@ -249,8 +247,8 @@ class PlanInputs:
             return self.names[0], True
         path, snapshots = self.target_summary.key_path, self.snapshots
         usable = {name: snapshots[name].sha256_of(path) for name in self.names if snapshots[name].has_key(path)}
-        if self.key_choice.source in usable:
-            return self.key_choice.source, False
+        if self.options.key.source in usable:
+            return self.options.key.source, False
         if not usable:
             return self.names[0], True
         running = Counter(
@@ -295,87 +293,6 @@ class PlanInputs:
             return True
         others_change = any(map(self.key_changes, self.in_ring))
         return others_change and self.snapshots[node].may_use_other_key
-
-
-_RESTART_SECONDS = 1.0
-"""Seconds between the stop of all daemons and the moment at which all of them look for each other, on a small machine.
-The time that the ring takes to form comes on top (ConfEffects.ring_forms_ms)."""
-
-
-@dataclass(frozen=True, slots=True)
-class Votes:
-    """The votes of a ring."""
-
-    members: Mapping[str, int]
-    """Name of each node in the ring -> its votes."""
-    device: int
-    """Votes that a quorum device casts now."""
-    total: int
-    """Votes of all nodes and the quorum device."""
-    needed: int
-    """Votes that quorum needs."""
-    waits: bool = False
-    """Whether the members have no quorum until they have seen all nodes once (wait_for_all)."""
-
-    @property
-    def present(self) -> int:
-        """Votes of the members and the quorum device."""
-        return min(sum(self.members.values()) + self.device, self.total)
-
-    @property
-    def has_quorum(self) -> bool:
-        """Whether the members have quorum."""
-        return self.present >= self.needed and not self.waits
-
-    def after(self, stopping: Collection[str]) -> Votes:
-        """Returns the votes that are left once these nodes are stopped."""
-        return replace(self, members={name: each for name, each in self.members.items() if name not in stopping})
-
-    def __str__(self) -> str:
-        return f"{self.present} of {self.total}"
-
-
-def votes_in_file(inputs: PlanInputs, members: Collection[str], conf: bytes | None = None) -> Votes | None:
-    """Returns the votes that these nodes have by a file, by default the one to roll out.
-
-    None without votequorum, and for corosync 1.x, which counts in another way.
-    """
-    document, release = parse(inputs.conf if conf is None else conf), inputs.target_release
-    quorum = compute_quorum(document.cmap(release), release, len(inputs.cluster.nodes))
-    if quorum is None or release.grammar == 1:
-        return None
-    votes = {node.label: node.votes for node in conf_nodes(document)}
-    is_cast = all(inputs.snapshots[name].device_votes for name in inputs.main_ring)
-    device = quorum.device_votes if is_cast else 0
-    return Votes({name: votes.get(name, 1) for name in members}, device, quorum.votes, quorum.quorum)
-
-
-def running_votes(inputs: PlanInputs) -> Votes | None:
-    """Returns the votes of the ring that runs, by its own file; None if there is no ring or it counts no votes."""
-    snapshots = [inputs.snapshots[name] for name in sorted(inputs.main_ring)]
-    conf = next((each.conf for each in snapshots if each.conf is not None), None)
-    if conf is None:
-        return None
-    labels = {number: node.label for number, node in numbered_nodes(parse(conf)).items()}
-    votes = votes_in_file(inputs, {labels[number] for number in inputs.member_ids if number in labels}, conf)
-    waits = all(each.cmap.get("runtime.votequorum.wait_for_all_status") == "1" for each in snapshots)
-    return replace(votes, waits=waits) if votes is not None and votes.members else None
-
-
-def restart_time(effects: ConfEffects) -> str:
-    """Returns how long daemons that restart together need until they are one ring again: "3 to 7 s".
-
-    Links of knet do not come up at the same moment. With three nodes or more the token may be lost meanwhile, and its
-    timeout passes once more: in one of four restarts on practice nodes.
-    """
-    seconds = _RESTART_SECONDS + effects.ring_forms_ms / 1000
-    is_sure = effects.transport != "knet" or effects.nodes < 3
-    return f"{max(round(seconds), 1)}{'' if is_sure else f' to {ceil(seconds + effects.token_ms / 1000)}'} s"
-
-
-def describe_gap(effects: ConfEffects) -> str:
-    """Returns how long there is no quorum while all daemons restart: "no quorum for about 3 to 7 s"."""
-    return f"no quorum for about {restart_time(effects)}"
 
 
 class RequiredRestart(IntEnum):

@@ -12,6 +12,7 @@ from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
 from corotui.ring import tools
+from corotui.rollout.impact import QuorumEffect, QuorumImpact
 from corotui.rollout.members import (
     PARKED_SUFFIX,
     Debt,
@@ -21,11 +22,14 @@ from corotui.rollout.members import (
     MemberRequest,
     MemberState,
 )
-from corotui.rollout.model import Consent, Outcome, Plan, PlanStep, Refusal, RolloutStatus, StartOrder
+from corotui.rollout.model import Outcome, Plan, PlanStep, RolloutStatus, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
-from corotui.rollout.plan.inputs import PlanInputs, Votes, running_votes, votes_in_file
-from corotui.rollout.plan.refusals import absent_warnings, belongs_to_cluster, refuse_pacemaker
-from corotui.rollout.plan.report import quorum_price
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.forecast import resource_impacts
+from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.refusals import absent_warnings, belongs_to_cluster
+from corotui.rollout.plan.report import quorum_risk
+from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
 from corotui.ssh.fanout import NodeResults
 
 
@@ -51,22 +55,32 @@ class MemberJudgement:
         return MemberChanges(leaving, dead, self.request.absent, gone)
 
     def complete(self, plan: Plan) -> Plan:
-        """Returns the plan with these nodes: what happens to them comes first."""
-        changes, report, now = self.changes, plan.report, self._votes
+        """Return the plan with the steps, impact and refusals for former, dead and absent nodes."""
+        changes = self.changes
+        now = self._votes
         pacemaker = {name: snapshot.pacemaker for name, snapshot in self.former.ok.items()}
+        quorum = self._quorum_impact(plan.impact.quorum)
+        leaving_resources = resource_impacts(pacemaker, changes.leaving_names, StartOrder.ROLLING)
+        impact = replace(
+            plan.impact,
+            quorum=quorum,
+            removed=(*changes.leaving_names, *changes.dead),
+            resources=(*leaving_resources, *plan.impact.resources),
+        )
+        report = plan.report
         if changes.leaving:
-            price = quorum_price(self.inputs, plan.nodes, plan.order, self._stopping)
             first = PlanStep(
-                "corosync is stopped and disabled, its files are renamed",
+                "Stop and disable corosync, and rename its files",
                 changes.leaving_names,
                 changes.leaving[0].service_manager.command("stop"),
-                price,
-                "the files get their names back, and corosync starts again",
+                quorum_risk(quorum),
+                "restore the file names and start corosync",
             )
-            report = replace(report, price=price, steps=(first, *report.steps))
+            report = replace(report, steps=(first, *report.steps))
         return replace(
             plan,
             members=changes,
+            impact=impact,
             summary=(
                 *leaving_sentences(changes.leaving, now, self._left, self._after),
                 *(_pacemaker_sentence(node) for node in changes.leaving if pacemaker[node.name].follows),
@@ -75,13 +89,12 @@ class MemberJudgement:
                 *plan.summary,
             ),
             report=report,
-            refusals=(
+            failed_checks=(
                 *self._unreached(),
                 *self._unlisted_members(),
                 *self._wrongly_left_out(),
-                *refuse_pacemaker(pacemaker, changes.leaving_names, StartOrder.ROLLING),
-                *self._quorum(),
-                *plan.refusals,
+                *self._absent_quorum(),
+                *plan.failed_checks,
             ),
             warnings=(
                 *debt_warnings(self.request.debts, plan, changes.absent),
@@ -236,29 +249,26 @@ class MemberJudgement:
                     next_step="Leave out --without; or stop its corosync first.",
                 )
 
-    def _quorum(self) -> Iterator[Refusal]:
-        now, left, after = self._votes, self._left, self._after
-        if now is None or left is None:
-            return
-        names = format_list(self.changes.leaving_names)
-        if self._stopping and now.has_quorum and not left.has_quorum:
-            yield Refusal(
-                "quorum-lost",
-                f"Once {names} is stopped, the others have {left} votes, and quorum needs {left.needed}: the ring "
-                "stops until it has read its new configuration.",
-                next_step="Remove one node at a time, or start those that are down; or say --allow-quorum-loss.",
-                consent=Consent.QUORUM,
-            )
-        elif (self.changes.dead or self.changes.leaving) and not now.has_quorum:
-            why = f"{now.needed} needed" if now.present < now.needed else "it waits for all nodes"
-            yield Refusal(
-                "quorum-taken",
-                f"The ring has no quorum now ({now} votes, {why}). Without "
-                "the nodes that are removed it gets it: if those run as a ring of their own, both work at once.",
-                next_step="Make sure that they are switched off, then say --allow-quorum-loss.",
-                consent=Consent.QUORUM,
-            )
-        if self.changes.absent and after is not None and not after.has_quorum:
+    def _quorum_impact(self, rollout: QuorumImpact) -> QuorumImpact:
+        """Return the effect on quorum of removing the nodes and then running a rollout with the effect `rollout`."""
+        now = self._votes
+        left = self._left
+        if now is None or left is None or not (self.changes.leaving or self.changes.dead):
+            return rollout
+        if not now.has_quorum:
+            return QuorumImpact(QuorumEffect.FORCED, now.count)
+        if rollout.is_lost:
+            return rollout
+        if not left.has_quorum:
+            # The remaining nodes still expect the votes of the stopped nodes until they reload.
+            return QuorumImpact(QuorumEffect.INTERRUPTED, left.count)
+        if self._stopping and (rollout.votes is None or left.present <= rollout.votes.present):
+            return QuorumImpact(QuorumEffect.KEPT, left.count)
+        return rollout
+
+    def _absent_quorum(self) -> Iterator[Refusal]:
+        after = self._after
+        if self._votes is not None and self.changes.absent and after is not None and not after.has_quorum:
             yield Refusal(
                 "absent-quorum",
                 f"Without {format_list(self.changes.absent)} the others have {after} votes, and quorum needs "

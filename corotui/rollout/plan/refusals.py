@@ -16,7 +16,7 @@ from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import conf_nodes, config_version, parse, running_nodes
 from corotui.conf.summary import ConfSummary
 from corotui.conf.version import Version
-from corotui.facts.gather import PROXMOX, PROXMOX_HA
+from corotui.facts.gather import PROXMOX
 from corotui.facts.model import IpAddress, NodeFacts
 from corotui.network.probing.observations import node_of
 from corotui.ring import tools
@@ -25,25 +25,21 @@ from corotui.ring.ready import find_need
 from corotui.rollout.model import (
     ABSENT,
     STARTS,
-    STOPS,
-    Consent,
     KeyAction,
     NodePlan,
     Plan,
-    Refusal,
     ServiceAction,
-    StartOrder,
     name_links,
 )
-from corotui.rollout.node.service import PacemakerState
-from corotui.rollout.node.snapshot import key_problem
+from corotui.rollout.node.key_file import key_problem
+from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
 
 
 def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
     """Returns what speaks against a plan, the whole cluster first.
 
-    The planner itself adds what speaks against its links, its key and its loss of quorum.
+    The planner adds the refusals for links and keys. Refusals for quorum and resources follow from the impact.
     """
     nodes = plan.nodes
     return (
@@ -55,12 +51,6 @@ def find_refusals(inputs: PlanInputs, plan: Plan) -> tuple[Refusal, ...]:
         *_renamed(inputs),
         *find_absent_addresses(inputs, nodes),
         *_device(inputs),
-        *refuse_pacemaker(
-            inputs.pacemaker,
-            [node.name for node in nodes if node.service_action in STARTS],
-            plan.order,
-            plan.kept_resources,
-        ),
         *_slow(inputs, nodes),
     )
 
@@ -158,7 +148,7 @@ def _foreign(inputs: PlanInputs) -> Iterator[Refusal]:
                 f"corosync runs there with a configuration{of} that did not come from this directory.",
                 node=name,
                 next_step="Read it with `corotui adopt`, or say --take-over to replace it.",
-                consent=Consent.RUNNING,
+                override=Override.RUNNING,
             )
 
 
@@ -203,44 +193,9 @@ def _device(inputs: PlanInputs) -> Iterator[Refusal]:
                 next_step=f"`corotui qdevice add {target.get('quorum.device.net.host', 'HOST')}` makes this change, "
                 "and goes back if the device does not vote then. To go on all the same, say --allow-finding "
                 "qdevice-settings-unread.",
-                consent=Consent.FINDING,
+                override=Override.FINDING,
             )
             return
-
-
-def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> tuple[str, ...]:
-    """Returns the resources that run on while these nodes restart.
-
-    There are none where they are to move, a node stops for good, or Pacemaker cannot leave its resources alone.
-    """
-    states = inputs.pacemaker
-    stopping = [node for node in nodes if node.pacemaker and node.service_action in STOPS]
-    restarted = [states[node.name] for node in stopping if node.service_action is ServiceAction.RESTART]
-    if inputs.moves_resources or len(restarted) < len(stopping) or not all(state.can_detach for state in restarted):
-        return ()
-    return tuple(dict.fromkeys(name for state in restarted for name in state.resources))
-
-
-def refuse_pacemaker(
-    states: Mapping[str, PacemakerState], names: Sequence[str], order: StartOrder, kept: Sequence[str] = ()
-) -> Iterator[Refusal]:
-    """Refuses to stop Pacemaker on these nodes without consent if that moves or stops resources, and names these.
-
-    `kept`: the resources that run on in maintenance mode. Then nobody has to agree.
-    """
-    running = [name for name, state in states.items() if state.running]
-    all_stop = order is StartOrder.TOGETHER and set(running) <= set(names)
-    for name in running:
-        if kept or name not in names or not states[name].resources or not states[name].manages:
-            continue
-        yield Refusal(
-            "pacemaker",
-            states[name].sentence(all_stop=all_stop),
-            node=name,
-            next_step="Move the resources away first (`crm node standby`, `pcs node standby`), or say "
-            "--allow-pacemaker.",
-            consent=Consent.PACEMAKER,
-        )
 
 
 _SLOW = 4.0
@@ -265,7 +220,7 @@ def _slow(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iterator[Refusal]:
                 "minutes, and may end in the middle.",
                 node=name,
                 next_step="See what keeps its tools, or say --allow-slow.",
-                consent=Consent.SLOW,
+                override=Override.SLOW,
             )
 
 
@@ -322,7 +277,7 @@ def _absent_address(facts: NodeFacts, own: set[IpAddress], link: int, address: s
         node=facts.node,
         next_step="Correct it in corosync.conf, or give it to an interface there. If it appears later, say "
         "--allow-absent-address: corosync takes it only when it starts.",
-        consent=Consent.ABSENT_ADDRESS,
+        override=Override.ABSENT_ADDRESS,
     )
 
 
@@ -460,21 +415,6 @@ def absent_warnings(inputs: PlanInputs, absent: Sequence[str]) -> Iterator[str]:
         )
 
 
-def refuse_full_stop(
-    facts: Mapping[str, NodeFacts], nodes: Sequence[NodePlan], order: StartOrder, *, keeps_quorum: bool = False
-) -> Iterator[Refusal]:
-    """Refuses to take quorum from a cluster with HA resources: pve-ha-lrm lets the watchdog reset its nodes then."""
-    stopped = [node for node in nodes if node.was_in_ring and node.service_action in STOPS]
-    with_ha = [node.name for node in stopped if PROXMOX_HA in facts[node.name].managers]
-    if order is StartOrder.ROLLING or keeps_quorum or not with_ha:
-        return
-    yield _proxmox_refusal(
-        "The ring would lose quorum, and Proxmox VE runs HA resources: a node without quorum for a minute resets "
-        "itself.",
-        "Take the resources out of HA first (`ha-manager remove SID`, or Datacenter, HA), then ask again.",
-    )
-
-
 def _proxmox_refusal(what: str, next_step: str, node: str | None = None) -> Refusal:
     return Refusal("proxmox", what, node=node, next_step=next_step)
 
@@ -487,7 +427,7 @@ def find_key_refusals(inputs: PlanInputs) -> tuple[Refusal, ...]:
     """Returns what the operator has to decide about the keys, and what cannot be done with them."""
     if not inputs.target_summary.needs_key:
         return ()
-    path, source = inputs.target_summary.key_path, inputs.key_choice.source
+    path, source = inputs.target_summary.key_path, inputs.options.key.source
     if not path.startswith("/") or path.endswith("/") or path == CONF_PATH:
         next_step = "Name a file in /etc/corosync, or leave `keyfile` out: then it is /etc/corosync/authkey."
         return (Refusal("key-path", f"{path} cannot be the path of the key.", next_step=next_step),)
@@ -509,19 +449,21 @@ def _unknown_files(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
     read = [source] if replaced and not creates else []
     problems: dict[str, list[str]] = {}
     for name in read + replaced:
-        if problem := key_problem(path, inputs.snapshots[name].key, in_use=inputs.uses_key(name)):
+        snapshot = inputs.snapshots[name]
+        in_use = inputs.uses_key(name)
+        if problem := key_problem(path, snapshot.key, in_use=in_use, open_directory=snapshot.key_open_directory):
             problems.setdefault(problem, []).append(name)
     for problem, names in problems.items():
         what = f"{path} is named as the key, and on {joined(names)} it {problem}."
         files = [inputs.snapshots[name].key for name in names if name in replaced]
         if not all(file is None or file.is_regular for file in files):
             yield Refusal("key-file", what, next_step="Name the file itself as `keyfile`, or remove it.")
-        elif path != inputs.key_choice.accepted_path:
+        elif path != inputs.options.key.accepted_path:
             yield Refusal(
                 "key-file",
                 what,
                 next_step=f"Name another `keyfile`; or say --accept-key-file {path} if this is the key.",
-                consent=Consent.KEY_FILE,
+                override=Override.KEY_FILE,
             )
 
 
@@ -533,12 +475,12 @@ def _different_keys(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
         for name in inputs.names
         if inputs.key_action(name) is KeyAction.COPY and inputs.snapshots[name].has_key(path)
     ]
-    if replaced and not inputs.key_choice.source:
+    if replaced and not inputs.options.key.source:
         yield Refusal(
             "keys-differ",
             f"The nodes have different keys; {source}'s would replace that of {joined(replaced)}.",
             next_step=f"Say whose key it is to be, as in --key-from {source}.",
-            consent=Consent.KEY_SOURCE,
+            override=Override.KEY_SOURCE,
         )
 
 

@@ -1,4 +1,4 @@
-"""What a plan says: what was found, what happens in which steps, what it costs, and the way back. Pure."""
+"""Describes a plan: drift that was found, the steps, the changed settings and the diff. Pure."""
 
 from __future__ import annotations
 
@@ -17,233 +17,164 @@ from corotui.conf.semantic_diff import SettingChange, diff_documents
 from corotui.ring import tools
 from corotui.ring.pacemaker import MAINTENANCE_ON
 from corotui.rollout.history.generations import describe_difference
+from corotui.rollout.impact import QuorumImpact
+from corotui.rollout.impact_text import describe_quorum
 from corotui.rollout.model import (
     ABSENT,
     STARTS,
     ConfAction,
     KeyAction,
-    NodePlan,
+    LinkMove,
     Plan,
     PlanStep,
     ServiceAction,
-    StartOrder,
 )
 from corotui.rollout.node.service import RELOAD
-from corotui.rollout.plan.inputs import (
-    PlanInputs,
-    ServiceActions,
-    describe_gap,
-    restart_time,
-    running_diff,
-    running_votes,
-    votes_in_file,
-)
+from corotui.rollout.plan.forecast import stop_groups
+from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.refusals import PVE_CONF, by_name
 
 DIRECTORY = "this directory"
 """Stands in the place of a node for a step on the operator's machine."""
 
 
-_NO_RISK = "none: no daemon reads it"
+_NO_RISK = "none"
 
 
-def plan_steps(plan: Plan, price: str) -> tuple[PlanStep, ...]:
-    """Returns the steps in the order in which they are done. `price`: what it costs in quorum to touch the ring."""
-
-    def doing(*actions: StrEnum) -> tuple[str, ...]:
-        """Names the nodes for which any of these actions is planned."""
-        planned = ((node.name, (node.key_action, node.conf_action, node.service_action)) for node in plan.nodes)
-        return tuple(name for name, own in planned if any(action in own for action in actions))
-
-    key, move, manager = plan.key_path, plan.link_move, plan.nodes[0].service_manager
-    written, reload = doing(ConfAction.WRITE), doing(ServiceAction.RELOAD)[:1]  # one node tells the whole ring
-    raised = plan.version_raise.new if plan.version_raise else 0
-    steps = [
-        PlanStep(
-            "The config_version is raised",
-            (DIRECTORY,) if raised else (),
-            f"config_version: {raised} in corosync.conf",
-            "none",
-            "the earlier file is put back",
-        ),
-        PlanStep(
-            "corosync is installed",
-            tuple(node.name for node in plan.nodes if node.needs_install),
-            "the package manager",
-            "none for the ring",
-            "the packages stay",
-        ),
-        PlanStep(
-            "A new key is made",
-            doing(KeyAction.CREATE),
-            f"corosync-keygen -k {key}",
-            _NO_RISK,
-            "what was there comes back",
-        ),
-        PlanStep(
-            f"A copy of {plan.key_source}'s key is written",
-            doing(KeyAction.COPY),
-            f"write {key}, mode 0400",
-            _NO_RISK,
-            "the earlier key is put back",
-        ),
-    ]
-    if move is not None:
-        undo = "the earlier file and a reload: the links come back as they were"
-        for file, change in (("without", "loses"), ("with", "gets the new")):
-            what = f"corosync.conf {file} {move.subject} is tested and written"
-            steps.append(PlanStep(what, written, f"write {CONF_PATH}", _NO_RISK, undo))
-            steps.append(PlanStep(f"The ring {change} {move.subject} by a reload", reload, RELOAD, price, undo))
-        return tuple(step for step in steps if step.nodes)
-    steps += [
-        PlanStep(
-            "corosync.conf is tested",
-            () if plan.service_change else doing(ConfAction.WRITE, *STARTS),
-            "corosync -t",
-            _NO_RISK,
-            "what was staged is removed",
-        ),
-        PlanStep(
-            f"{PVE_CONF}, which Proxmox VE brings to all nodes, is replaced",
-            (plan.publisher,) if plan.publisher else (),
-            f"mv {PVE_CONF}.new {PVE_CONF}",
-            _NO_RISK,
-            "the earlier content comes back with a higher config_version",
-        ),
-        PlanStep(
-            "corosync.conf is written",
-            () if plan.publisher else written,
-            f"write {CONF_PATH}",
-            _NO_RISK,
-            "the earlier file is renamed back",
-        ),
-        PlanStep(
-            "The ring reads it by a reload",
-            reload,
-            RELOAD,
-            price,
-            "the earlier files and another reload",
-        ),
-    ]
-    if plan.kept_resources:
-        kept = format_list(plan.kept_resources)
-        steps.append(
-            PlanStep(
-                f"Maintenance mode, which leaves {kept} running unwatched until all nodes are back, is set",
-                tuple(node.name for node in plan.nodes if node.pacemaker)[:1],
-                MAINTENANCE_ON,
-                "a resource that fails meanwhile stays down",
-                "the mode ends by itself",
-            )
-        )
-    rejoining = tuple(node.name for node in plan.nodes if node.rejoins)
-    for names in [(name,) for name in rejoining] if plan.order is StartOrder.ROLLING else [rejoining]:
-        undo = "the earlier files and another restart"
-        steps.append(PlanStep("corosync is restarted", names, manager.command("restart"), price, undo))
-    steps += [
-        PlanStep(
-            "corosync is restarted outside the ring",
-            tuple(name for name in doing(ServiceAction.RESTART) if name not in rejoining),
-            manager.command("restart"),
-            "none: no ring runs there",
-            "the earlier files and another restart",
-        ),
-        PlanStep(
-            "corosync is started",
-            doing(ServiceAction.START),
-            manager.command("start"),
-            price if plan.service_change else "none: no ring runs there",
-            "corosync is stopped again",
-        ),
-        PlanStep(
-            "corosync is stopped",
-            doing(ServiceAction.STOP),
-            manager.command("stop"),
-            price,
-            "corosync is started again",
-        ),
-        PlanStep(
-            "corosync is set to start at boot",
-            tuple(node.name for node in plan.nodes if node.enable),
-            manager.enable_command,
-            "none",
-            manager.disable_command,
-        ),
-    ]
+def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
+    """Return the steps of a plan in the order in which they run."""
+    steps = list(_preparation_steps(plan))
+    if plan.link_move is not None:
+        steps += _link_move_steps(plan, plan.link_move)
+    else:
+        steps += _file_steps(plan)
+        steps += _service_steps(plan)
     return tuple(step for step in steps if step.nodes)
 
 
-def step_sentences(steps: Iterable[PlanStep], price: str) -> Iterator[str]:
-    """Says what happens in the steps, one sentence each. Steps that differ only in their nodes share a sentence."""
+def _nodes_with(plan: Plan, *actions: StrEnum) -> tuple[str, ...]:
+    """Return the nodes for which any of these actions is planned."""
+    return tuple(
+        node.name
+        for node in plan.nodes
+        if any(action in actions for action in (node.key_action, node.conf_action, node.service_action))
+    )
+
+
+def quorum_risk(quorum: QuorumImpact) -> str:
+    """Return the risk of a step that affects running members."""
+    return f"quorum {describe_quorum(quorum)}"
+
+
+def _reload_step(plan: Plan, what: str) -> PlanStep:
+    one_node = _nodes_with(plan, ServiceAction.RELOAD)[:1]  # a reload on one node reaches the whole cluster
+    return PlanStep(what, one_node, RELOAD, quorum_risk(plan.impact.quorum), "restore the previous file and reload")
+
+
+def _preparation_steps(plan: Plan) -> Iterator[PlanStep]:
+    if plan.version_raise is not None:
+        command = f"config_version: {plan.version_raise.new} in corosync.conf"
+        yield PlanStep("Increase config_version", (DIRECTORY,), command, _NO_RISK, "restore the previous file")
+    missing = tuple(node.name for node in plan.nodes if node.needs_install)
+    yield PlanStep("Install corosync", missing, "the package manager", _NO_RISK, "none; the packages stay installed")
+    yield PlanStep(
+        "Create a new authkey",
+        _nodes_with(plan, KeyAction.CREATE),
+        f"corosync-keygen -k {plan.key_path}",
+        _NO_RISK,
+        "restore the previous authkey",
+    )
+    yield PlanStep(
+        f"Install the authkey from {plan.key_source}",
+        _nodes_with(plan, KeyAction.COPY),
+        f"write {plan.key_path}, mode 0400",
+        _NO_RISK,
+        "restore the previous authkey",
+    )
+
+
+def _link_move_steps(plan: Plan, move: LinkMove) -> Iterator[PlanStep]:
+    written = _nodes_with(plan, ConfAction.WRITE)
+    command = f"write {CONF_PATH}"
+    undo = "restore the previous file"
+    yield PlanStep(f"Test and write corosync.conf without {move.subject}", written, command, _NO_RISK, undo)
+    yield _reload_step(plan, f"Remove {move.subject} from the cluster with a reload")
+    yield PlanStep(f"Test and write corosync.conf with the new {move.subject}", written, command, _NO_RISK, undo)
+    yield _reload_step(plan, f"Add {move.subject} to the cluster again with a reload")
+
+
+def _file_steps(plan: Plan) -> Iterator[PlanStep]:
+    if plan.service_change is None:
+        tested = _nodes_with(plan, ConfAction.WRITE, *STARTS)
+        yield PlanStep("Test corosync.conf", tested, "corosync -t", _NO_RISK, "remove the staged files")
+    if plan.publisher:
+        yield PlanStep(
+            f"Replace {PVE_CONF}, which Proxmox VE copies to all nodes,",
+            (plan.publisher,),
+            f"mv {PVE_CONF}.new {PVE_CONF}",
+            _NO_RISK,
+            "publish the previous content with a higher config_version",
+        )
+    else:
+        written = _nodes_with(plan, ConfAction.WRITE)
+        yield PlanStep("Write corosync.conf", written, f"write {CONF_PATH}", _NO_RISK, "restore the previous file")
+    yield _reload_step(plan, "Apply the configuration to the whole cluster with a reload")
+
+
+def _service_steps(plan: Plan) -> Iterator[PlanStep]:
+    manager = plan.nodes[0].service_manager
+    risk = quorum_risk(plan.impact.quorum)
+    if plan.kept_resources:
+        yield PlanStep(
+            "Put the whole cluster in maintenance mode until all nodes are back, with a command",
+            tuple(node.name for node in plan.nodes if node.pacemaker)[:1],
+            MAINTENANCE_ON,
+            "a resource that fails in maintenance mode is not recovered",
+            "end maintenance mode",
+        )
+    undo_restart = "none" if plan.service_change else "restore the previous files and restart again"
+    for group in stop_groups(plan.impact.restarted, plan.order):
+        yield PlanStep(_RESTART, tuple(group), manager.command("restart"), risk, undo_restart)
+    outside = tuple(name for name in _nodes_with(plan, ServiceAction.RESTART) if name not in plan.impact.restarted)
+    yield PlanStep("Restart corosync to join the cluster", outside, manager.command("restart"), _NO_RISK, undo_restart)
+    started = _nodes_with(plan, ServiceAction.START)
+    yield PlanStep("Start corosync", started, manager.command("start"), _NO_RISK, "stop corosync")
+    yield PlanStep("Stop corosync", plan.impact.stopped, manager.command("stop"), risk, "start corosync")
+    enabled = tuple(node.name for node in plan.nodes if node.enable)
+    yield PlanStep("Enable corosync at boot", enabled, manager.enable_command, _NO_RISK, manager.disable_command)
+
+
+_RESTART = "Restart corosync"
+
+
+def step_sentences(steps: Iterable[PlanStep]) -> Iterator[str]:
+    """Yield one sentence per step. Consecutive steps that differ only in their nodes share a sentence."""
     for what, same in groupby(steps, key=lambda step: step.what):
         group = list(same)
         nodes = [name for step in group for name in step.nodes]
-        how = ", one after another" if len(group) > 1 else ""
-        cost = f"; {price}" if group[0].risk == price else ""
-        if cost and not how and len(nodes) > 1:
-            how = ", all at once"
-        yield f"{what} on {', '.join(nodes)}{how}{cost}."
+        order = ""
+        if len(group) > 1:
+            order = ", one at a time"
+        elif what == _RESTART and len(nodes) > 1:
+            order = " simultaneously"
+        yield f"{what} on {format_list(nodes)}{order}."
 
 
-def quorum_price(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder, leaving: Sequence[str] = ()) -> str:
-    """Returns what the plan costs in quorum: "quorum kept: 2 of 3", "no quorum for about 3 to 7 s"; "" for no change.
+def revert_sentence(conf: bytes, previous: bytes) -> str:
+    """Return a sentence with the commands that take a cluster from `conf` back to the previous file.
 
-    `leaving`: the nodes that are stopped before the others get the new file. Votes are those of nodes that run now, and
-    of a quorum device that votes now. The time without quorum is that of a restart and of forming the ring.
+    `restore` does not change members: it refuses a file that omits a running node.
     """
-    now = running_votes(inputs)
-    left = now.after(leaving) if now is not None and leaving else None
-    if left is not None and left.present < left.needed:
-        return f"no quorum from the stop of {format_list(leaving)} until the others reload"
-    members = [node.name for node in nodes if node.was_in_ring]
-    restarted = [node.name for node in nodes if node.rejoins]
-    if left is not None and not restarted:
-        return f"quorum kept: {left}"
-    if all(node.is_noop for node in nodes):
-        return ""
-    if not members:
-        return "none: no ring runs yet"
-    if not restarted and not any(node.service_action is ServiceAction.RELOAD for node in nodes):
-        return "none: no daemon that runs is touched"
-    votes = votes_in_file(inputs, members)
-    if votes is None:
-        return (
-            f"the ring forms anew for about {restart_time(inputs.target_effects)}"
-            if restarted
-            else "none: no daemon stops"
-        )
-    is_rolling = order is StartOrder.ROLLING
-    stops = [[name] for name in restarted] if is_rolling else [restarted]
-    worst = min((votes.after(names) for names in stops), key=lambda each: each.present)
-    if worst.has_quorum or not restarted:
-        return f"{'quorum kept' if now is None or now.has_quorum else 'quorum comes back'}: {worst}"
-    times = f", {len(restarted)} times" if is_rolling and len(restarted) > 1 else ""
-    return f"{describe_gap(inputs.target_effects)}{times}"
-
-
-def way_back(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> str:
-    """Returns how the change is taken back: by corotui if it fails, by the operator afterwards."""
-    if all(node.is_noop for node in nodes):
-        return ""
-    by_itself = "a step that fails is undone on all nodes"
-    if any(node.gets_conf for node in nodes) and inputs.current_conf is not None:
-        return f"{by_itself}; afterwards {way_back_from(inputs.conf, inputs.current_conf)}"
-    return f"{by_itself}."
-
-
-def way_back_from(conf: bytes, earlier: bytes) -> str:
-    """Returns which verbs take a ring back from `conf` to the earlier file, as a sentence.
-
-    `restore` changes no members: it refuses a file that does not name a node of the ring.
-    """
-    after, before = (conf_nodes(parse(data)) for data in (conf, earlier))
-    added, removed = _only_in(after, before), _only_in(before, after)
-    verbs = []
-    if before and added:
-        verbs.append(f"`corotui member remove` takes {format_list(added)} out again")
-    if after and removed:
-        verbs.append(f"`corotui member add` takes {format_list(removed)} in again")
-    return f"{', and '.join(verbs) or '`corotui restore` rolls the earlier configuration out again'}."
+    after = conf_nodes(parse(conf))
+    before = conf_nodes(parse(previous))
+    added = _only_in(after, before) if before else []
+    removed = _only_in(before, after) if after else []
+    commands = []
+    if added:
+        commands.append(f"`corotui member remove` for {format_list(added)}")
+    if removed:
+        commands.append(f"`corotui member add` for {format_list(removed)}")
+    return f"To revert this change later, use {' and '.join(commands) or '`corotui restore`'}."
 
 
 def _only_in(nodes: Sequence[ConfNode], others: Sequence[ConfNode]) -> list[str]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.limits import joined
+from corotui.cluster.model import Node
 from corotui.cluster.phrasing import format_count
 from corotui.conf import edit
 from corotui.conf.constants import QNETD_PORT
@@ -23,6 +24,10 @@ from corotui.facts.interface_stack import is_host_internal
 from corotui.facts.model import IpAddress, NodeFacts
 from corotui.ring.model import Ring
 from corotui.ring.qdevice import Certificate, QdeviceReport
+from corotui.rollout.approval import Fingerprint, gate_json
+from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
+from corotui.rollout.model import Plan
+from corotui.rollout.overrides import Override, Refusal
 
 PACKAGE = "corosync-qnetd"
 DEVICE_PACKAGE = "corosync-qdevice"
@@ -52,6 +57,16 @@ class QdeviceStep:
     """What it can do to the ring."""
     undo: str
     """How it is undone."""
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceRequest:
+    """A request to add or remove the quorum device."""
+
+    host: Node | None = None
+    """The qnetd host to add, or None to remove the device."""
+    algorithm: Algorithm | None = None
+    """None selects the algorithm by the number of nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,11 +101,40 @@ class QdevicePlan:
     """Whether corosync-qdevice is stopped before the configuration changes: the nodes have quorum without its votes."""
     replaces: bool = False
     """Whether corosync.conf has this device already, so that only what is missing around it is done."""
+    request: DeviceRequest = DeviceRequest()
+    rollout: Plan | None = None
+    """The plan of the step that rolls out `conf`, or None if nothing has to be done."""
+
+    @property
+    def impact(self) -> Impact:
+        """The impact of the rollout. The other steps do not affect quorum, nodes or resources."""
+        if self.rollout is None:
+            return NO_IMPACT
+        # A removal that fails after its rollout can only be finished.
+        rollback = Rollback.AUTOMATIC if self.action == "add" else Rollback.NONE
+        return replace(self.rollout.impact, rollback=rollback)
+
+    @property
+    def failed_checks(self) -> tuple[Refusal, ...]:
+        """The refusals of the rollout, except for findings: only the device changes, so these existed before."""
+        checks = () if self.rollout is None else self.rollout.failed_checks
+        return tuple(refusal for refusal in checks if refusal.override is not Override.FINDING)
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """Everything that the plan depends on and does."""
+        rollout = {} if self.rollout is None else self.rollout.fingerprint
+        return {**rollout, "the quorum device": (self.host, self.algorithm, self.steps, self.is_done, self.replaces)}
 
     def to_json(self) -> dict[str, object]:
         """The plan as a JSON object, without the file."""
         keys = ("action", "cluster_name", "host", "algorithm", "reason", "nodes", "quorum", "notes")
-        return {**{key: getattr(self, key) for key in keys}, "steps": encode(self.steps), "done": self.is_done}
+        return {
+            **{key: getattr(self, key) for key in keys},
+            "steps": encode(self.steps),
+            "done": self.is_done,
+            **gate_json(self),
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,8 @@ from pathlib import Path
 from corotui.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
-from corotui.rollout.execute.transaction import apply
 from corotui.ssh.fanout import Shells
+from tests.support.rollout.approved import apply
 from tests.support.rollout.fixtures import at
 from tests.support.rollout.machines import Machine, ring_of
 from tests.support.rollout.plan_builder import plan_for

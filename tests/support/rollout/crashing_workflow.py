@@ -16,9 +16,9 @@ from corotui.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
 from corotui.ssh.prompts import NonInteractive
-from corotui.workflow import headless
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.open_workflow import restored, rolled_out
 from tests.support.rollout.crashing_rollout import DEAD
 from tests.support.rollout.machines import Machine, ring_of
 from tests.support.states import facts
@@ -54,9 +54,9 @@ async def main(folder: Path, at: tuple[str, ...], verb: str, what: str) -> None:
     workflow.subscribe(lambda _: None, die)
     if verb == "remove":
         workflow.members.propose_removal(what)
-        await headless.run(workflow, await headless.preview(workflow))
+        await rolled_out(workflow)
     else:
-        await workflow.rollout.restore(int(what))
+        await restored(workflow, int(what))
 
 
 if __name__ == "__main__":

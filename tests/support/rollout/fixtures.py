@@ -15,10 +15,10 @@ from corotui.cluster.model import Node
 from corotui.directory import Directory
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
-from corotui.rollout.execute.transaction import apply, recover
 from corotui.rollout.history.journal import Journal, RunRecord, interrupted_rollout
 from corotui.rollout.model import Outcome, Plan
 from corotui.ssh.fanout import Shells
+from tests.support.rollout.approved import apply, recover
 from tests.support.rollout.machines import Machine, ring_of
 from tests.support.rollout.plan_builder import CONF, NAMES, plan_for, ring_conf
 
@@ -36,8 +36,8 @@ class Machines(dict[str, Machine]):
         plan = what if isinstance(what, Plan) else await self.plan(what)
         return await apply(plan, Shells(self), self.directory, *report, **options)
 
-    async def recover(self, *, undo: bool = False) -> Outcome:
-        return await recover(Shells(self), self.directory, undo=undo)
+    async def recover(self, **options: Any) -> Outcome:
+        return await recover(Shells(self), self.directory, **options)
 
     @property
     def interrupted(self) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from ipaddress import ip_address
 from typing import Any
 
 from corotui.cluster.commands import ServiceManager
@@ -13,9 +14,10 @@ from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
 from corotui.conf.summary import summarise
 from corotui.directory import Directory
 from corotui.facts.daemons import Service
-from corotui.facts.model import Corosync, NodeFacts
+from corotui.facts.model import Address, Corosync, Interface, NodeFacts
 from corotui.rollout.model import Plan
-from corotui.rollout.node.snapshot import KeyFile, NodeSnapshot, take_snapshots
+from corotui.rollout.node.key_file import KeyFile
+from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshots
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.planner import make_plan
 from corotui.ssh.fanout import Shells
@@ -35,6 +37,12 @@ def facts(name: str, *, version: str = "3.1.7") -> NodeFacts:
         service_manager=ServiceManager.SYSTEMD,
         corosync=Corosync(version=version, service=Service(load="loaded")),
     )
+
+
+def addressed_facts(name: str) -> NodeFacts:
+    """The same node with the address that `ring_conf` gives it, so that `check` finds no error."""
+    address = Address(ip_address(f"10.0.0.{name.removeprefix('node')}"), 24)
+    return replace(facts(name), interfaces=(Interface("eth0", up=True, addresses=(address,)),))
 
 
 FACTS = {name: facts(name) for name in NAMES}
@@ -114,6 +122,12 @@ def planned(*arguments: Any, **more: Any) -> Plan:
 
 def codes(plan: Plan) -> list[str]:
     return [refusal.code for refusal in plan.refusals]
+
+
+def quorum(plan: Plan) -> tuple[object, ...]:
+    """The effect on quorum, with the lowest and the total number of votes if they are counted."""
+    impact = plan.impact.quorum
+    return (impact.effect,) if impact.votes is None else (impact.effect, impact.votes.present, impact.votes.total)
 
 
 def actions(plan: Plan) -> list[str]:

@@ -20,13 +20,15 @@ from corotui.directory import Directory
 from corotui.errors import CorotuiError, LockedError, leaves
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
-from corotui.rollout.execute.transaction import recover as recover_nodes
-from corotui.rollout.model import Consent, Outcome
+from corotui.rollout.model import Outcome
+from corotui.rollout.overrides import Override
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import use
+from tests.support.open_workflow import applied, recovered
+from tests.support.rollout.approved import recover as recover_nodes
 from tests.support.ssh.scripted_operator import Operator
 from tests.support.strikes.aimed_shell import Aim, AimedConnections
 
@@ -143,9 +145,9 @@ def _said(outcome: Outcome) -> dict[str, str]:
 
 async def apply(workflow: Workflow) -> None:
     """Rolls the directory's configuration out, also where the machine of the rounds is busy."""
-    await workflow.rollout.apply(frozenset({Consent.SLOW}))
+    await applied(workflow, Override.SLOW)
 
 
 async def recover(workflow: Workflow) -> None:
     """Finishes or undoes what was interrupted."""
-    await workflow.recovery.recover()
+    await recovered(workflow)

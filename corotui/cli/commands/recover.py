@@ -1,0 +1,69 @@
+"""`corotui recover`: finishes, rolls back or closes an interrupted change."""
+
+from __future__ import annotations
+
+import argparse
+from dataclasses import replace
+from functools import partial
+
+from corotui.cli.commands.qdevice import prepare_device
+from corotui.cli.gate import PROCEED, Change, Gate, run_command
+from corotui.cli.output import Output
+from corotui.rollout.execute.forget import ForgetPlan
+from corotui.rollout.impact_text import impact_lines
+from corotui.rollout.model import Outcome
+from corotui.rollout.plan.recovery import RecoveryAction, RecoveryPlan
+from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
+from corotui.workflow.workflow import Workflow
+
+
+async def recover(args: argparse.Namespace, out: Output) -> int:
+    """Recover the interrupted rollout, and then the change of the quorum device that it was part of, if any."""
+
+    async def work(gate: Gate) -> Outcome:
+        workflow = gate.workflow
+        await workflow.nodes.connect()
+        if args.forget:
+            return await gate.run(partial(_prepare_forget, workflow, args, out))
+        workflow.require_reachable()
+        device = workflow.recovery.device_request(undo=args.undo)
+        if device is None or workflow.state.interrupted:
+            outcome = await gate.run(partial(_prepare_recovery, gate, args, out))
+            if device is None or workflow.state.error:
+                return outcome
+        return await gate.run(partial(_prepare_device, gate, args, out, device))
+
+    return await run_command(args, out, work)
+
+
+async def _prepare_recovery(gate: Gate, args: argparse.Namespace, out: Output) -> Change[RecoveryPlan]:
+    recovery = gate.workflow.recovery
+    plan = await recovery.plan(undo=args.undo)
+    if args.dry_run:
+        out.document({"event": "plan", **plan.to_json()})
+    if plan.action is RecoveryAction.NONE:
+        if args.dry_run:
+            out.data("Nothing to recover.")
+        return Change(plan, recovery.execute, "")
+    if gate.can_prompt or args.dry_run:
+        out.lines(plan.summary, impact_lines(plan.impact))
+    return Change(plan, recovery.execute, PROCEED, plan.inherited, needs_yes=False)
+
+
+async def _prepare_device(
+    gate: Gate, args: argparse.Namespace, out: Output, request: DeviceRequest
+) -> Change[QdevicePlan]:
+    change = await prepare_device(gate.workflow, out, request, show=gate.can_prompt or args.dry_run)
+    return replace(change, needs_yes=False)
+
+
+async def _prepare_forget(workflow: Workflow, args: argparse.Namespace, out: Output) -> Change[ForgetPlan]:
+    plan = await workflow.recovery.plan_forget()
+    execute = partial(workflow.recovery.forget, why=args.why)
+    if not plan.title:
+        return Change(plan, execute, "")
+    show = out.say if args.yes else out.tell  # --quiet must not hide what the prompt is about
+    show(f"{plan.title} was interrupted. Closing it leaves the nodes in this state:")
+    for sentence in plan.sentences:
+        show(f"  {sentence}")
+    return Change(plan, execute, "Close the change and leave the nodes as they are?")

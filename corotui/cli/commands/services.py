@@ -1,0 +1,53 @@
+"""`corotui restart`, `stop`, `start`, `upgrade` and `key`: changes that do not need a new corosync.conf."""
+
+from __future__ import annotations
+
+import argparse
+from functools import partial
+
+from corotui.cli.gate import PROCEED, Change, run_command
+from corotui.cli.output import Output
+from corotui.cli.session import take_directory
+from corotui.rollout.model import KeyRotationRequest, Plan, Request, ServiceRequest, StartOrder, UpgradeRequest
+from corotui.workflow.workflow import Workflow
+
+
+async def restart(args: argparse.Namespace, out: Output) -> int:
+    order = None
+    if args.rolling:
+        order = StartOrder.ROLLING
+    elif args.together:
+        order = StartOrder.TOGETHER
+    return await _run(args, out, ServiceRequest("restart", take_directory(args, args.nodes), order))
+
+
+async def stop(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, ServiceRequest("stop", take_directory(args, args.nodes)))
+
+
+async def start(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, ServiceRequest("start", take_directory(args, args.nodes)))
+
+
+async def upgrade(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, UpgradeRequest(args.to))
+
+
+async def key(args: argparse.Namespace, out: Output) -> int:
+    return await _run(args, out, KeyRotationRequest())
+
+
+async def _run(args: argparse.Namespace, out: Output, request: Request) -> int:
+    args.directory = vars(args).get("place") or args.directory
+    return await run_command(args, out, lambda gate: gate.run(partial(prepare_request, gate.workflow, out, request)))
+
+
+async def prepare_request(workflow: Workflow, out: Output, request: Request) -> Change[Plan]:
+    """Plan and print a change of services, packages or the key."""
+    workflow.require_nodes()
+    await workflow.nodes.connect()
+    plan = await workflow.rollout.plan_request(request)
+    out.document({"event": "plan", **plan.to_json()})
+    warnings = [f"{out.mark('warning')} {warning}" for warning in plan.warnings]
+    out.lines([*(plan.summary or ("Nothing to do.",)), *warnings], plan.conclusion)
+    return Change(plan, workflow.rollout.execute, "" if plan.is_empty else PROCEED)

@@ -1,0 +1,163 @@
+"""The command line's side of the approval gate: show a plan, prompt, run it, and prompt again if it has changed."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Awaitable, Callable
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from typing import Generic
+
+from corotui.cli import exit_codes
+from corotui.cli.output import Output, has_terminal
+from corotui.cli.prompts import confirm
+from corotui.cli.session import exit_code, open_workflow, print_outcome, report_steps, stop_on_signals
+from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
+from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals, refusals_of
+from corotui.rollout.model import KeyChoice, Outcome, PlanOptions, RolloutStatus
+from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides
+from corotui.workflow.workflow import Workflow
+
+PROCEED = "Run this plan?"
+
+
+@dataclass(frozen=True)
+class Change(Generic[P]):
+    """A plan that a command has made and printed."""
+
+    plan: P
+    execute: Callable[[Approved[P]], Awaitable[Outcome]]
+    question: str = PROCEED
+    """The confirmation prompt, or "" if the plan changes nothing."""
+    inherited: Overrides = NO_OVERRIDES
+    """Overrides that were approved earlier and still apply."""
+    needs_yes: bool = True
+    """False if the plan may run without a terminal and without --yes, because it continues an approved change."""
+
+
+class DryRunEnded(Exception):
+    """Ends a command after its plan has passed the gate in a dry run."""
+
+
+class Gate:
+    """Runs the changes of one command."""
+
+    def __init__(self, workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
+        self.workflow = workflow
+        self._args = args
+        self._out = out
+        self._signals = ExitStack()
+        self._signal_checks: list[Callable[[], bool]] = []
+        self._is_catching = False
+
+    @property
+    def interrupted(self) -> bool:
+        """True if a signal has requested a stop."""
+        return any(check() for check in self._signal_checks)
+
+    @property
+    def can_prompt(self) -> bool:
+        """True if an operator will be prompted."""
+        is_unattended = self._args.yes or self._out.json or vars(self._args).get("dry_run", False)
+        return not is_unattended and has_terminal()
+
+    async def run(self, prepare: Callable[[], Awaitable[Change[P]]]) -> Outcome:
+        """Plan a change with `prepare`, have it approved, and run it.
+
+        If the plan is out of date by then, start again with a new plan; without a prompt, raise PlanChangedError.
+        Before the first plan runs, a signal ends the command immediately. Afterwards it stops the work at a safe point.
+        """
+        while True:
+            change = await prepare()
+            if self.interrupted:
+                return Outcome(RolloutStatus.INTERRUPTED, "Stopped before the next step.")
+            approved = await self._approve(change)
+            if vars(self._args).get("dry_run"):
+                raise DryRunEnded
+            self._catch_signals()
+            try:
+                return await change.execute(approved)
+            except PlanChangedError as error:
+                if not self.can_prompt or self.interrupted:
+                    raise
+                self._out.tell(f"{self._out.mark('warning')} {error.what} {error.changed} Planning again.")
+                self.workflow.members.drop_proposal()
+                self.workflow.local.refresh()
+
+    async def _approve(self, change: Change[P]) -> Approved[P]:
+        plan = change.plan
+        overrides = overrides_from(self._args) | change.inherited
+        raise_refusals(plan, all_overrides(plan))  # report final refusals before any prompt
+        for refusal in refusals_of(plan):
+            if overrides.covers(refusal):
+                self._out.say(f"{self._out.mark('warning')} {refusal.sentence} (Allowed by {refusal.flag}.)")
+        if not self.can_prompt:
+            approved = approve(plan, overrides, prompted=False)
+            if change.question and change.needs_yes and not vars(self._args).get("dry_run"):
+                await confirm(self._out, change.question, yes=self._args.yes, refusal="The plan was not approved.")
+            return approved
+
+        self.close()  # Ctrl+C at a prompt ends the command
+        pending = [refusal for refusal in refusals_of(plan) if not overrides.covers(refusal)]
+        for override in dict.fromkeys(refusal.override for refusal in pending):
+            refusals = [refusal for refusal in pending if refusal.override is override]
+            for refusal in refusals:
+                self._out.tell(refusal.sentence)
+            declined = f"{refusals[0].what} {refusals[0].next_step}"
+            await confirm(self._out, "Continue anyway?", yes=False, refusal=declined)
+        if change.question:
+            await confirm(self._out, change.question, yes=False, refusal="The plan was not approved.")
+        return approve(plan, overrides | all_overrides(plan), prompted=bool(pending or change.question))
+
+    def _catch_signals(self) -> None:
+        if not self._is_catching:
+            self._signal_checks.append(self._signals.enter_context(stop_on_signals(self.workflow.stop, self._out)))
+            self._is_catching = True
+
+    def close(self) -> None:
+        """Restore the default handling of signals."""
+        self._signals.close()
+        self._is_catching = False
+
+
+def overrides_from(args: argparse.Namespace) -> Overrides:
+    """Return the safety checks that the command's flags override. --yes overrides none."""
+    given = vars(args)
+    checks = {Override(value) for value in given.get("overrides") or ()}
+    if given.get("move_resources"):
+        checks.add(Override.PACEMAKER)
+    return Overrides(frozenset(checks), frozenset(given.get("allow_finding", ())))
+
+
+def options_from(args: argparse.Namespace) -> PlanOptions:
+    """Return the plan options that the command's flags select."""
+    given = vars(args)
+    key = KeyChoice(given.get("key_from", ""), given.get("accept_key_file", ""))
+    return PlanOptions(key, given.get("move_resources", False), given.get("keep", False))
+
+
+async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gate], Awaitable[Outcome]]) -> int:
+    """Open the cluster directory, do the work of a changing command, print its outcome and return the exit code.
+
+    With --json, the last line is {"event": "done", ...}, even after an error. A dry run prints no such line.
+    """
+    try:
+        async with open_workflow(args, out) as workflow:
+            workflow.edit.set_plan_options(options_from(args))
+            with closing(Gate(workflow, args, out)) as gate, report_steps(workflow, args, out):
+                outcome = await work(gate)
+            print_outcome(out, outcome)
+            return exit_codes.INTERRUPTED if gate.interrupted else exit_code(outcome)
+    except DryRunEnded:
+        return exit_codes.DONE
+    except (CorotuiError, ExceptionGroup) as failure:
+        if not out.json or not is_known_error(failure):
+            raise
+        errors = known_errors(failure)
+        for error in errors:
+            out.error(error)
+        code = max(error.exit_code for error in errors)
+        result = "refused" if all(isinstance(error, RefusedError) for error in errors) else "failed"
+        what = " ".join(map(str, errors))
+        out.document({"event": "done", "result": result, "what": what, "healthy": False, "exit_code": code})
+        return code

@@ -1,0 +1,77 @@
+"""Prints plans as text and as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from corotui.cli.output import Output
+from corotui.cluster.text import lines_of
+from corotui.rollout.approval import gate_json, refusals_of
+from corotui.rollout.model import Plan, PlanStep
+from corotui.rollout.plan.report import diffs_by_content
+from corotui.rollout.qdevice.plan import QdeviceStep
+from corotui.workflow.fix_plan import FixPlan
+
+
+def as_fix_plan(plan: Plan) -> FixPlan:
+    """Return a plan that consists of a rollout alone."""
+    return FixPlan(rollout=plan, summary=() if plan.is_empty else plan.summary)
+
+
+def print_plan(out: Output, plan: FixPlan, *, verbose: bool = False) -> None:
+    """Print refusals, drift, steps, commands, the proposed file or the diffs, and the impact on stdout.
+
+    `verbose` adds how each setting is applied, and the command, risk and rollback of each step. Sentences are not
+    wrapped, because programs search the output.
+    """
+    warning = out.mark("warning")
+    sentences = [
+        f"{out.mark('error')} {refusal.sentence} {refusal.next_step}".rstrip() for refusal in refusals_of(plan)
+    ]
+    files: dict[str, str] = {}
+    details: list[Sequence[str]] = []
+    rollout = plan.rollout
+    if rollout is not None:
+        sentences += [f"{warning} {sentence}" for sentence in rollout.report.found]
+    sentences += plan.summary or ("Nothing to change.",)
+    if rollout is not None:
+        sentences += [f"{warning} {sentence}" for sentence in rollout.warnings]
+        files = {f"corosync.conf on {', '.join(names)}:": diff for diff, names in diffs_by_content(rollout).items()}
+        if verbose:
+            details = [rollout.report.settings, step_lines(rollout.report.steps)]
+    if plan.proposed_conf is not None:
+        files = {"Proposed corosync.conf:": plan.proposed_conf.decode("utf-8", "replace")}
+    out.lines(
+        sentences,
+        [f"{node:10} $ {command}" for node, command in plan.commands],
+        *([title, *(line.expandtabs(4) for line in lines_of(text))] for title, text in files.items()),
+        *details,
+        plan.conclusion,
+    )
+
+
+def step_lines(steps: Sequence[PlanStep | QdeviceStep]) -> list[str]:
+    """Return each step with its nodes, command, risk and rollback."""
+    lines = []
+    for number, step in enumerate(steps, 1):
+        where = ", ".join(step.nodes) if isinstance(step, PlanStep) else step.where
+        lines += [
+            f"{number}. {where}: {step.what}",
+            f"     $ {step.command}",
+            f"     risk: {step.risk}; rollback: {step.undo}",
+        ]
+    return lines
+
+
+def plan_document(plan: FixPlan, open_run: str = "") -> dict[str, object]:
+    """Return the plan of a rollout as JSON. `open_run` describes an interrupted change or a lost journal."""
+    assert plan.rollout is not None
+    return {
+        **plan.rollout.to_json(),
+        **gate_json(plan),
+        "empty": plan.is_empty,
+        "words": plan.summary,
+        "commands": [{"node": node, "command": command} for node, command in plan.commands],
+        "proposed": None if plan.proposed_conf is None else plan.proposed_conf.decode("utf-8", "replace"),
+        "open_run": open_run,
+    }

@@ -1,0 +1,179 @@
+"""The console's changes to a cluster. Each function makes a plan and returns its dialog for the approval gate."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from corotui.cluster.finding import Finding
+from corotui.cluster.text import lines_of
+from corotui.console.gate import PlanDialog, plan_and_confirm
+from corotui.console.render.findings import remedy_title
+from corotui.console.session import Session
+from corotui.rollout.approval import Approved
+from corotui.rollout.model import Plan, Request, RolloutStatus
+from corotui.workflow.state import Step
+
+if TYPE_CHECKING:  # the console opens sooner without the planners
+    from corotui.rollout.execute.forget import ForgetPlan
+    from corotui.rollout.plan.recovery import RecoveryPlan
+    from corotui.rollout.qdevice.plan import DeviceRequest, QdevicePlan
+    from corotui.workflow.fix_plan import FixPlan
+
+
+def can_move(plan: Plan) -> bool:
+    """True if resources could move before each restart. Without quorum, no node may take them."""
+    return bool(plan.kept_resources) and plan.keeps_quorum
+
+
+def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str] = ()) -> PlanDialog[Plan]:
+    """Return the dialog for the plan that the Rollout step shows."""
+    workflow = console.workflow
+
+    async def execute(approved: Approved[Plan]) -> None:
+        outcome = await workflow.rollout.execute(approved)
+        if workflow.state.step is Step.ROLLOUT and outcome.healthy:  # the operator may have left the step meanwhile
+            workflow.go_to(Step.RING)
+
+    async def move_resources() -> None:
+        workflow.edit.set_plan_options(replace(workflow.state.plan_options, move_resources=True))
+        await workflow.rollout.plan()
+
+    on_move = partial(console.background.start, move_resources) if can_move(plan) else None
+    details = [plan.report.revert] if plan.report.revert else []
+    return PlanDialog(title, plan, execute, lines, details, on_move=on_move)
+
+
+async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
+    """Plan the rollout of the directory's corosync.conf again. The dialog lists the steps, because they are new."""
+    plan = await console.workflow.rollout.plan()
+    return None if plan.is_empty else rollout_dialog(console, title, plan, (*plan.summary, *plan.warnings))
+
+
+async def plan_restore(console: Session) -> PlanDialog[Plan]:
+    """Plan the rollout of the previous generation."""
+    from corotui.rollout.plan.report import diffs_by_content
+
+    rollout = console.workflow.rollout
+    request = rollout.generation(None)
+    plan = await rollout.plan_request(request)
+    lines = ("The nodes already have this configuration.",) if plan.is_empty else (*plan.summary, *plan.warnings)
+    diffs: list[str] = []
+    for diff, names in diffs_by_content(plan).items():
+        diffs += [f"corosync.conf on {', '.join(names)}:", *lines_of(diff)]
+    return PlanDialog(request.title, plan, rollout.execute, lines, diffs)
+
+
+async def plan_request(console: Session, request: Request, *, move_resources: bool = False) -> PlanDialog[Plan] | None:
+    """Plan a start, stop, restart, upgrade or key rotation."""
+    workflow = console.workflow
+    options = replace(workflow.state.plan_options, move_resources=move_resources, keep_failed=False)
+    plan = await workflow.rollout.plan_request(request, options)
+    if plan.is_empty:
+        return None
+    on_move = None
+    if can_move(plan):
+        prepare = partial(plan_request, console, request, move_resources=True)
+        on_move = partial(console.background.start, partial(plan_and_confirm, console, prepare))
+    return PlanDialog(plan.title, plan, workflow.rollout.execute, (*plan.summary, *plan.warnings), on_move=on_move)
+
+
+async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[QdevicePlan]:
+    """Plan adding or removing the quorum device."""
+    from corotui.workflow.qdevice import describe_device
+
+    qdevice = console.workflow.qdevice
+    plan = await qdevice.plan(request)
+    title = f"{plan.action.capitalize()} the quorum device on {plan.host}"
+    if plan.is_done:
+        return PlanDialog(title, plan, qdevice.execute, ["The nodes are already in this state."])
+    commands = [(step.where, step.command) for step in plan.steps]
+    return PlanDialog(title, plan, qdevice.execute, (*describe_device(plan), *plan.notes), commands=commands)
+
+
+async def recover(console: Session, *, undo: bool = False) -> None:
+    """Prompt for the recovery of the interrupted rollout, and afterwards for that of the quorum device, if any."""
+    workflow = console.workflow
+    device = workflow.recovery.device_request(undo=undo)
+
+    async def execute(approved: Approved[RecoveryPlan]) -> None:
+        await workflow.recovery.execute(approved)
+        if device is not None and not workflow.state.error:
+            await plan_and_confirm(console, partial(plan_device, console, device))
+
+    async def prepare() -> PlanDialog[RecoveryPlan] | None:
+        plan = await workflow.recovery.plan(undo=undo)
+        title = "Roll back the interrupted change" if undo else "Recover the interrupted change"
+        return PlanDialog(title, plan, execute, plan.summary) if plan.summary else None
+
+    await plan_and_confirm(console, prepare)
+
+
+async def plan_forget(console: Session) -> PlanDialog[ForgetPlan] | None:
+    """Plan closing the interrupted rollout without changing any node."""
+    recovery = console.workflow.recovery
+    plan = await recovery.plan_forget()
+    if not plan.title:
+        return None
+    lines = (f"{plan.title} was interrupted. Closing it leaves the nodes in this state:", *plan.sentences)
+    return PlanDialog("Close the interrupted change", plan, partial(recovery.forget, why="from the console"), lines)
+
+
+async def plan_install(console: Session, title: str) -> PlanDialog[FixPlan] | None:
+    """Plan the installation of missing packages."""
+    workflow = console.workflow
+    plan = await workflow.fixes.plan_install()
+    if plan.is_empty:
+        return None
+
+    async def execute(approved: Approved[FixPlan]) -> None:
+        await workflow.fixes.execute(approved)
+        if workflow.state.step is Step.ROLLOUT and not workflow.state.awaited:
+            await workflow.rollout.plan()
+
+    lines = list(plan.summary)
+    if workflow.state.step is Step.ROLLOUT:
+        lines.append("You will be prompted again for the rollout.")
+    return PlanDialog(title, plan, execute, lines, commands=plan.commands)
+
+
+async def fix(
+    console: Session,
+    findings: Sequence[Finding],
+    *,
+    check_again: Callable[[], Awaitable[Sequence[Finding]]],
+    on_fixed: Callable[[Sequence[Finding]], Awaitable[None]],
+) -> None:
+    """Prompt for the fixes of these findings and run them. `on_fixed` is awaited if all of them ran.
+
+    If the plan turns out to be out of date, its findings may be too. `check_again` then returns the current findings.
+    """
+    workflow = console.workflow
+    wanted = {(finding.code, finding.node) for finding in findings}
+    is_first_plan = True
+
+    async def execute(approved: Approved[FixPlan]) -> None:
+        outcome = await workflow.fixes.execute(approved)
+        if outcome.status in (RolloutStatus.DONE, RolloutStatus.NOTHING):
+            await on_fixed(approved.plan.findings)
+
+    async def prepare() -> PlanDialog[FixPlan] | None:
+        nonlocal is_first_plan
+        current = findings if is_first_plan else await check_again()
+        is_first_plan = False
+        chosen = [finding for finding in current if (finding.code, finding.node) in wanted and finding.chosen_remedies]
+        if not chosen:
+            return None
+        plan = await workflow.fixes.plan(chosen)
+        remedies = [remedy for finding in chosen for remedy in finding.chosen_remedies]
+        titles = {remedy_title(remedy) for remedy in remedies}
+        lines = [finding.what for finding in chosen]
+        lines += [remedy.consequence for remedy in remedies if remedy.consequence]
+        if plan.rollout is not None:
+            lines += (*plan.rollout.summary, *plan.rollout.warnings)
+        title = titles.pop() if len(titles) == 1 else "Run these fixes"
+        return PlanDialog(title, plan, execute, tuple(dict.fromkeys(lines)), commands=plan.commands)
+
+    await plan_and_confirm(console, prepare)

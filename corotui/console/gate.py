@@ -1,0 +1,74 @@
+"""The console's side of the approval gate: show a plan, prompt, run it, and prompt again if it has changed."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Generic
+
+from corotui.console.session import Session
+from corotui.errors import PlanChangedError
+from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals
+from corotui.rollout.impact_text import impact_lines
+
+
+@dataclass(frozen=True)
+class PlanDialog(Generic[P]):
+    """A plan with the text of its confirmation dialog."""
+
+    title: str
+    plan: P
+    execute: Callable[[Approved[P]], Awaitable[object]]
+    lines: Sequence[str] = ()
+    """The description of the plan. The gate adds the overridden checks and the impact."""
+    details: Sequence[str] = ()
+    """Text that follows the impact, such as a diff."""
+    commands: Sequence[tuple[str, str]] = ()
+    on_move: Callable[[], object] | None = None
+    """Called if the operator wants resources moved first. None if that is not possible."""
+
+
+Prepare = Callable[[], Awaitable[PlanDialog[P] | None]]
+"""Makes a plan from the current state of files and nodes. Returns None if there is nothing to do."""
+
+
+async def plan_and_confirm(console: Session, prepare: Prepare[P], notice: str = "") -> None:
+    """Make a plan and prompt for it. `notice` is shown above the plan."""
+    dialog = await prepare()
+    if dialog is None:
+        console.say(f"{notice} There is nothing to do.".lstrip())
+    else:
+        confirm_plan(console, dialog, prepare, notice)
+
+
+def confirm_plan(console: Session, dialog: PlanDialog[P], prepare: Prepare[P], notice: str = "") -> None:
+    """Prompt for a plan and run it if the operator agrees. Raises RefusedError if the plan has a final refusal.
+
+    Agreeing overrides the checks that the dialog lists. If the plan is out of date by then, nothing runs: `prepare`
+    makes a new plan and the operator is prompted again.
+    """
+    plan = dialog.plan
+    overrides = all_overrides(plan)
+    raise_refusals(plan, overrides)
+
+    async def run() -> None:
+        try:
+            await dialog.execute(approve(plan, overrides))
+        except PlanChangedError as error:
+            await plan_and_confirm(console, prepare, f"{error.what} {error.changed}".rstrip())
+
+    lines = (
+        *([notice] if notice else []),
+        *dialog.lines,
+        *(refusal.sentence for refusal in plan.failed_checks),
+        *impact_lines(plan.impact),
+        *dialog.details,
+    )
+    console.confirm(
+        dialog.title,
+        partial(console.background.start, run),
+        text="\n".join(lines),
+        commands=dialog.commands,
+        on_move=dialog.on_move,
+    )

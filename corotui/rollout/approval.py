@@ -1,0 +1,138 @@
+"""The approval gate: the only way from a plan to its execution.
+
+Every command and console action that changes a cluster follows the same three steps:
+
+1. Build a `ChangePlan` and show it.
+2. `approve` it. This refuses the plan unless every refusal is overridden.
+3. Pass the `Approved` plan to its executor. The executor takes the locks and calls `verify`, which raises
+   `PlanChangedError` if files or nodes have changed. The interface then starts again at step 1.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from typing import Generic, Protocol, TypeVar
+
+from corotui.cluster.dataclass_json import encode
+from corotui.cluster.phrasing import format_list
+from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
+from corotui.rollout.impact import Impact
+from corotui.rollout.overrides import NO_OVERRIDES, Overrides, Refusal, impact_refusals
+
+Fingerprint = Mapping[str, object]
+"""Everything that a plan depends on and does. The keys name the parts for operators: "corosync.conf", "node1"."""
+
+
+class ChangePlan(Protocol):
+    """What the gate needs to know about a plan."""
+
+    @property
+    def impact(self) -> Impact:
+        """The effect of the plan on the cluster."""
+
+    @property
+    def failed_checks(self) -> tuple[Refusal, ...]:
+        """Refusals that do not follow from the impact, such as an invalid configuration."""
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """Equal for two plans if and only if approving one also approves the other."""
+
+
+P = TypeVar("P", bound=ChangePlan)
+Q = TypeVar("Q", bound=ChangePlan)
+
+
+@dataclass(frozen=True)
+class Approved(Generic[P]):
+    """A plan that may run. An instance cannot exist for a plan with a refusal that is not overridden."""
+
+    plan: P
+    overrides: Overrides
+    prompted: bool
+    """True if an operator read the plan and answered a prompt, which may have taken hours. False if the plan was made
+    just now and approved by flags alone."""
+
+    def __post_init__(self) -> None:
+        raise_refusals(self.plan, self.overrides)
+
+    def part(self, plan: Q) -> Approved[Q]:
+        """Return the approval of a plan that was shown as part of the approved plan."""
+        return Approved(plan, self.overrides, self.prompted)
+
+
+def approve(plan: P, overrides: Overrides = NO_OVERRIDES, *, prompted: bool = True) -> Approved[P]:
+    """Return the approved plan. Raises RefusedError with every refusal that is not overridden."""
+    return Approved(plan, overrides, prompted)
+
+
+def refusals_of(plan: ChangePlan) -> tuple[Refusal, ...]:
+    """Return all reasons not to run the plan."""
+    return (*plan.failed_checks, *impact_refusals(plan.impact))
+
+
+def all_overrides(plan: ChangePlan) -> Overrides:
+    """Return the overrides of an operator who accepts every refusal that can be overridden."""
+    return Overrides.of(refusals_of(plan))
+
+
+def required_flags(plan: ChangePlan) -> tuple[str, ...]:
+    """Return the command-line flags that the plan needs in addition to --yes."""
+    return tuple(dict.fromkeys(refusal.flag for refusal in refusals_of(plan) if refusal.flag))
+
+
+def gate_json(plan: ChangePlan) -> dict[str, object]:
+    """Return the JSON keys that every kind of plan has."""
+    return {
+        "impact": encode(plan.impact),
+        "refusals": [refusal.to_json() for refusal in refusals_of(plan)],
+        "required_flags": list(required_flags(plan)),
+    }
+
+
+def raise_refusals(plan: ChangePlan, overrides: Overrides) -> None:
+    """Raise RefusedError if the plan has refusals that are not overridden."""
+    refusals = [refusal for refusal in refusals_of(plan) if not overrides.covers(refusal)]
+    if not refusals:
+        return
+    first, *others = refusals
+    what = " ".join((first.what, *(refusal.sentence for refusal in others)))
+    next_steps = dict.fromkeys(refusal.next_step for refusal in refusals if refusal.next_step)
+    codes = tuple(refusal.code for refusal in refusals)
+    raise RefusedError(what, node=first.node, next_step=" ".join(next_steps), codes=codes)
+
+
+async def verify(approved: Approved[P], plan_again: Callable[[], Awaitable[P]]) -> None:
+    """Raise PlanChangedError if the plan would be different now. Call this while holding the locks.
+
+    A plan that was approved without a prompt is only moments old and is not made again.
+    """
+    if not approved.prompted:
+        return
+    current = await plan_again()
+    raise_if_changed(approved.plan.fingerprint, current.fingerprint)
+    raise_new_refusals(approved.plan, current)
+
+
+def raise_if_changed(approved: Fingerprint, current: Fingerprint, *, changed: str = NOTHING_CHANGED) -> None:
+    """Raise PlanChangedError if the fingerprints differ. `changed` says what corotui has changed so far."""
+    parts = [part for part in {**approved, **current} if approved.get(part) != current.get(part)]
+    if parts:
+        raise _plan_changed(parts, changed)
+
+
+def raise_new_refusals(approved: ChangePlan, current: ChangePlan, *, changed: str = NOTHING_CHANGED) -> None:
+    """Raise PlanChangedError if the current plan has a refusal that the operator has not seen."""
+    seen = {(refusal.code, refusal.node) for refusal in refusals_of(approved)}
+    if any((refusal.code, refusal.node) not in seen for refusal in refusals_of(current)):
+        raise _plan_changed(["the safety checks"], changed)
+
+
+def _plan_changed(parts: list[str], changed: str) -> PlanChangedError:
+    return PlanChangedError(
+        f"The approved plan is out of date, because {format_list(parts, most=6)} changed.",
+        parts=tuple(parts),
+        changed=changed,
+        next_step="Run the command again to review the new plan.",
+    )

@@ -1,0 +1,213 @@
+"""Finishes or rolls back an interrupted change."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+from corotui.cluster.events import EventSink, ignore_event
+from corotui.directory import Directory
+from corotui.errors import RefusedError
+from corotui.ring import query as ring_query
+from corotui.rollout.approval import Approved, raise_if_changed, verify
+from corotui.rollout.directory_files import directory_digests
+from corotui.rollout.execute.daemons import (
+    nodes_to_restore,
+)
+from corotui.rollout.execute.resources import with_resources
+from corotui.rollout.execute.run import (
+    RolloutRun,
+    finished_nodes,
+    is_in_maintenance,
+    read_rolled_out,
+    rollout_nodes,
+)
+from corotui.rollout.execute.transaction import UNCHANGED, roll_back_staging, run_from_commit, take_back, with_links_out
+from corotui.rollout.history.generations import GenerationStore
+from corotui.rollout.history.journal import (
+    COMMIT,
+    START,
+    UNDO,
+    Journal,
+    RunRecord,
+    RunState,
+    nothing_interrupted,
+)
+from corotui.rollout.history.plan_json import plan_from_json
+from corotui.rollout.members import MemberRegistry
+from corotui.rollout.model import (
+    ABSENT,
+    NodePlan,
+    Outcome,
+    Plan,
+    RolloutStatus,
+)
+from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
+from corotui.rollout.plan.members import describe_debts, with_departures
+from corotui.rollout.plan.recovery import (
+    RecoveryAction,
+    RecoveryPlan,
+    finishing_impact,
+    inherited_overrides,
+    rollback_impact,
+)
+from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes, run_to_safe_point
+from corotui.ssh.lock import lock_nodes
+
+
+async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = False) -> RecoveryPlan:
+    """Return what `recover` would do. Changes nothing.
+
+    The change is rolled back if `undo` is set or if its own rollback had begun. Otherwise it is finished.
+    """
+    with Journal(directory) as journal:
+        record = journal.unfinished_run()
+        if record is None:
+            return RecoveryPlan(undo=undo)
+        entries = journal.entries(record.id)
+        action = _recovery_action(journal, record, undo=undo)
+        plan = plan_from_json(record.plan, read_rolled_out(record, GenerationStore(directory, journal)))
+    observed: dict[str, object] = {**directory_digests(directory)}
+    inherited = inherited_overrides(plan, record.plan.get("overrides"), action)
+    if action is RecoveryAction.CLEAN_UP:
+        return RecoveryPlan(action, record.id, record.title, undo, inherited=inherited, observed=observed)
+
+    nodes = shells.for_nodes((*plan.names, *plan.members.leaving_names))
+    snapshots = (await on_nodes(nodes, partial(take_snapshot, key_path=plan.key_path))).ok
+    ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
+    for name, snapshot in snapshots.items():
+        observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
+    is_unmanaged = is_in_maintenance(entries)
+    if action is RecoveryAction.FINISH:
+        impact = finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
+    else:
+        impact = rollback_impact(plan, nodes_to_restore(entries), ring, snapshots, is_unmanaged=is_unmanaged)
+    return RecoveryPlan(action, record.id, record.title, undo, impact, inherited, observed)
+
+
+def _recovery_action(journal: Journal, record: RunRecord, *, undo: bool) -> RecoveryAction:
+    if not journal.step_began(record.id, COMMIT):
+        return RecoveryAction.CLEAN_UP
+    # A change that failed and was being rolled back is not tried again.
+    if undo or journal.step_began(record.id, UNDO):
+        return RecoveryAction.ROLL_BACK
+    return RecoveryAction.FINISH
+
+
+async def recover(
+    approved: Approved[RecoveryPlan],
+    shells: Shells,
+    directory: Directory,
+    report: EventSink = ignore_event,
+    *,
+    stop: StopRequest | None = None,
+) -> Outcome:
+    """Finish or roll back the interrupted change as approved. Every node must be reachable.
+
+    Files that were written by someone else since the interruption are never touched: a RefusedError lists them. Other
+    errors are those of `transaction.apply`.
+    """
+    recovery = approved.plan
+    stop = stop or StopRequest()
+    with directory.lock("recovery", report) as held, Journal(directory) as journal:
+        record = journal.unfinished_run()
+        if record is None:
+            debts = describe_debts(MemberRegistry(directory).debts())
+            outcome = nothing_interrupted(directory)
+            return replace(outcome, next_step=f"{outcome.next_step} {debts}".strip())
+        current = (record.id, _recovery_action(journal, record, undo=recovery.undo))
+        raise_if_changed({"the journal": (recovery.run_id, recovery.action)}, {"the journal": current})
+        generations = GenerationStore(directory, journal)
+        shells = shells.for_nodes(rollout_nodes(journal))
+        async with lock_nodes(shells, held.holder, held.show_step) as lock:
+            await verify(approved, partial(plan_recovery, shells, directory, undo=recovery.undo))
+            plan = plan_from_json(record.plan, read_rolled_out(record, generations))
+            if recovery.impact.quorum.is_lost:
+                plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
+            run = RolloutRun(
+                shells=shells,
+                journal=journal,
+                run_id=record.id,
+                report=report,
+                plan=plan,
+                generations=generations,
+                lock=lock,
+                stop=stop,
+                generation=int(record.plan["generation"]),
+                new_generation=bool(record.plan["new_generation"]),
+                file_id=str(record.plan.get("file_id", "")),
+                commit_began=recovery.action is not RecoveryAction.CLEAN_UP,
+            )
+            goes_back = recovery.action is RecoveryAction.ROLL_BACK
+            if run.commit_began:
+                await _raise_if_foreign(run, goes_back=goes_back)
+            journal.resume(record.id)
+            work = with_resources(run, _carry_out(run, record.title, goes_back=goes_back))
+            outcome = await run_to_safe_point(work, stop.request)
+            state = journal.run_state(record.id)
+            if state is RunState.UNDONE:
+                MemberRegistry(directory).cancel_debts(record.id)
+            outcome = with_departures(outcome, run.plan)
+            links_out = record.plan.get(_LINKS_OUT.get(state, ""))
+            return with_links_out(outcome, links_out) if links_out else outcome
+
+
+_LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState.UNDONE: "links_back"}
+"""State of a run -> where its plan says which links are out on the nodes then."""
+
+
+async def _raise_if_foreign(run: RolloutRun, *, goes_back: bool) -> None:
+    """Raises RefusedError if a node holds a file of another change."""
+    if run.plan.publisher and goes_back:
+        return  # `publish_earlier` brings a file with another sha256, and refuses the files of others itself
+    plan = run.plan
+    snapshots = await take_snapshots(run.shells.for_nodes(plan.names), key_path=plan.key_path)
+    foreign = [
+        node
+        for node in plan.nodes
+        for file in plan.changed_files(node)
+        if snapshots[node.name].sha256_of(file.path) not in (file.before, file.after)
+    ]
+    if foreign:
+        found = "; ".join(f"{node.name}: {describe_files(plan, node, snapshots[node.name])}" for node in plan.nodes)
+        raise RefusedError(
+            f"Somebody else changed nodes since this rollout was interrupted ({found})",
+            next_step="`corotui recover --forget` closes the journal and leaves all files as they are; then "
+            "`corotui plan` shows how the nodes differ, and `corotui apply` makes them the same.",
+        )
+
+
+async def _carry_out(run: RolloutRun, title: str, *, goes_back: bool) -> Outcome:
+    if not run.commit_began:
+        run.note(f"{title} was interrupted before its commit. The staged files are removed.")
+        await roll_back_staging(run, NodeResults())
+        return Outcome(RolloutStatus.UNDONE, f"It had changed nothing: the staged files are removed. {UNCHANGED}")
+    if not goes_back:
+        run.note(f"{title} was interrupted after its commit began. It is finished now.")
+        return await run_from_commit(run)
+    run.note(f"{title} is undone: files and daemons go back to what they were.")
+    undone, remaining = await take_back(run)
+    for error in remaining.errors.values():
+        error.changed = undone.what
+        error.next_step = (
+            "Fix that, then run `corotui recover --undo` again; if it cannot be, `corotui recover --forget`."
+        )
+    remaining.raise_all()
+    look = "`corotui status` shows the ring." if run.stop.requested else "`corotui doctor` looks for the cause."
+    return replace(undone, next_step=look if undone.problems else "")
+
+
+def describe_files(plan: Plan, node: NodePlan, snapshot: NodeSnapshot) -> str:
+    """Returns in words whether each file that the rollout changes on a node is new, earlier or somebody else's."""
+    words = []
+    for file in plan.changed_files(node):
+        path = file.path
+        now = snapshot.sha256_of(path)
+        if now == file.after:
+            words.append(f"{path} is the new one")
+        elif now == file.before:
+            words.append(f"there is no {path}, as before" if now == ABSENT else f"{path} is the earlier one")
+        else:
+            what = "was removed" if now == ABSENT else f"is of somebody else (sha256 {now[:12]})"
+            words.append(f"{path} {what}")
+    return ", ".join(words) or "it changes no file there"

@@ -1,0 +1,128 @@
+"""The impact of a change: what it does to quorum, nodes and resources, how long it takes, and how it is rolled back."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+
+@dataclass(frozen=True, slots=True)
+class Duration:
+    """An estimated range of seconds."""
+
+    shortest: int
+    longest: int
+
+    def times(self, count: int) -> Duration:
+        """Return the duration of `count` repetitions."""
+        return Duration(self.shortest * count, self.longest * count)
+
+    def __str__(self) -> str:
+        if self.shortest == self.longest:
+            return f"{self.shortest} s"
+        return f"{self.shortest} to {self.longest} s"
+
+
+class QuorumEffect(StrEnum):
+    """What a change does to quorum."""
+
+    UNAFFECTED = "unaffected"
+    """No running cluster member is stopped or reconfigured."""
+    NOT_RUNNING = "not-running"
+    """The cluster is not running yet."""
+    NOT_COUNTED = "not-counted"
+    """The cluster has no quorum provider that counts votes."""
+    KEPT = "kept"
+    INTERRUPTED = "interrupted"
+    """Quorum is lost during the change and returns before the change ends."""
+    LOST = "lost"
+    """Quorum is lost and does not return until more nodes are started."""
+    ABSENT = "absent"
+    """The cluster has no quorum before the change and none after it."""
+    REGAINED = "regained"
+    """The cluster has no quorum before the change and is quorate after it."""
+    FORCED = "forced"
+    """Nodes are removed from a cluster without quorum, which lowers the number of required votes."""
+
+
+@dataclass(frozen=True, slots=True)
+class VoteCount:
+    """Votes at one moment of a change."""
+
+    present: int
+    total: int
+    required: int
+
+
+@dataclass(frozen=True, slots=True)
+class QuorumImpact:
+    """The effect of a change on quorum."""
+
+    effect: QuorumEffect = QuorumEffect.UNAFFECTED
+    votes: VoteCount | None = None
+    """The lowest vote count during the change, or None if votes cannot be counted."""
+    outage: Duration | None = None
+    """The length of one interruption, or None if there is none or its length is unknown."""
+    interruptions: int = 1
+    """How often quorum is interrupted: once per node in a rolling restart."""
+
+    @property
+    def is_lost(self) -> bool:
+        """True if a quorate cluster loses quorum, even briefly."""
+        return self.effect in (QuorumEffect.INTERRUPTED, QuorumEffect.LOST)
+
+
+class ResourceEffect(StrEnum):
+    """What happens to the Pacemaker resources of a node whose corosync stops."""
+
+    UNMANAGED = "unmanaged"
+    """The resources keep running in maintenance mode."""
+    MOVED = "moved"
+    """Pacemaker moves the resources to other nodes, or stops those that cannot move."""
+    STOPPED = "stopped"
+    """Pacemaker stops on all nodes together, so the resources stop too."""
+
+
+@dataclass(frozen=True, slots=True)
+class ResourceImpact:
+    """The effect of a change on the Pacemaker resources of one node."""
+
+    node: str
+    resources: tuple[str, ...]
+    effect: ResourceEffect
+    downtime: float = field(default=0.0, compare=False)
+    """Seconds that the slowest resource last took to stop and start, or 0 if Pacemaker has no record."""
+
+
+class Rollback(StrEnum):
+    """What corotui reverts if a step of the change fails."""
+
+    AUTOMATIC = "automatic"
+    """All nodes return to their previous state."""
+    FAILED_NODE = "failed-node"
+    """The failed node gets its previous packages again. Nodes that were upgraded before it stay upgraded."""
+    NONE = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Impact:
+    """Everything that an operator accepts by approving a plan. Required `--allow-*` flags follow from this alone."""
+
+    quorum: QuorumImpact = QuorumImpact()
+    started: tuple[str, ...] = ()
+    """Nodes that join the cluster."""
+    restarted: tuple[str, ...] = ()
+    """Members that leave the cluster and join it again."""
+    stopped: tuple[str, ...] = ()
+    """Nodes that are stopped and stay in the configuration."""
+    removed: tuple[str, ...] = ()
+    """Nodes that are removed from the cluster."""
+    reset: tuple[str, ...] = ()
+    """Nodes that a watchdog may reset as a consequence of the change."""
+    resources: tuple[ResourceImpact, ...] = ()
+    duration: Duration | None = None
+    """How long the restarts of corosync take together, or None if no member restarts or there is no estimate."""
+    rollback: Rollback = Rollback.NONE
+
+
+NO_IMPACT = Impact()

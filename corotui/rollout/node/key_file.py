@@ -1,0 +1,114 @@
+"""Decides whether the file that corosync.conf names as its key can safely be read or replaced as an authkey. Pure."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import stat
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+from corotui.cluster.text import lines_of
+from corotui.conf.constants import CONF_DIR, MIN_KEY_SIZE
+from corotui.ssh.file_scripts import MAX_KEY_SIZE
+
+_DIRECTORY = re.compile(r"dir ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) (/.*)")
+_OTHER_PROGRAMS = (
+    "/boot",
+    "/dev",
+    "/etc/krb5",
+    "/etc/pacemaker",
+    "/etc/pki",
+    "/etc/ssh",
+    "/etc/ssl",
+    "/proc",
+    "/root/.ssh",
+    "/sys",
+    "/usr",
+    "/var/lib/pcsd",
+)
+"""Locations where a new file could become a key or a setting of another program."""
+_FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
+
+
+@dataclass(frozen=True, slots=True)
+class KeyFile:
+    """The file at the path of the key. Where that is a link: the link itself, but with the size of its target."""
+
+    size: int = 0
+    """Bytes."""
+    mode: int = stat.S_IFREG | 0o400
+    """Type and mode bits, as st_mode has them."""
+    uid: int = 0
+    """Number of the owner."""
+    gid: int = 0
+    """Number of the group."""
+    mtime: int = 0
+    """When its content changed last, in Unix seconds."""
+    ctime: int = 0
+    """When its content, its name or its mode changed last, in Unix seconds. Unlike `mtime`, no tool can set it back."""
+
+    @property
+    def is_regular(self) -> bool:
+        """Whether it is a file, not a link, a device, a pipe or a directory."""
+        return stat.S_ISREG(self.mode)
+
+    @property
+    def has_key_size(self) -> bool:
+        """Whether corosync could read it as a key."""
+        return (self.is_regular or stat.S_ISLNK(self.mode)) and MIN_KEY_SIZE <= self.size <= MAX_KEY_SIZE
+
+
+def key_problem(path: str, file: KeyFile | None, *, in_use: bool, open_directory: str = "") -> str:
+    """Return why `path` may not be a safe authkey, as a phrase that follows the path, or "" if it is safe.
+
+    `file` is None if the path does not exist. `in_use` means that the running daemon reads its key from this path.
+    `open_directory` is the result of `parse_open_directory`.
+    """
+    if file is not None and (problem := _attribute_problem(file)):
+        return problem
+    location = PurePosixPath(posixpath.normpath(path))
+    if str(location.parent) == CONF_DIR and not location.name.startswith("corosync.conf"):
+        return ""
+    if open_directory:
+        return f"is below {open_directory}, which users other than root can write to"
+    if in_use:
+        return ""
+    if any(f"{location}/".startswith((f"{other}/", f"{other}.")) for other in _OTHER_PROGRAMS):
+        return "is in a location that belongs to another program"
+    if file is not None:
+        return f"is not a key file directly in {CONF_DIR}, and the running corosync does not use it"
+    return ""
+
+
+def _attribute_problem(file: KeyFile) -> str:
+    if not file.is_regular:
+        return "is not a regular file"
+    others_have_access = file.uid != 0 or file.mode & 0o007
+    group_can_write = file.mode & 0o020 and file.gid != 0
+    if others_have_access or group_can_write:
+        mode = stat.S_IMODE(file.mode)
+        return f"has owner {file.uid}:{file.gid} and mode {mode:04o}, so users other than root can access it"
+    if file.size > MAX_KEY_SIZE:
+        return f"has {file.size} bytes, but a key has at most {MAX_KEY_SIZE}"
+    return ""
+
+
+def parse_open_directory(text: str) -> str:
+    """Return the first listed directory in which users other than root can replace files, or "". Never raises."""
+    for line in lines_of(text):
+        if match := _DIRECTORY.fullmatch(line):
+            mode = int(match[1], 16)
+            group_can_write = mode & 0o020 and int(match[3]) != 0
+            if int(match[2]) != 0 or mode & 0o002 or group_can_write:
+                return match[4]
+    return ""
+
+
+def parse_key_file(text: str) -> KeyFile | None:
+    """Parses what the snapshot's script prints of the key; None if there is no such file. Never raises."""
+    found = _FILE.fullmatch(text.strip())
+    if found is None:
+        return None
+    size, mode, uid, gid, mtime, ctime = found.groups()
+    return KeyFile(int(size), int(mode, 16), int(uid), int(gid), int(mtime), int(ctime))

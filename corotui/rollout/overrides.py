@@ -1,0 +1,154 @@
+"""Reasons to refuse a plan, the flags that override them, and the one rule that derives both from an impact."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+
+from corotui.cluster.phrasing import format_list
+from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
+from corotui.rollout.impact_text import describe_loss, describe_resources
+
+QUORUM_LOSS = "quorum"
+"""The code of the refusal for a loss of quorum."""
+
+
+class Override(StrEnum):
+    """A safety check that the operator can override. The values appear in JSON and in the journal."""
+
+    RUNNING = "running"
+    """Replace the configuration of a running corosync that did not come from this directory."""
+    PACEMAKER = "pacemaker"
+    """Let Pacemaker move or stop resources."""
+    ABSENT_ADDRESS = "absent-address"
+    """Start corosync with an address that its node does not have yet."""
+    FINDING = "finding"
+    """Proceed although `corotui check` reports an error."""
+    SLOW = "slow"
+    """Change a node that responds very slowly."""
+    KEY_SOURCE = "key-source"
+    """Replace the authkey of a node with the authkey of the plan's `key_source`."""
+    KEY_FILE = "key-file"
+    """Read or replace a file that is not known to be an authkey."""
+    QUORUM = "quorum"
+    """Let the cluster lose quorum, or gain quorum by removing nodes."""
+
+
+_FLAGS = {
+    Override.RUNNING: "--take-over",
+    Override.PACEMAKER: "--allow-pacemaker",
+    Override.ABSENT_ADDRESS: "--allow-absent-address",
+    Override.FINDING: "--allow-finding",
+    Override.SLOW: "--allow-slow",
+    Override.KEY_SOURCE: "--key-from",
+    Override.KEY_FILE: "--accept-key-file",
+    Override.QUORUM: "--allow-quorum-loss",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """A reason not to run a plan."""
+
+    code: str
+    """The stable name of the reason."""
+    what: str
+    """The reason as a sentence."""
+    node: str | None = None
+    """The affected node, or None for the whole cluster."""
+    next_step: str = ""
+    override: Override | None = None
+    """The override that lets the plan run anyway, or None if the refusal is final."""
+
+    @property
+    def sentence(self) -> str:
+        """The reason, preceded by the node if there is one."""
+        return f"{self.node}: {self.what}" if self.node else self.what
+
+    @property
+    def flag(self) -> str:
+        """The command-line flag that overrides this refusal, or "" if the refusal is final."""
+        if self.override is None:
+            return ""
+        if self.override is Override.FINDING:
+            return f"{_FLAGS[self.override]} {self.code}"
+        return _FLAGS[self.override]
+
+    def to_json(self) -> dict[str, object]:
+        return {
+            "code": self.code,
+            "node": self.node,
+            "what": self.what,
+            "next": self.next_step,
+            "consent": self.override.value if self.override else None,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Overrides:
+    """The safety checks that an operator has overridden."""
+
+    checks: frozenset[Override] = frozenset()
+    findings: frozenset[str] = frozenset()
+    """Codes of overridden findings. Each finding has to be named."""
+
+    @classmethod
+    def of(cls, refusals: Iterable[Refusal]) -> Overrides:
+        """Return the overrides of an operator who was shown these refusals and accepted them."""
+        checks = set()
+        findings = set()
+        for refusal in refusals:
+            if refusal.override is Override.FINDING:
+                findings.add(refusal.code)
+            elif refusal.override is not None:
+                checks.add(refusal.override)
+        return cls(frozenset(checks), frozenset(findings))
+
+    def __or__(self, other: Overrides) -> Overrides:
+        return Overrides(self.checks | other.checks, self.findings | other.findings)
+
+    def covers(self, refusal: Refusal) -> bool:
+        """True if the refusal is overridden."""
+        if refusal.override is Override.FINDING:
+            return refusal.code in self.findings
+        return refusal.override in self.checks
+
+
+NO_OVERRIDES = Overrides()
+
+
+def impact_refusals(impact: Impact) -> Iterator[Refusal]:
+    """Yield the refusals that follow from an impact, whichever command causes it."""
+    if impact.reset:
+        yield Refusal(
+            "proxmox",
+            f"The cluster would be without quorum while Proxmox VE runs HA resources on {format_list(impact.reset)}. "
+            "The watchdog resets such a node after one minute without quorum.",
+            next_step="Remove the resources from HA first (`ha-manager remove SID`), then try again.",
+        )
+    if impact.quorum.is_lost:
+        yield Refusal(
+            "quorum-lost" if impact.removed else QUORUM_LOSS,
+            f"The cluster would lose quorum {describe_loss(impact.quorum)}.",
+            next_step="Use --allow-quorum-loss to proceed.",
+            override=Override.QUORUM,
+        )
+    if impact.quorum.effect is QuorumEffect.FORCED:
+        yield Refusal(
+            "quorum-taken",
+            f"The cluster has no quorum, and removing {format_list(impact.removed)} can make it quorate. If the "
+            "removed nodes still run as a separate partition, both partitions would be active.",
+            next_step="Make sure that the removed nodes are powered off, then use --allow-quorum-loss to proceed.",
+            override=Override.QUORUM,
+        )
+    for resources in impact.resources:
+        if resources.effect is not ResourceEffect.UNMANAGED:
+            yield Refusal(
+                "pacemaker",
+                describe_resources(resources),
+                node=resources.node,
+                next_step="Move the resources first (`pcs node standby` or `crm node standby`), or use "
+                "--allow-pacemaker to proceed.",
+                override=Override.PACEMAKER,
+            )

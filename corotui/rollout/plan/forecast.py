@@ -1,0 +1,213 @@
+"""Predicts the impact of a change from the state of the nodes. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from math import ceil
+
+from corotui.conf.effects import ConfEffects
+from corotui.facts.gather import PROXMOX_HA
+from corotui.facts.model import NodeFacts
+from corotui.ring.membership import StopForecast, forecast_stop
+from corotui.ring.model import Ring
+from corotui.rollout.impact import (
+    Duration,
+    Impact,
+    QuorumEffect,
+    QuorumImpact,
+    ResourceEffect,
+    ResourceImpact,
+    Rollback,
+    VoteCount,
+)
+from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
+from corotui.rollout.node.service import PacemakerState
+from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.votes import running_votes, votes_in_file
+
+_RESTART_SECONDS = 1.0
+"""Seconds from stopping corosync until it looks for its peers again, on a small machine."""
+
+
+def restart_time(effects: ConfEffects) -> Duration:
+    """Return how long restarted daemons need to form a membership again.
+
+    knet links do not come up simultaneously. With three or more nodes the token can be lost meanwhile, which adds one
+    token timeout. This happened in one of four restarts on practice nodes.
+    """
+    seconds = _RESTART_SECONDS + effects.ring_forms_ms / 1000
+    shortest = max(round(seconds), 1)
+    if effects.transport != "knet" or effects.nodes < 3:
+        return Duration(shortest, shortest)
+    return Duration(shortest, ceil(seconds + effects.token_ms / 1000))
+
+
+def stop_groups(names: Sequence[str], order: StartOrder) -> list[Sequence[str]]:
+    """Return the groups of nodes that are stopped at the same time."""
+    if order is StartOrder.ROLLING:
+        return [[name] for name in names]
+    return [names] if names else []
+
+
+def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: Rollback) -> Plan:
+    """Return the plan with its impact, and with the quorum guarantees that the executor enforces."""
+    restarted = tuple(node.name for node in plan.nodes if node.rejoins)
+    stopped = tuple(node.name for node in plan.nodes if node.service_action is ServiceAction.STOP)
+    started = tuple(node.name for node in plan.nodes if node.service_action in STARTS and not node.rejoins)
+    touched = (*restarted, *stopped, *started)
+    stops_member = any(node.was_in_ring and node.service_action in STOPS for node in plan.nodes)
+    restarts = len(stop_groups(restarted, plan.order))
+    impact = Impact(
+        quorum=quorum,
+        started=started,
+        restarted=restarted,
+        stopped=stopped,
+        reset=reset_nodes(inputs.facts, inputs.in_ring, quorum, stops_member=stops_member),
+        resources=resource_impacts(inputs.pacemaker, touched, plan.order, is_unmanaged=bool(plan.kept_resources)),
+        duration=restart_time(inputs.target_effects).times(restarts) if restarts else None,
+        rollback=rollback,
+    )
+    keeps_quorum = stops_member and quorum.effect in (QuorumEffect.KEPT, QuorumEffect.NOT_COUNTED)
+    return replace(plan, impact=impact, keeps_quorum=keeps_quorum, may_lose_quorum=quorum.is_lost)
+
+
+def reset_nodes(
+    facts: Mapping[str, NodeFacts], members: Collection[str], quorum: QuorumImpact, *, stops_member: bool
+) -> tuple[str, ...]:
+    """Return the nodes that a watchdog may reset: pve-ha-lrm stops feeding the watchdog while there is no quorum."""
+    prolongs_outage = stops_member and quorum.effect is QuorumEffect.ABSENT
+    if not quorum.is_lost and not prolongs_outage:
+        return ()
+    return tuple(name for name in members if name in facts and PROXMOX_HA in facts[name].managers)
+
+
+def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> tuple[str, ...]:
+    """Return the resources that keep running in maintenance mode while these nodes restart.
+
+    Maintenance mode is not used if the operator wants resources moved, if a node stays stopped, or if Pacemaker cannot
+    leave its resources unmanaged.
+    """
+    stopping = [node for node in nodes if node.pacemaker and node.service_action in STOPS]
+    if inputs.options.move_resources or any(node.service_action is ServiceAction.STOP for node in stopping):
+        return ()
+    states = [inputs.pacemaker[node.name] for node in stopping]
+    if not all(state.can_detach for state in states):
+        return ()
+    return tuple(dict.fromkeys(name for state in states for name in state.resources))
+
+
+def resource_impacts(
+    states: Mapping[str, PacemakerState], stopping: Collection[str], order: StartOrder, *, is_unmanaged: bool = False
+) -> tuple[ResourceImpact, ...]:
+    """Return what happens to resources when Pacemaker stops on these nodes. `is_unmanaged`: in maintenance mode."""
+    running = {name: state for name, state in states.items() if state.running}
+    stops_everywhere = order is StartOrder.TOGETHER and running.keys() <= set(stopping)
+    impacts = []
+    for name, state in running.items():
+        if name not in stopping or not state.resources:
+            continue
+        if is_unmanaged or not state.manages:
+            effect = ResourceEffect.UNMANAGED
+        elif stops_everywhere:
+            effect = ResourceEffect.STOPPED
+        else:
+            effect = ResourceEffect.MOVED
+        impacts.append(ResourceImpact(name, state.resources, effect, state.seconds))
+    return tuple(impacts)
+
+
+def quorum_during_stops(
+    ring: Ring,
+    groups: Sequence[Sequence[str]],
+    *,
+    is_quorate_after: bool,
+    outage: Duration | None = None,
+    joining: int = 0,
+) -> QuorumImpact:
+    """Return the effect on quorum of stopping each group in turn, using the votes that the running daemons report.
+
+    `joining` is the number of nodes that are started before the first group stops. Each counts as one vote.
+    """
+    if not ring.quorate:
+        return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT)
+    forecasts = [_with_votes(forecast_stop(ring, group), joining) for group in groups if set(group) & set(ring.members)]
+    if not forecasts:
+        return QuorumImpact(QuorumEffect.UNAFFECTED)
+    worst = min(forecasts, key=lambda forecast: (forecast.keeps_quorum, forecast.votes_left or 0))
+    votes = None
+    if worst.votes_left is not None and worst.quorum is not None:
+        votes = VoteCount(worst.votes_left, worst.votes, worst.quorum)
+    if worst.keeps_quorum:
+        return QuorumImpact(QuorumEffect.NOT_COUNTED if votes is None else QuorumEffect.KEPT, votes)
+    if not is_quorate_after:
+        return QuorumImpact(QuorumEffect.LOST, votes)
+    interruptions = sum(not forecast.keeps_quorum for forecast in forecasts)
+    return QuorumImpact(QuorumEffect.INTERRUPTED, votes, outage, interruptions)
+
+
+def _with_votes(forecast: StopForecast, added: int) -> StopForecast:
+    if not added or forecast.votes_left is None or forecast.quorum is None:
+        return forecast
+    left = forecast.votes_left + added
+    return replace(forecast, keeps_quorum=left >= forecast.quorum, votes_left=left, votes=forecast.votes + added)
+
+
+def is_quorate_now(inputs: PlanInputs) -> bool:
+    """True if the running cluster has quorum.
+
+    The daemons decide if they were queried: last_man_standing, a tie breaker and expected votes that were set by hand
+    do not show in the file.
+    """
+    if inputs.ring is not None:
+        return inputs.ring.quorate
+    votes = running_votes(inputs)
+    return votes is None or votes.has_quorum
+
+
+def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again: bool) -> bool:
+    """True if these nodes have quorum under the new file.
+
+    `forms_again` means that no quorate member stays up, so wait_for_all applies (votequorum(5)).
+    """
+    votes = votes_in_file(inputs, present)
+    if votes is None or not present:
+        return bool(present)
+    effects = inputs.target_effects
+    waits = forms_again and effects.wait_for_all and len(present) < effects.nodes
+    return votes.has_quorum and not waits
+
+
+def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> QuorumImpact:
+    """Return the effect on quorum of rolling out a file or a key, using the votes in the new file."""
+    members = [node.name for node in nodes if node.was_in_ring]
+    restarted = [node.name for node in nodes if node.rejoins]
+    started = [node.name for node in nodes if node.service_action in STARTS and not node.rejoins]
+    is_reloaded = any(node.service_action is ServiceAction.RELOAD for node in nodes)
+    if not members:
+        return QuorumImpact(QuorumEffect.NOT_RUNNING)
+    if not restarted and not is_reloaded:
+        return QuorumImpact(QuorumEffect.UNAFFECTED)
+
+    groups = stop_groups(restarted, order)
+    all_stop = any(len(group) == len(members) for group in groups)
+    is_quorate = is_quorate_now(inputs)
+    is_quorate_after = is_quorate_with(inputs, [*members, *started], forms_again=all_stop or not is_quorate)
+    # A rolling restart starts the stopped nodes first, so their votes count.
+    votes = votes_in_file(inputs, [*members, *started] if order is StartOrder.ROLLING else members)
+    outage = restart_time(inputs.target_effects)
+    if votes is None:
+        if all_stop and is_quorate:
+            return QuorumImpact(QuorumEffect.INTERRUPTED, outage=outage)
+        return QuorumImpact(QuorumEffect.NOT_COUNTED)
+
+    during = [votes.after(group) for group in groups] or [votes]
+    lowest = min(during, key=lambda left: left.present)
+    if not is_quorate:
+        return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT, votes.count)
+    if lowest.has_quorum and not all_stop:
+        return QuorumImpact(QuorumEffect.KEPT, lowest.count)
+    if not is_quorate_after:
+        return QuorumImpact(QuorumEffect.LOST, lowest.count)
+    interruptions = max(sum(not left.has_quorum for left in during), 1)
+    return QuorumImpact(QuorumEffect.INTERRUPTED, lowest.count, outage, interruptions)

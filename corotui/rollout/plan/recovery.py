@@ -1,0 +1,165 @@
+"""Plans the recovery of an interrupted change. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from corotui.ring.model import Ring
+from corotui.rollout.approval import Fingerprint, gate_json
+from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
+from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
+from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
+from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
+
+
+class RecoveryAction(StrEnum):
+    """What `recover` does with the interrupted change."""
+
+    NONE = "none"
+    """No change was interrupted."""
+    CLEAN_UP = "clean-up"
+    """The change did not reach its commit, so only staged files have to be removed."""
+    FINISH = "finish"
+    ROLL_BACK = "roll-back"
+
+
+_SUMMARY = {
+    RecoveryAction.CLEAN_UP: "It had not changed any node yet. Remove its staged files.",
+    RecoveryAction.FINISH: "Its commit had begun. Run the remaining steps.",
+    RecoveryAction.ROLL_BACK: "Roll back files and services on all nodes.",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryPlan:
+    """What `recover` will do."""
+
+    action: RecoveryAction = RecoveryAction.NONE
+    run_id: int = 0
+    """The journal's ID of the interrupted change."""
+    title: str = ""
+    """The title of the interrupted change."""
+    undo: bool = False
+    """True if the operator requested a rollback."""
+    impact: Impact = NO_IMPACT
+    inherited: Overrides = NO_OVERRIDES
+    """The overrides that were approved with the interrupted change. They also cover its recovery."""
+    observed: Fingerprint = field(default_factory=dict)
+    """The state of the directory and of the nodes when the plan was made."""
+    failed_checks: tuple[Refusal, ...] = ()
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """Everything that the plan depends on and does."""
+        return {**self.observed, "the journal": (self.run_id, self.action), "the impact": self.impact}
+
+    @property
+    def summary(self) -> tuple[str, ...]:
+        """The plan as sentences."""
+        if self.action is RecoveryAction.NONE:
+            return ()
+        return (f"{self.title} was interrupted. {_SUMMARY[self.action]}",)
+
+    def to_json(self) -> dict[str, object]:
+        return {"action": self.action.value, "words": list(self.summary), **gate_json(self)}
+
+
+def finishing_impact(
+    plan: Plan, finished: Collection[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], *, is_unmanaged: bool
+) -> Impact:
+    """Return the impact of the steps of `plan` that have not run yet. `finished` names the completed nodes."""
+    pending = [node for node in plan.nodes if node.name not in finished]
+    change = plan.service_change
+    return _impact(
+        pending,
+        plan.order,
+        ring,
+        snapshots,
+        removed=plan.members.leaving_names,
+        is_quorate_after=change is None or change.quorate,
+        is_unmanaged=is_unmanaged,
+        rollback=plan_rollback(plan),
+    )
+
+
+def rollback_impact(
+    plan: Plan, touched: Collection[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], *, is_unmanaged: bool
+) -> Impact:
+    """Return the impact of rolling back the services of the `touched` nodes."""
+    # A reload is reverted by another reload, which stops nothing.
+    nodes = [
+        plan.undoing(node)
+        for node in plan.nodes
+        if node.name in touched and node.service_action is not ServiceAction.RELOAD
+    ]
+    is_rolling = bool(plan.rolling_nodes) or plan.service_change is not None
+    return _impact(
+        nodes,
+        StartOrder.ROLLING if is_rolling else StartOrder.TOGETHER,
+        ring,
+        snapshots,
+        removed=(),
+        is_quorate_after=any(node.was_in_ring for node in plan.nodes),
+        is_unmanaged=is_unmanaged,
+        rollback=Rollback.NONE,
+    )
+
+
+def plan_rollback(plan: Plan) -> Rollback:
+    """Return the rollback of a plan that was read from the journal."""
+    if any(node.packages is not None for node in plan.nodes):
+        return Rollback.FAILED_NODE
+    return Rollback.AUTOMATIC if plan.service_change is None else Rollback.NONE
+
+
+def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: RecoveryAction) -> Overrides:
+    """Return the overrides that the approval of the interrupted change extends to its recovery.
+
+    `recorded` is the list in the journal. Earlier releases did not record one, so it is derived from their plan.
+    """
+    checks = {check for check in Override if check.value in (recorded or ())}
+    if recorded is None and not plan.guards_quorum:
+        checks.add(Override.QUORUM)
+    if recorded is None and not plan.kept_resources:
+        checks.add(Override.PACEMAKER)
+    restarts_member = any(node.rejoins for node in plan.nodes)
+    if action is RecoveryAction.ROLL_BACK and not restarts_member:
+        # The rollback stops only nodes that the change started, so it gives up only a quorum that the change created.
+        checks.add(Override.QUORUM)
+    return Overrides(frozenset(checks))
+
+
+def _impact(
+    nodes: Sequence[NodePlan],
+    order: StartOrder,
+    ring: Ring,
+    snapshots: Mapping[str, NodeSnapshot],
+    *,
+    removed: tuple[str, ...],
+    is_quorate_after: bool,
+    is_unmanaged: bool,
+    rollback: Rollback,
+) -> Impact:
+    members = [node for node in nodes if node.name in ring.members and node.service_action in STOPS]
+    restarted = tuple(node.name for node in members if node.service_action is ServiceAction.RESTART)
+    stopped = tuple(node.name for node in members if node.service_action is ServiceAction.STOP)
+    started = tuple(node.name for node in nodes if node.name not in ring.members and node.service_action in STARTS)
+    if order is StartOrder.ROLLING:
+        groups = [stopped, *stop_groups(restarted, order)]
+        joining = len(started)
+    else:
+        groups = [(*stopped, *restarted)]
+        joining = 0
+    states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
+    return Impact(
+        quorum=quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining),
+        started=started,
+        restarted=restarted,
+        stopped=stopped,
+        removed=removed,
+        resources=resource_impacts(states, (*restarted, *stopped, *removed), order, is_unmanaged=is_unmanaged),
+        rollback=rollback,
+    )

@@ -1,0 +1,211 @@
+"""Plans starting, stopping and restarting corosync."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from corotui.cluster.model import Cluster
+from corotui.conf.constants import CONF_PATH
+from corotui.conf.document import config_version, parse
+from corotui.conf.host import parse_address
+from corotui.conf.semantic_diff import SettingChange
+from corotui.errors import UsageError
+from corotui.facts.model import NodeFacts
+from corotui.ring.membership import forecast_stop
+from corotui.ring.model import Ring
+from corotui.ring.ready import find_need
+from corotui.rollout.impact import QuorumEffect, QuorumImpact, Rollback
+from corotui.rollout.model import (
+    DEFAULT_OPTIONS,
+    ConfAction,
+    Plan,
+    PlanOptions,
+    ServiceAction,
+    ServiceChange,
+    ServiceRequest,
+    StartOrder,
+)
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.forecast import (
+    is_quorate_with,
+    quorum_during_stops,
+    restart_time,
+    stop_groups,
+    with_impact,
+)
+from corotui.rollout.plan.inputs import (
+    PlanInputs,
+    ServiceActions,
+    has_whole_map,
+    running_diff,
+    running_links,
+)
+from corotui.rollout.plan.planner import build_plan
+from corotui.rollout.plan.refusals import (
+    is_proxmox,
+    refuse_unready,
+    rejoin_step,
+)
+from corotui.rollout.plan.report import (
+    plan_steps,
+    step_sentences,
+)
+from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.ssh.fanout import Shells
+
+
+async def plan_service_change(
+    shells: Shells,
+    cluster: Cluster,
+    conf: bytes | None,
+    facts: Mapping[str, NodeFacts],
+    request: ServiceRequest,
+    options: PlanOptions = DEFAULT_OPTIONS,
+) -> Plan:
+    """Query the nodes and return the plan for the request. Changes nothing.
+
+    Raises UsageError for a node that is not in cluster.toml, and the errors of `take_situation`.
+    """
+    names = tuple(node.name for node in cluster.nodes)
+    if unknown := [name for name in request.nodes if name not in names]:
+        raise UsageError(f"cluster.toml has no node {unknown[0]}. Its nodes are {', '.join(names)}.", changed="")
+    chosen = tuple(dict.fromkeys(request.nodes)) or names
+    situation = await take_situation(shells, cluster, conf, facts, chosen, options)
+    return make_service_plan(situation, chosen, request)
+
+
+def make_service_plan(situation: Situation, chosen: Sequence[str], request: ServiceRequest) -> Plan:
+    """Return the plan for the chosen nodes. Pure.
+
+    Nodes that are already in the requested state are left alone. A restart is rolling if that keeps quorum.
+    """
+    inputs = situation.inputs
+    action = ServiceAction(request.verb)
+    running = {name for name, snapshot in inputs.snapshots.items() if snapshot.running}
+    affected = _affected_nodes(action, chosen, running)
+    starting = [] if action is ServiceAction.STOP else affected
+    stopping = [] if action is ServiceAction.START else affected
+    order = _choose_order(situation.current, affected, request)
+    groups = stop_groups(stopping, order)
+
+    running_after = (running - set(stopping)) | set(starting)
+    present = tuple(name for name in inputs.names if name in running_after)
+    all_stop = any(running <= set(group) for group in groups)
+    quorate = is_quorate_with(inputs, present, forms_again=all_stop or not situation.current.quorate)
+    outage = restart_time(inputs.target_effects)
+    quorum = quorum_during_stops(situation.current, groups, is_quorate_after=quorate, outage=outage)
+    if action is ServiceAction.STOP and quorum.is_lost:
+        quorum = QuorumImpact(QuorumEffect.LOST, quorum.votes)
+
+    idle = [name for name in inputs.snapshots if name not in affected]
+    actions = dict.fromkeys(affected, action) | dict.fromkeys(idle, ServiceAction.NONE)
+    title = f"{request.verb.capitalize()} of {', '.join(affected) or 'no node'}"
+    change = ServiceChange(title, request.verb, tuple(affected), present, quorate)
+    plan = replace(build_plan(inputs, ServiceActions(actions, order)), title=title, service_change=change)
+    plan = with_impact(plan, inputs, quorum, Rollback.NONE)
+    return replace(
+        plan,
+        summary=(*step_sentences(plan_steps(plan)), *_notes(action, affected, order)),
+        warnings=tuple(
+            f"{name}: corosync will start with a {CONF_PATH} that differs from the file on the other nodes."
+            for name in starting
+            if inputs.conf_action(name) is ConfAction.WRITE
+        ),
+        failed_checks=(
+            *_refuse_other_version(inputs, starting),
+            *_refuse_other_values(inputs, starting, order),
+            *_refuse_unheard(inputs, starting),
+        ),
+    )
+
+
+def _affected_nodes(action: ServiceAction, chosen: Sequence[str], running: Collection[str]) -> list[str]:
+    if action is ServiceAction.START:
+        return [name for name in chosen if name not in running]
+    if action is ServiceAction.STOP:
+        return [name for name in chosen if name in running]
+    return list(chosen)
+
+
+def _choose_order(ring: Ring, affected: Sequence[str], request: ServiceRequest) -> StartOrder:
+    if request.verb != "restart" or not affected:
+        return StartOrder.TOGETHER
+    if request.order is not None:
+        return request.order
+    if all(forecast_stop(ring, [name]).keeps_quorum for name in affected):
+        return StartOrder.ROLLING
+    return StartOrder.TOGETHER
+
+
+def _notes(action: ServiceAction, affected: Sequence[str], order: StartOrder) -> Iterator[str]:
+    """Yield what an operator may not expect from a stop or a rolling restart."""
+    if action is ServiceAction.STOP and affected:
+        yield "corosync will start again at the next boot if its service is enabled."
+    if order is StartOrder.ROLLING and len(affected) > 1:
+        yield "Before each restart, wait until the previous node has rejoined the cluster on all links."
+
+
+def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
+    """A corosync that joins a ring of another config_version ends at once (exec/cmap.c, 3.1.7)."""
+    ring = config_version(parse(inputs.conf)) or 0
+    for name in affected:
+        others = inputs.main_ring - {name}
+        own = config_version(parse(inputs.snapshots[name].conf or b"")) or 0
+        if others and own and ring and own != ring:
+            yield Refusal(
+                "config-version",
+                f"Its corosync.conf has the config_version {own}, and the ring runs on {ring}: corosync ends at once.",
+                node=name,
+                next_step=rejoin_step(inputs, name)
+                if is_proxmox(inputs.facts, name)
+                else "`corotui apply` brings it the file of the others and starts it.",
+            )
+
+
+def _refuse_other_values(inputs: PlanInputs, affected: Sequence[str], order: StartOrder) -> Iterator[Refusal]:
+    """A corosync that starts with another transport, encryption or the like does not hear the ring that runs."""
+    together = set(affected) if order is StartOrder.TOGETHER else set()
+    for name in affected:
+        own = inputs.snapshots[name].conf
+        maps = (inputs.snapshots[other].cmap for other in sorted(inputs.main_ring - together - {name}))
+        running = next((each for each in maps if has_whole_map(each, inputs.target_release)), {})
+        difference = running_diff(None, running, own or b"", inputs.target_release)
+        if own is None or difference is None:
+            continue
+        links = running_links(running)
+        separating = [
+            change
+            for change in difference.changes
+            # Another address separates the node only on the ring's only link: else another link carries the ring.
+            if change.parts_nodes or (links == {change.moved_link} and _is_other_address(change))
+        ]
+        if separating:
+            yield Refusal(
+                "unread-changes",
+                f"Its corosync.conf has what the ring does not run with: {separating[0].phrase}. All nodes must agree "
+                "on that, and this one would stay out.",
+                node=name,
+                next_step="Undo the change in the file, or give all nodes the same one and restart them `--together`.",
+            )
+
+
+def _refuse_unheard(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
+    """Refuses to start a corosync that would stay alone: its key differs, or it encrypts and the ring does not."""
+    target, others = inputs.target_summary, sorted(inputs.main_ring - set(affected))
+    keys = {inputs.snapshots[name].sha256_of(target.key_path) for name in others}
+    for name in affected if others else ():
+        if inputs.facts[name].corosync.enforces_encryption and find_need(target.cmap, inputs.target_release):
+            yield refuse_unready(f"corosync on {name}")
+        elif target.needs_key and inputs.snapshots[name].sha256_of(target.key_path) not in keys:
+            yield Refusal(
+                "keys-differ",
+                "Its authkey is not that of the ring, and it would stay alone.",
+                node=name,
+                next_step=f"`corotui apply --key-from {others[0]}` gives it that of the others, and starts it.",
+            )
+
+
+def _is_other_address(change: SettingChange) -> bool:
+    """Whether both values are addresses. A name may mean the address that the daemon has."""
+    return parse_address(change.old or "") is not None and parse_address(change.new or "") is not None

@@ -1,0 +1,171 @@
+"""The plan of a change that runs remedies or installs packages, optionally followed by a rollout. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+
+from corotui.cluster.finding import Finding, Remedy, RollOut
+from corotui.cluster.model import InstallMethod
+from corotui.errors import RefusedError
+from corotui.facts.model import NodeFacts
+from corotui.ring.model import Ring
+from corotui.rollout.approval import Fingerprint
+from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, Rollback
+from corotui.rollout.impact_text import impact_lines
+from corotui.rollout.model import Plan, StartOrder
+from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.forecast import quorum_during_stops, reset_nodes, resource_impacts, stop_groups
+from corotui.workflow.setup_errors import other_installations, remedy_commands
+from corotui.workflow.state import WorkflowState
+
+
+class FixKind(Enum):
+    """What a FixPlan was made for."""
+
+    FINDINGS = auto()
+    """Fix findings that the operator selected."""
+    INSTALL = auto()
+    """Install missing packages."""
+    SETUP = auto()
+    """Do everything that `apply` does."""
+
+
+@dataclass(frozen=True, slots=True)
+class FixPlan:
+    """What `apply` or a fix will do, in this order: run remedies, install packages, roll out corosync.conf."""
+
+    findings: tuple[Finding, ...] = ()
+    """The findings that will be fixed."""
+    remedy_impact: Impact = NO_IMPACT
+    """The impact of the remedies alone."""
+    installs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The nodes that will get a package, by package."""
+    proposed_conf: bytes | None = None
+    """The corosync.conf that will be written to the cluster directory, or None if the directory has one."""
+    rollout: Plan | None = None
+    kind: FixKind = FixKind.FINDINGS
+    summary: tuple[str, ...] = ()
+    """The plan as sentences. Empty if there is nothing to do."""
+    commands: tuple[tuple[str, str], ...] = ()
+    """The (node, command) pairs of remedies and installations, as far as they are known in advance."""
+    observed: Fingerprint = field(default_factory=dict)
+    """The state of the directory and of the affected nodes when the plan was made."""
+
+    @property
+    def remedies(self) -> tuple[Remedy, ...]:
+        """The remedies that run on single nodes."""
+        return node_remedies(self.findings)
+
+    @property
+    def is_empty(self) -> bool:
+        """True if there is nothing to do."""
+        return not self.summary
+
+    @property
+    def failed_checks(self) -> tuple[Refusal, ...]:
+        """Refusals that do not follow from the impact."""
+        return () if self.rollout is None else self.rollout.failed_checks
+
+    @property
+    def impact(self) -> Impact:
+        """The combined impact of remedies and rollout."""
+        first = self.remedy_impact
+        if self.rollout is None or self.rollout.changes_nothing:
+            return first
+        second = self.rollout.impact
+        is_first_worse = first.quorum.is_lost or second.quorum.effect is QuorumEffect.UNAFFECTED
+        return replace(
+            second,
+            quorum=first.quorum if is_first_worse and not second.quorum.is_lost else second.quorum,
+            started=_union(first.started, second.started),
+            restarted=_union(first.restarted, second.restarted),
+            reset=_union(first.reset, second.reset),
+            resources=tuple(dict.fromkeys((*first.resources, *second.resources))),
+        )
+
+    @property
+    def conclusion(self) -> tuple[str, ...]:
+        """The last lines of a printed plan: its impact, and what a rollback leaves in place."""
+        if self.is_empty:
+            return ()
+        lines = list(impact_lines(self.impact))
+        if self.impact.rollback is not Rollback.NONE and (self.remedies or self.installs):
+            lines.append("A rollback does not revert fixes and does not remove packages.")
+        if self.rollout is not None and self.rollout.report.revert:
+            lines.append(self.rollout.report.revert)
+        return tuple(lines)
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """Everything that the plan depends on and does."""
+        return {
+            **self.observed,
+            **(self.rollout.fingerprint if self.rollout else {}),
+            "the fixes": tuple((remedy.node, remedy.commands, remedy.action) for remedy in self.remedies),
+            "the packages to install": (self.installs, self.commands),
+            "the impact": self.impact,
+        }
+
+
+def installation_plan(state: WorkflowState, observed: Fingerprint) -> FixPlan:
+    """Return the plan that installs the missing packages.
+
+    Raises RefusedError if corosync is missing although cluster.toml declares it as present.
+    """
+    missing = ", ".join(state.nodes_without_corosync)
+    method = state.cluster.install.method
+    if missing and method is InstallMethod.PRESENT:
+        raise RefusedError(
+            f"corosync is not installed on {missing}, but cluster.toml declares it as present.",
+            next_step='Install corosync there, or set method = "package" in cluster.toml.',
+        )
+    summary = list(other_installations(state))
+    if missing:
+        source = "the distribution's package" if method is InstallMethod.PACKAGE else "a build from source"
+        summary.insert(0, f"Install corosync on {missing} from {source}.")
+    return FixPlan(
+        installs=state.awaited,
+        kind=FixKind.INSTALL,
+        summary=tuple(summary),
+        commands=remedy_commands(state.packages_missing),
+        observed=observed,
+    )
+
+
+def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
+    """Return the remedies that corotui runs to fix these findings, without duplicates."""
+    return list(dict.fromkeys(remedy for finding in findings for remedy in finding.chosen_remedies))
+
+
+def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
+    """Return the runnable remedies other than a rollout."""
+    return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
+
+
+def restart_impact(
+    names: Sequence[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], facts: Mapping[str, NodeFacts]
+) -> Impact:
+    """Return the impact of remedies that start or restart corosync on these nodes, one at a time."""
+    restarted = tuple(name for name in names if name in ring.members)
+    started = tuple(name for name in names if name not in ring.members)
+    majority = len(ring.nodes) // 2 + 1
+    required = max((view.quorum for view in ring.nodes if view.quorum is not None), default=majority)
+    is_quorate_after = ring.quorate or len(ring.members) + len(started) >= required
+    groups = stop_groups(restarted, StartOrder.ROLLING)
+    quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after)
+    states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
+    return Impact(
+        quorum=quorum,
+        started=started,
+        restarted=restarted,
+        # A cluster that has no quorum must stay repairable, so only a new loss of quorum counts.
+        reset=reset_nodes(facts, ring.members, quorum, stops_member=False),
+        resources=resource_impacts(states, names, StartOrder.ROLLING),
+    )
+
+
+def _union(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys((*first, *second)))

@@ -1,0 +1,137 @@
+"""The same impact needs the same flags, whichever command causes it."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
+from corotui.doctor import Examination
+from corotui.rollout.approval import required_flags
+from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
+from corotui.rollout.model import Plan
+from tests.support.command_line import CommandLine
+from tests.support.fake_dependencies import FakeConnections, gatherer, use
+from tests.support.rollout.fixtures import Machines
+from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, STOPPED, addressed_facts
+from tests.support.rollout.voting_ring import commands
+
+QUORUM = "--allow-quorum-loss"
+PACEMAKER = "--allow-pacemaker"
+RESOURCE_ON_EVERY_NODE = """<pacemaker-result api-version="2.25"><summary><current_dc present="true"/></summary><nodes/>
+<resources><resource id="db" resource_agent="systemd:db" role="Started" managed="true"><node name="own"/></resource>
+</resources></pacemaker-result>"""
+FIXES = {
+    "rollout": Remedy("roll out", action=RollOut()),
+    "restart": Remedy("restart", "node2", ("systemctl restart corosync",), risk=Risk.NODE, starts_corosync=True),
+}
+
+
+@pytest.mark.parametrize("effect", QuorumEffect)
+def test_flags_for_each_quorum_effect(effect: QuorumEffect) -> None:
+    expected = (QUORUM,) if effect in ("interrupted", "lost", "forced") else ()
+    assert required_flags(Plan("db", b"", "", (), impact=Impact(QuorumImpact(effect)))) == expected
+
+
+@pytest.mark.parametrize("effect", ResourceEffect)
+def test_flags_for_each_resource_effect(effect: ResourceEffect) -> None:
+    impact = Impact(resources=(ResourceImpact("node1", ("db",), effect),))
+    assert required_flags(Plan("db", b"", "", (), impact=impact)) == (() if effect == "unmanaged" else (PACEMAKER,))
+
+
+def test_no_flag_allows_a_reset() -> None:
+    (refusal,) = Plan("db", b"", "", (), impact=Impact(reset=("node1",))).refusals
+    assert refusal.override is None
+
+
+@pytest.fixture
+def cluster(running: Machines) -> Machines:
+    """A running cluster whose doctor offers the fixes in FIXES until one of them has run."""
+
+    async def examine(*_: object, **__: object) -> Examination:
+        if any(machine.log for machine in running.values()):
+            return Examination(())
+        return Examination(tuple(Finding(Severity.WARNING, code, "x", remedies=(FIXES[code],)) for code in FIXES))
+
+    use(connect=FakeConnections(running), gather_facts=gatherer(addressed_facts), examine=examine)
+    return running
+
+
+def stop_node3(machines: Machines) -> None:
+    (machines["node3"].root / "running").unlink()
+    (machines["node3"].root / "proc/7/exe").unlink()
+
+
+def start_resources(machines: Machines) -> None:
+    for machine in machines.values():
+        machine.install("crm_mon", f"echo '{RESOURCE_ON_EVERY_NODE}'")
+        machine.install("crm_node", "echo own")
+        process = machine.root / "proc/8"
+        process.mkdir()
+        for name, text in (("comm", "pacemakerd"), ("cmdline", "pacemakerd"), ("stat", "8 (pacemakerd) S 1")):
+            (process / name).write_text(f"{text}\n")
+        (process / "exe").symlink_to("/usr/sbin/pacemakerd")
+        (process / "root").symlink_to("/")
+
+
+TABLE = [
+    ("apply", RELOADED, None, []),
+    ("apply", ROLLED, None, []),
+    ("restart", CONF, None, []),
+    ("stop node3", CONF, None, []),
+    ("member remove node3", CONF, None, []),
+    ("doctor --fix rollout", ROLLED, None, []),
+    ("doctor --fix restart", CONF, None, []),
+    ("apply", STOPPED, None, [QUORUM]),
+    ("restart --together", CONF, None, [QUORUM]),
+    ("stop node2 node3", CONF, None, [QUORUM]),
+    ("key rotate", CONF, None, [QUORUM]),
+    ("member remove node3", STOPPED, None, [QUORUM]),
+    ("doctor --fix rollout", STOPPED, None, [QUORUM]),
+    ("restart node2", CONF, stop_node3, [QUORUM]),
+    ("doctor --fix restart", CONF, stop_node3, [QUORUM]),
+    ("apply", ROLLED, start_resources, [PACEMAKER]),
+    ("restart", CONF, start_resources, [PACEMAKER]),
+    ("stop node3", CONF, start_resources, [PACEMAKER]),
+    ("member remove node3", CONF, start_resources, [PACEMAKER]),
+    ("doctor --fix restart", CONF, start_resources, [PACEMAKER]),
+    ("doctor --fix rollout", ROLLED, start_resources, [PACEMAKER]),
+    ("apply", STOPPED, start_resources, [QUORUM, PACEMAKER]),
+    ("key rotate", CONF, start_resources, [QUORUM, PACEMAKER]),
+]
+
+
+@pytest.mark.parametrize(("command", "conf_file", "prepare", "flags"), TABLE, ids=[row[0] for row in TABLE])
+def test_command_needs_exactly_the_flags_of_its_impact(
+    cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str, conf_file: bytes, prepare, flags
+) -> None:
+    monkeypatch.chdir(cluster.directory.path)
+    cluster.directory.write_conf(conf_file)
+    if prepare:
+        prepare(cluster)
+    words = [*command.split(), "--yes"]
+    files = cluster.files()
+    for missing in flags:
+        assert missing in run(*words, *(flag for flag in flags if flag != missing), code=4).err
+    assert (cluster.files(), [commands(machine) for machine in cluster.values()]) == (files, [[], [], []])
+    if words[0] == "doctor":
+        if prepare is not start_resources:  # this Pacemaker never reports a node as online again
+            run(*words, *flags)
+            assert commands(cluster["node2"]) == ["restart corosync"]
+        return
+    plan = json.loads(run(*words, *flags, "--dry-run", "--json").out.splitlines()[-1])
+    assert plan["required_flags"] == flags
+
+
+def test_restore_that_restarts_all_nodes_needs_the_flag(cluster: Machines, run: CommandLine) -> None:
+    cluster.directory.write_conf(STOPPED)
+    run("apply", cluster.directory.path, "--yes", QUORUM)
+    assert QUORUM in run("restore", cluster.directory.path, "--yes", code=4).err
+    run("restore", cluster.directory.path, "--yes", QUORUM)
+    assert all(b"ip_version" not in conf for conf in cluster.confs)
+
+
+def test_plan_names_the_flag_and_keeps_its_released_exit_code(cluster: Machines, run: CommandLine) -> None:
+    cluster.directory.write_conf(STOPPED)
+    assert run.json("plan", cluster.directory.path)["required_flags"] == [QUORUM]

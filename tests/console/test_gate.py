@@ -1,0 +1,132 @@
+"""No console action runs a plan that went out of date while its dialog was open."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import partial
+
+import pytest
+
+from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
+from corotui.console import changes
+from corotui.console.background import BackgroundTasks
+from corotui.console.gate import plan_and_confirm
+from corotui.rollout.model import KeyRotationRequest, ServiceRequest
+from corotui.workflow.workflow import Workflow
+from tests.support.fake_dependencies import gatherer
+from tests.support.open_workflow import applied, opened
+from tests.support.rollout.fixtures import Machines, at, conf, directory, formed, machines
+from tests.support.rollout.plan_builder import RELOADED, ROLLED, STOPPED, addressed_facts
+from tests.support.rollout.voting_ring import KilledError, commands, kill, running
+
+__all__ = ["conf", "directory", "formed", "machines", "running"]
+
+
+@dataclass
+class Operator:
+    """Takes the place of the screen: collects dialogs and messages."""
+
+    workflow: Workflow
+    dialogs: list = field(default_factory=list)
+    messages: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.background = BackgroundTasks(self.say, self.workflow.directory.state_dir / "console.log")
+
+    def confirm(self, title, on_confirm, *, text, **_) -> None:
+        self.dialogs.append((text, on_confirm))
+
+    def say(self, text: str) -> None:
+        self.messages.append(text)
+
+    async def agree(self) -> None:
+        self.dialogs[-1][1]()
+        await self.background.join()
+
+
+async def rollout(console: Operator, _: Machines) -> None:
+    console.workflow.directory.write_conf(RELOADED)
+    await plan_and_confirm(console, partial(changes.plan_rollout, console, "Roll out"))
+
+
+async def restore(console: Operator, _: Machines) -> None:
+    console.workflow.directory.write_conf(ROLLED)
+    await applied(console.workflow)
+    await plan_and_confirm(console, partial(changes.plan_restore, console))
+
+
+async def remove_member(console: Operator, _: Machines) -> None:
+    console.workflow.members.propose_removal("node3")
+    await plan_and_confirm(console, partial(changes.plan_rollout, console, "Roll out"))
+
+
+async def request(what, console: Operator, _: Machines) -> None:
+    await plan_and_confirm(console, partial(changes.plan_request, console, what))
+
+
+async def fix(remedy: Remedy, console: Operator, _: Machines) -> None:
+    async def check_again() -> list[Finding]:
+        return [Finding(Severity.ERROR, "fault", "x", remedies=(remedy,))]
+
+    async def on_fixed(_: object) -> None:
+        return None
+
+    console.workflow.directory.write_conf(RELOADED)
+    await changes.fix(console, await check_again(), check_again=check_again, on_fixed=on_fixed)
+
+
+async def recover(console: Operator, nodes: Machines) -> None:
+    with pytest.raises((KilledError, BaseExceptionGroup)):
+        await nodes.apply(ROLLED, at(kill, "start", state="done", node="node1"))
+    await changes.recover(console)
+
+
+ACTIONS = {
+    "rollout": rollout,
+    "restore": restore,
+    "remove member": remove_member,
+    "restart": partial(request, ServiceRequest("restart")),
+    "stop": partial(request, ServiceRequest("stop", ("node3",))),
+    "rotate key": partial(request, KeyRotationRequest()),
+    "fix by command": partial(fix, Remedy("restart", "node2", ("systemctl restart corosync",), starts_corosync=True)),
+    "fix by rollout": partial(fix, Remedy("roll out", action=RollOut())),
+    "recover": recover,
+}
+
+
+def edit_directory(nodes: Machines) -> None:
+    nodes.directory.write_conf(STOPPED)
+
+
+def edit_node(nodes: Machines) -> None:
+    (nodes["node2"].etc / "corosync.conf").write_bytes(nodes["node2"].conf + b"# edited on the node\n")
+
+
+@pytest.fixture
+def console(running: Machines) -> Operator:
+    return Operator(opened(running.directory, running, gather_facts=gatherer(addressed_facts)))
+
+
+@pytest.mark.parametrize("disturb", [edit_directory, edit_node])
+@pytest.mark.parametrize("action", ACTIONS.values(), ids=ACTIONS)
+async def test_change_during_dialog_runs_nothing(console: Operator, running: Machines, action, disturb) -> None:
+    await action(console, running)
+    assert len(console.dialogs) == 1
+    disturb(running)
+    running.clear_logs()
+    before = (running.files(), running.directory.read_conf(), running.directory.cluster_toml.read_bytes())
+    await console.agree()
+    assert (running.files(), running.directory.read_conf(), running.directory.cluster_toml.read_bytes()) == before
+    assert not any(machine.log for machine in running.values())
+    is_refused_now = (action, disturb) in ((remove_member, edit_directory), (ACTIONS["rotate key"], edit_node))
+    assert (len(console.dialogs), len(console.messages)) == ((1, 1) if is_refused_now else (2, 0))
+
+
+async def test_second_dialog_shows_new_impact_and_runs_new_plan(console: Operator, running: Machines) -> None:
+    await rollout(console, running)
+    edit_directory(running)
+    await console.agree()
+    assert "3 to 7 s" not in console.dialogs[0][0]
+    assert "3 to 7 s" in console.dialogs[1][0]
+    await console.agree()
+    assert [commands(machine) for machine in running.values()] == [["restart corosync"]] * 3

@@ -1,0 +1,138 @@
+"""No command runs a plan that went out of date between its prompt and the answer."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from corotui.cli import gate
+from corotui.errors import RefusedError
+from corotui.practice import PracticeCluster, Shape
+from tests.support.nodes.cli_runner import corotui, directory, interrupt, on_all, step
+from tests.support.nodes.package_repository import offer_packages, withdraw_packages
+from tests.support.nodes.practice_factory import shared_cluster
+from tests.support.nodes.ring_setup import conf_text, inside, wait_for_members
+
+pytestmark = pytest.mark.nodes
+
+CONF = "/etc/corosync/corosync.conf"
+STATE = f"pidof corosync || true; sha256sum {CONF} /etc/corosync/authkey; ls /etc/corosync; dpkg -l | sha256sum"
+EDIT = "# edited during the prompt\n"
+
+
+@pytest.fixture(scope="module")
+def nodes() -> Iterator[PracticeCluster]:
+    with shared_cluster("approval", Shape(links=2, installed=True, qnetd=True)) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def db(nodes: PracticeCluster, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A running cluster with two generations."""
+    path = directory(nodes, tmp_path_factory.mktemp("approval") / "db")
+    for join in (50, 60):
+        (path / "corosync.conf").write_text(conf_text(nodes).replace("totem {", f"totem {{\n    join: {join}", 1))
+        done = corotui("apply", path, "--yes")
+        assert done.returncode == 0, done.stderr
+    return path
+
+
+@contextmanager
+def unchanged(nodes: PracticeCluster, db: Path) -> Iterator[None]:
+    yield
+
+
+@contextmanager
+def edited(nodes: PracticeCluster, db: Path) -> Iterator[None]:
+    conf = db / "corosync.conf"
+    before = conf.read_text()
+    conf.write_text(before.replace("join: 60", "join: 70"))
+    yield
+    conf.write_text(before)
+
+
+@contextmanager
+def node3_stopped(nodes: PracticeCluster, db: Path) -> Iterator[None]:
+    inside(nodes, "node3", "systemctl stop corosync")
+    yield
+    inside(nodes, "node3", "systemctl start corosync")
+    wait_for_members(nodes, {node.name: 3 for node in nodes.nodes})
+
+
+@contextmanager
+def newer_packages(nodes: PracticeCluster, db: Path) -> Iterator[None]:
+    offer_packages(nodes, "3.1.9-9")
+    yield
+    withdraw_packages(nodes)
+
+
+@contextmanager
+def interrupted(nodes: PracticeCluster, db: Path) -> Iterator[None]:
+    interrupt(db, step("start", "done", "node1"), signal.SIGKILL, ("restart", "-C", str(db)))
+    yield
+    assert corotui("recover", db, "--forget", "--yes").returncode == 0
+
+
+COMMANDS = {
+    "apply DIR": edited,
+    "restore DIR": unchanged,
+    "member remove DIR node1": unchanged,
+    "link remove DIR 1": unchanged,
+    "restart DIR": unchanged,
+    "stop DIR node1": unchanged,
+    "key rotate DIR --allow-quorum-loss": unchanged,
+    "ready DIR --apply": edited,
+    "qdevice add DIR QNETD --accept-new-host-keys": unchanged,
+    "upgrade DIR": newer_packages,
+    "start DIR": node3_stopped,
+    "doctor DIR --fix daemon-stopped": node3_stopped,
+    "recover DIR": interrupted,
+}
+REFUSED_AFTER_EDIT = {("key", "node"), ("qdevice", "node"), ("qdevice", "file")}
+"""These commands refuse to plan while files differ, so there is no second prompt."""
+
+
+def answer_once(monkeypatch: pytest.MonkeyPatch, disturb: Callable[[], object], prompts: Path) -> None:
+    """Disturb the cluster during the first prompt and answer yes; answer no to any later prompt."""
+
+    async def confirm(*_: object, **__: object) -> None:
+        if count_prompt() > 1:
+            raise RefusedError("Declined.")
+        disturb()
+
+    def count_prompt() -> int:
+        return prompts.write_text(prompts.read_text() + "?")  # a file, because the command runs in a child process
+
+    prompts.write_text("")
+    monkeypatch.setattr(gate, "has_terminal", lambda: True)
+    monkeypatch.setattr(gate, "confirm", confirm)
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_change_during_prompt_runs_nothing(nodes: PracticeCluster, db: Path, tmp_path: Path, command: str) -> None:
+    conf = db / "corosync.conf"
+    places = {"DIR": str(db), "QNETD": nodes.qnetd.host}
+    words = [places.get(word, word) for word in command.split()]
+    disturbances = {
+        "file": lambda: conf.write_text(conf.read_text() + EDIT),
+        "node": lambda: inside(nodes, "node3", f"cat >>{CONF}", stdin=EDIT),
+    }
+    with COMMANDS[command](nodes, db):
+        before = on_all(nodes, STATE)
+        files = (conf.read_text(), (db / "cluster.toml").read_text())
+        for kind, disturb in disturbances.items():
+            with pytest.MonkeyPatch.context() as monkeypatch:
+                answer_once(monkeypatch, disturb, tmp_path / "prompts")
+                done = corotui(*words)
+            assert conf.read_text().endswith(EDIT) is (kind == "file")
+            conf.write_text(conf.read_text().removesuffix(EDIT))
+            inside(nodes, "node3", f"sed -i '/^# edited during the prompt$/d' {CONF}")
+            assert done.returncode == 4, done.stdout + done.stderr
+            prompts = "?" if (words[0], kind) in REFUSED_AFTER_EDIT else "??"
+            assert (tmp_path / "prompts").read_text() == prompts, done.stdout + done.stderr
+            assert on_all(nodes, STATE) == before
+            assert (conf.read_text(), (db / "cluster.toml").read_text()) == files
