@@ -104,6 +104,8 @@ class Remedy:
     """A command that exits with status 0 once the fault is fixed. Empty if the fix cannot be verified."""
     action: RemedyAction | None = None
     """A step that runs before `commands`, such as copying a file between nodes."""
+    starts_corosync: bool = False
+    """True if the commands start corosync, or restart it if it is running."""
 
     @property
     def is_automatic(self) -> bool:
