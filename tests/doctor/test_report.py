@@ -323,7 +323,7 @@ def test_without_a_history_the_logs_tell_who_vanished() -> None:
         "processor-failed",
         "leave-unheard",
     ]
-    assert found[0].what == f"node3 vanished, {format_clock(AT + 3)}."
+    assert found[0].what == f"node3 was lost, {format_clock(AT + 3)}."
     assert found[1].node == "node3"
 
 
@@ -346,4 +346,4 @@ def test_nodes_that_lost_each_other_are_one_change() -> None:
         ]
         for number, name in NAMES.items()
     }
-    assert judge_past(AT, (), logs, NAMES)[0].what == f"the ring split, quorum lost, {format_clock(AT + 2)}."
+    assert judge_past(AT, (), logs, NAMES)[0].what == f"the cluster split, quorum lost, {format_clock(AT + 2)}."

@@ -53,7 +53,7 @@ def replay(
     `before` is the ring as it was last seen. Nodes without a journal count as unreachable all the time.
     """
     views = {
-        view.name: replace(view, reachable=view.name in journals, hung=False, rings_formed=None, join_counts=())
+        view.name: replace(view, reachable=view.name in journals, hung=False, rings_formed=0, join_counts=())
         for view in before.nodes
     }
     names = {**expected.names, **{view.node_id: view.name for view in before.nodes if view.node_id is not None}}
@@ -155,7 +155,7 @@ def _after(view: NodeView, text: str, names: Mapping[int, str]) -> NodeView:
             return view
         return replace(view, running=True, members=tuple(names.get(node_id, str(node_id)) for node_id in ids))
     if formed := _FORMED.search(text):
-        return replace(view, running=True, ring_id=formed[1])
+        return replace(view, running=True, ring_id=formed[1], rings_formed=(view.rings_formed or 0) + 1)
     if match := _LINK.search(text):
         return _with_link(view, names.get(int(match[1])), int(match[2]), connected=match[3] == "up")
     if _QUORUM in text:
@@ -163,7 +163,7 @@ def _after(view: NodeView, text: str, names: Mapping[int, str]) -> NodeView:
     if "A processor failed" in text:
         return replace(view, token_losses=(view.token_losses or 0) + 1)
     if _is_exit(text):
-        return replace(view, running=False, members=(), quorate=False, ring_id="")
+        return replace(view, running=False, members=(), quorate=False, ring_id="", rings_formed=0)
     if _is_start(text):
         return replace(view, running=True, members=(), quorate=False, token_losses=0)
     return view
