@@ -164,10 +164,15 @@ def _holder(line: str, daemons: Collection[str]) -> tuple[str, int | None]:
     return name, None
 
 
+MAX_ROUTES = 1_000
+"""Routes that are kept per node. script.sh prints as many, but the output of a node is not trusted."""
+
+
 def parse_routes(text: str) -> tuple[Route, ...]:
     """The routes that `ip -o route` prints: default routes first, those of lower metric before others."""
     routes = [route for line in text.split("\n") if (route := _route(line.split())) is not None]
-    return tuple(sorted(routes, key=lambda route: (not route.is_default, route.network.version, route.metric)))
+    routes.sort(key=lambda route: (not route.is_default, route.network.version, route.metric))
+    return tuple(routes[:MAX_ROUTES])
 
 
 def first_default(routes: tuple[Route, ...]) -> str:

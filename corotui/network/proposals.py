@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from ipaddress import ip_network
-from itertools import permutations
+from itertools import islice, permutations
 
 from corotui.cluster.phrasing import format_list
 from corotui.conf.version import Version
@@ -21,6 +21,9 @@ from corotui.facts.interface_stack import (
 )
 from corotui.facts.model import Address, Interface, IpAddress, IpNetwork, NodeFacts
 from corotui.network.model import Endpoint, LinkKind, LinkProposal
+
+MAX_ADDRESSES = 256
+"""Addresses per node that can become links. Comparing their networks takes quadratic time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,15 +87,16 @@ class NodesNetwork:
     @cached_property
     def candidates(self) -> tuple[Candidate, ...]:
         """All addresses but those of loopback, multicast, and link-local ones of IPv6, which every interface has."""
-        return tuple(
-            candidate
-            for node, facts in self.facts.items()
-            for interface, address in facts.addresses()
-            if not interface.loopback and _is_for_links(address)
-            # kube-ipvs0 has one for every service of a Kubernetes cluster.
-            if (candidate := Candidate(Endpoint.of(node, interface, address, self.stacks[node]), interface, address))
-            and (candidate.end.wires or not address.is_single)
-        )
+        return tuple(found for node in self.facts for found in islice(self._candidates_of(node), MAX_ADDRESSES))
+
+    def _candidates_of(self, node: str) -> Iterator[Candidate]:
+        for interface, address in self.facts[node].addresses():
+            if interface.loopback or not _is_for_links(address):
+                continue
+            end = Endpoint.of(node, interface, address, self.stacks[node])
+            # kube-ipvs0 has a single address for every service of a Kubernetes cluster.
+            if end.wires or not address.is_single:
+                yield Candidate(end, interface, address)
 
     @cached_property
     def holders(self) -> Mapping[IpAddress, tuple[Candidate, ...]]:

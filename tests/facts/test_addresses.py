@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from corotui.facts.addresses import make_address, parse_interfaces, with_hardware
 from corotui.facts.interface_stack import InterfaceStack
-from corotui.facts.machine import first_default, parse_routes
+from corotui.facts.machine import MAX_ROUTES, first_default, parse_routes
 from corotui.facts.model import Interface, Route
 from tests.support.assertions import assert_never_raises
 
@@ -261,3 +261,10 @@ def test_speed_device_and_switch() -> None:
     assert (one.speed, one.device, one.switch) == (10000, "0000:03:00.1", "leaf 1")
     assert (two.speed, two.device) == (None, "virtio1")
     assert three.speed is four.speed is None
+
+
+def test_routes_beyond_limit_are_dropped_and_default_route_is_kept() -> None:
+    lines = [f"10.{number // 256}.{number % 256}.0/24 dev eth1" for number in range(2 * MAX_ROUTES)]
+    routes = parse_routes("\n".join([*lines, "default via 192.0.2.1 dev eth0"]))
+    assert len(routes) == MAX_ROUTES
+    assert routes[0].is_default

@@ -19,7 +19,7 @@ from corotui.facts.addresses import parse_interfaces
 from corotui.facts.machine import parse_routes
 from corotui.facts.model import Interface, NodeFacts
 from corotui.network.model import LinkProposal
-from corotui.network.proposals import bound_address, propose_links
+from corotui.network.proposals import MAX_ADDRESSES, bound_address, propose_links
 from tests.support.facts_builder import facts, interface
 from tests.support.networks import each
 
@@ -470,3 +470,8 @@ def test_it_binds_to_the_address_of_the_link(first: int, prefix: int, second: in
         if link.bindnetaddr:
             for end in link.endpoints:
                 assert bound_address(nodes[end.node].interfaces, ip_address(link.bindnetaddr)) == end.address
+
+
+def test_addresses_beyond_limit_are_not_proposed() -> None:
+    addresses = " ".join(f"10.{number // 256}.{number % 256}.1/24" for number in range(2 * MAX_ADDRESSES))
+    assert len(propose_links(each(1, f"eth0 {addresses}"))) == MAX_ADDRESSES
