@@ -8,12 +8,14 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache
+from itertools import combinations
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.support.interface import interface
+from corotui.ring.hooks import read_hooks
+from tests.support.interface import interface, ring_events
 
 RECORDS = sorted(Path(__file__).parent.glob("*/interface.json"))
 PRINTED = sorted(Path(__file__).parent.glob("*/printed/*.json"))
@@ -27,6 +29,15 @@ KINDS = {
     type(None): "null",
 }
 Shape = Mapping[str, set[str]]
+WORDED = ("keys", "events of the ring")
+"""Parts of a record that hold text for people. They are compared by behavior, not by text."""
+SAME_ACTION = {
+    "dead": "remove dead",
+    "type network": "add network",
+    "diff": "difference",
+    "keep if it fails": "keep a failed change",
+}
+"""The record of fe718a0b has two labels for each of these actions: one for its former key, one for its new key."""
 
 today = cache(interface)
 
@@ -94,16 +105,37 @@ def lost_documents(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
             yield from (f"{verb} --json: {loss}" for loss in losses)
 
 
+def lost_bindings(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
+    """Yield each key of keys.toml that is gone, and each pair of keys that began or ceased to share an action."""
+    for table, labels in old["keys"].items():
+        now = new["keys"].get(table, {})
+        yield from (f"keys: {table}: {key} is gone" for key in labels if key not in now)
+        actions = {key: SAME_ACTION.get(label, label) for key, label in labels.items() if key in now}
+        for first, second in combinations(actions, 2):
+            if (actions[first] == actions[second]) != (now[first] == now[second]):
+                yield f"keys: {table}: {first} or {second} has another action"
+
+
 def losses(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
     """All that a program or an operator who knows the old interface misses in the new one."""
-    values = {name: value for name, value in old.items() if "documents" not in name}
-    return [*lost(values, new), *lost_calls(old, new), *lost_documents(old, new)]
+    values = {name: value for name, value in old.items() if "documents" not in name and name not in WORDED}
+    return [*lost(values, new), *lost_calls(old, new), *lost_bindings(old, new), *lost_documents(old, new)]
 
 
 @pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
 def test_nothing_that_a_release_had_is_gone(record: Path) -> None:
     found = losses(json.loads(record.read_text()), today())
     assert not found, "\n".join(found)
+
+
+@pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
+def test_released_event_texts_still_match_as_hook_patterns(record: Path, tmp_path: Path) -> None:
+    patterns = json.loads(record.read_text())["events of the ring"]
+    file = tmp_path / "hooks.toml"
+    file.write_text("".join(f'[[hook]]\ncommand = ["true"]\nevents = ["{pattern}"]\n' for pattern in patterns))
+    events = ring_events()
+    hooks = zip(patterns, read_hooks(file), strict=True)
+    assert [pattern for pattern, hook in hooks if not any(map(hook.wants, events))] == []
 
 
 def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
@@ -120,7 +152,7 @@ def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
             yield from unknown(item, shape, f"{at}[]")
 
 
-@pytest.mark.parametrize("file", PRINTED, ids=lambda path: path.stem)
+@pytest.mark.parametrize("file", PRINTED, ids=lambda path: f"{path.parents[1].name}/{path.stem}")
 def test_what_a_release_printed_is_printed_today(file: Path) -> None:
     verb = file.stem.partition("-")[0]
     for line in file.read_text().splitlines():
@@ -133,6 +165,11 @@ def test_what_a_release_printed_is_printed_today(file: Path) -> None:
         (lambda new: new["verbs"]["apply"].pop("--yes"), "verbs: apply: --yes is gone"),
         (lambda new: new["verbs"]["doctor"].update({"--at": ""}), "verbs: doctor: --at: 'a value' is now ''"),
         (lambda new: new["verbs"]["plan"].update({"--why": "a value, required"}), "plan requires --why"),
+        (lambda new: new["keys"]["nodes"].pop("d"), "keys: nodes: d is gone"),
+        (
+            lambda new: new["keys"]["nodes"].update(d=new["keys"]["nodes"]["x"]),
+            "keys: nodes: x or d has another action",
+        ),
         (lambda new: new["findings"].remove("host-firewall"), "findings: host-firewall is gone"),
         (lambda new: new["objects in documents"]["Finding"].pop(".code"), "check --json: .findings[].code is gone"),
         (

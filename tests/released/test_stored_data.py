@@ -23,15 +23,15 @@ from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, describe_interrupted
 from corotui.rollout.model import RolloutStatus
 from corotui.ssh.prompts import NonInteractive
-from corotui.workflow.state import Step
+from corotui.workflow.state import Step, StepState
 from corotui.workflow.workflow import Workflow
+from tests.released.recordings import HERE, RELEASES
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import recovered
 from tests.support.rollout.approved import with_flags
 from tests.support.rollout.machines import Machine
 from tests.support.states import facts
 
-HERE = Path(__file__).parent
 Machines = dict[str, Machine]
 
 # What was changed in corosync.conf, for each file: "-" for nothing, "none" for no file.
@@ -56,6 +56,18 @@ OPENED = {
         "draft": "window_size: 60, max_messages: 20, token: 5000",
         "undo": ["token: 5000", "-", "none"],
     },
+    "fe718a0b/applied": {"generations": ["-"], "file": "-", "undo": ["none"]},
+    "fe718a0b/edited": {
+        "generations": ["-"],
+        "file": "max_messages: 20, token: 5000",
+        "undo": ["token: 5000", "-", "none"],
+    },
+    "fe718a0b/draft": {
+        "generations": ["-"],
+        "file": "max_messages: 20, token: 5000",
+        "draft": "window_size: 60, max_messages: 20, token: 5000",
+        "undo": ["token: 5000", "-", "none"],
+    },
 }
 KILLED = {
     "16498472/first-killed": ("start", "none", "-"),
@@ -68,8 +80,20 @@ KILLED = {
         "max_messages: 20, token: 5000",
         "join: 70, window_size: 60, max_messages: 20, token: 5000",
     ),
+    "fe718a0b/first-killed": ("commit", "none", "-"),
+    "fe718a0b/killed-commit": ("commit", "-", "max_messages: 20, token: 5000"),
+    "fe718a0b/killed-start": (
+        "start",
+        "max_messages: 20, token: 5000",
+        "join: 70, window_size: 60, max_messages: 20, token: 5000",
+    ),
 }
 """Directory -> the step in which the rollout was killed, and what corosync.conf was before and after it."""
+
+MEMBERS_AFTER_EVENTS = {
+    "fba7141e": [("node1", "node2"), ("node1", "node2", "node3")],
+    "fe718a0b": [("node1", "node2", "node3")],  # monitoring began after node3 had left
+}
 
 RELOAD = 'for node in "$ROOT"/../node?; do cp "$node/etc/corosync/corosync.conf" "$node/running"; done'
 
@@ -109,14 +133,12 @@ async def test_a_directory_opens_whole(name: str, copied: Callable[[str], Direct
     directory, expected = copied(name), OPENED[name]
     workflow = opened(directory)
     state = workflow.state
-    assert [(node.name, node.facts.corosync.version) for node in state.nodes if node.facts] == [
-        ("node1", "3.1.7"),
-        ("node2", "3.1.7"),
-        ("node3", "3.1.7"),
-    ]
-    is_applied = expected["generations"][-1] == expected["file"]
+    versions = {node.name: node.facts.corosync.version for node in state.nodes if node.facts}
+    assert versions == dict.fromkeys(("node1", "node2", "node3"), "3.1.9" if "fe718a0b" in name else "3.1.7")
+    # fe718a0b saved the facts of node3 just before it started that node.
+    is_applied = expected["generations"][-1] == expected["file"] and name != "fe718a0b/applied"
     rollout = next(step for step in state.steps if step.step.value == "rollout")
-    assert rollout.summary == ("in force on all nodes" if is_applied else "")
+    assert (rollout.state in (StepState.DONE, StepState.STALE)) == is_applied
     assert generations(directory) == expected["generations"]
     assert changed(directory.read_conf()) == expected["file"]
     assert changed(read_draft(directory.state_dir / "draft.conf")) == expected.get("draft", "none")
@@ -165,9 +187,10 @@ async def test_an_interrupted_rollout_is_finished_or_undone(
 ) -> None:
     directory, (step, before, after) = copied(name), KILLED[name]
     await as_killed(directory, machines, step)
-    said = describe_interrupted(directory)
-    assert said.startswith("Rollout to 3 nodes is open since 2026-12-2")
-    assert f"it ended in the step {step}. `corotui recover` finishes or undoes it" in said
+    assert "corotui recover" in describe_interrupted(directory)
+    with Journal(directory) as journal:
+        (record,) = journal.runs(1)
+        assert [entry.step for entry in journal.entries(record.id)][-1] == step
     assert changed(directory.read_conf()) == after
     earlier = generations(directory)[:-1]
     workflow = opened(directory, machines)
@@ -222,10 +245,10 @@ async def test_a_plan_of_another_format_can_be_forgotten_only(
     with closing(sqlite3.connect(directory.state_dir / "state.db")) as database, database:
         database.execute("UPDATE run SET plan = '{\"format\": 2, \"members\": 7}' WHERE state = 'running'")
     workflow = opened(directory, machines)
-    assert describe_interrupted(directory).startswith("Rollout to 3 nodes is open since")
-    with pytest.raises(RefusedError, match="cannot read its plan") as refused:
+    assert "corotui recover" in describe_interrupted(directory)
+    with pytest.raises(RefusedError) as refused:
         await recovered(workflow)
-    assert "`corotui recover --forget`, which closes the rollout" in refused.value.next_step
+    assert "corotui recover --forget" in refused.value.next_step
     preview = await workflow.recovery.plan_forget()
     assert preview is not None
     assert [node for node, _ in preview.left] == ["node1", "node2", "node3"]
@@ -237,34 +260,41 @@ async def test_a_plan_of_another_format_can_be_forgotten_only(
 
 
 @pytest.mark.parametrize("file", ["report.json", "report.html"])
-def test_a_report_is_judged(file: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["doctor", "--from", str(HERE / "fba7141e" / file), "--json"]) == 1
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_report_is_judged(release: str, file: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["doctor", "--from", str(HERE / release / file), "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
-    assert "node3 does not hear node1: rx_ping +0" in str(finding["evidence"])
+    from_statistics = {item["node"] for item in finding["evidence"] if "corosync-cmapctl" in item["source"]}
+    assert from_statistics == {"node1", "node2", "node3"}
 
 
-def test_the_history_of_a_ring_is_there(copied: Callable[[str], Directory], capsys: pytest.CaptureFixture[str]) -> None:
-    directory = copied("fba7141e/applied")
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_history_of_a_ring_is_there(
+    release: str, copied: Callable[[str], Directory], capsys: pytest.CaptureFixture[str]
+) -> None:
+    directory = copied(f"{release}/applied")
     assert main(["history", str(directory.path), "--since", "2026-12-20", "--json"]) == 0
     said = json.loads(capsys.readouterr().out)
-    assert [(event["text"], event["detail"]) for event in said["events"]] == [
-        ("node3 left", "2 members, quorum"),
-        ("node3 joined", "3 members, quorum"),
-    ]
+    events = said["events"]
+    expected = MEMBERS_AFTER_EVENTS[release]
+    assert [(event["node"], event["severity"]) for event in events] == [("node3", "info")] * len(expected)
     with RingHistory(directory) as history:
-        sample = history.sample_at(said["events"][0]["at"] + 5)
-    assert sample is not None
-    assert ring_of(sample).members == ("node1", "node2")
+        samples = [history.sample_at(event["at"] + 5) for event in events]
+    members = [ring_of(sample).members for sample in samples if sample is not None]
+    assert members == expected
 
 
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_practice_cluster_is_known(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path))
-    (folder := tmp_path / "instances" / "practice").mkdir(parents=True)
-    shutil.copy(HERE / "fba7141e" / "practice.json", folder / "record.json")
-    main(["practice", "status", "--json"])
+    record = json.loads((HERE / release / "practice.json").read_text())
+    name = record["name"]
+    (folder := tmp_path / "instances" / name).mkdir(parents=True)
+    (folder / "record.json").write_text(json.dumps(record | {"boot": "an earlier boot"}))
+    main(["practice", "status", "--name", name, "--json"])
     said = json.loads(capsys.readouterr().out)
     assert (said["state"], said["directory"], [node["name"] for node in said["nodes"]]) == (
         "stale",

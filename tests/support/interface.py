@@ -27,7 +27,7 @@ from corotui.console.keymap.entries import OLD_KEYS
 from corotui.directory import Directory
 from corotui.messages.glossary import load_finding_codes
 from corotui.ring.hooks import message, read_hooks
-from corotui.ring.model import DeviceView
+from corotui.ring.model import DeviceView, RingEvent
 from corotui.workflow.state import STEP_NAMES, Step
 from tests.support import changing_rings as rings
 from tests.support.console_scenes import PANES
@@ -87,7 +87,7 @@ def interface() -> dict[str, object]:
         "findings": sorted(load_finding_codes()),
         "findings of conf check": sorted(CODES),
         "metrics": dict(_metrics()),
-        "events of the ring": sorted(_events()),
+        "events of the ring": sorted({event.released.text for event in ring_events()}),
         "keys": asyncio.run(_keys()),
         **_files(),
         **_documents(),
@@ -134,7 +134,8 @@ def _metrics() -> Iterator[tuple[str, str]]:
         yield family.name, " ".join([family.type, *sorted(labels)])
 
 
-def _events() -> set[str]:
+def ring_events() -> list[RingEvent]:
+    """Return the events of the usual changes of a three-node cluster."""
     whole, both = rings.whole(), ("node2", "node3")
     alone = node_view("node3", ("node3",), ring_id="3.d", quorate=False, down=rings.REST)
     lost = (node_view(name, both, ring_id="2.d", quorate=False, down=("node1",)) for name in both)
@@ -155,16 +156,7 @@ def _events() -> set[str]:
         (rings.ring(*linked), rings.ring(*cut), rings.ring(*linked)),
         (rings.ring(*linked), rings.ring(*reloaded)),
     )
-    return {event.released.text for each in sequences for event in rings.between(*each)}
-
-
-_FORMER_LABELS = {
-    "remove dead": "dead",
-    "add network": "type network",
-    "difference": "diff",
-    "keep a failed change": "keep if it fails",
-}
-"""What the footer calls a key today -> what a released version called it."""
+    return [event for sequence in sequences for event in rings.between(*sequence)]
 
 
 async def _keys() -> dict[str, dict[str, str]]:
@@ -180,8 +172,7 @@ async def _keys() -> dict[str, dict[str, str]]:
     tables = {name: dict(found[step.value]) for name, step in STEP_NAMES.items()}
     for name, step in STEP_NAMES.items():
         moved = {key: ACTIONS[action].key for key, action in OLD_KEYS[name].items()}
-        labels = {former: found[step.value][now] for former, now in moved.items()}
-        tables[name] |= {former: _FORMER_LABELS.get(label, label) for former, label in labels.items()}
+        tables[name] |= {former: found[step.value][now] for former, now in moved.items()}
     tables["everywhere"] = everywhere
     return tables
 
@@ -237,7 +228,8 @@ def _flat(schema: Mapping[str, Any], path: str = "") -> Iterator[tuple[str, str]
         elif words := each.get("enum", [each["const"]] if "const" in each else []):
             types.update(f"'{word}'" for word in words)
         elif not below:
-            types.add(each.get("type", "any"))
+            kind = each.get("type", "any")
+            types.update(kind if isinstance(kind, list) else [kind])
         for key, value in below.items():
             parts |= dict(_flat(value, path + key))
     types.update(parts.pop(path).split(" | ") if path in parts else ())

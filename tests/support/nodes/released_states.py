@@ -24,7 +24,7 @@ from corotui.practice.instances import instance
 from tests.support.nodes.cli_runner import corotui, interrupt, step, wait_until_healthy
 from tests.support.terminal import terminal
 
-NOT_KEPT = ("practice_key*", "*.db*", "lock")
+NOT_KEPT = ("practice_key*", "*.db*", "*lock")
 LOOKS = ("check", "facts", "network", "plan", "status", "status --check", "doctor", "history", "restore --list")
 LOOKS += ("member list", "qdevice status")
 END, SAVE = "\x1b[F", "\x13"
@@ -56,16 +56,22 @@ def edit(directory: Path, line: str, *, save: bool = True) -> None:
         it.wait_for("cluster_name")
         it.press("e", "Down", END, "Enter", line)
         it.wait_for(line)
-        it.press(SAVE if save else "", "Esc")
-        it.read(lambda: False, 2.0)
-        it.press("q")
-        it.end()
+        written = directory / ("corosync.conf" if save else ".corotui/draft.conf")
+        for _ in range(20):  # on a busy machine, one Ctrl+S did not always save the file
+            it.press(SAVE if save else "")
+            if it.read(lambda: written.exists() and line in written.read_text(), 3.0):
+                break
+        else:
+            raise TimeoutError(it.screen.text)
+        it.hang_up()
 
 
 def documents(*words: str | Path) -> list[str]:
-    """The JSON that a verb prints: one line of each kind, since a change prints some hundred events."""
+    """Return the JSON that a command prints, one line per kind of event, whether or not it matches the schema."""
+    command = [sys.executable, "-m", "corotui", *map(str, words), "--json"]
+    done = subprocess.run(command, input="", capture_output=True, text=True, check=False)
     kinds = {}
-    for line in corotui(*words, "--json").stdout.splitlines():
+    for line in done.stdout.splitlines():
         kinds[json.loads(line).get("event")] = line
     return list(kinds.values())
 

@@ -1,0 +1,69 @@
+"""Every finding code and refusal code of a released version is still emitted for an input that triggered it then."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.released.recordings import RELEASES, document
+from tests.released.replay import emitted_codes
+
+INPUTS = {
+    (release, check, code): given
+    for release in RELEASES
+    for check, inputs in document(release, "codes.json.xz").items()
+    for code, given in inputs.items()
+}
+
+# Refusals are not in the glossary, so interface.json lacks them. These are all codes in the releases' planners.
+REFUSALS = {
+    *("absent-quorum", "absent-runs", "address-absent", "conf", "conf-differs", "config-version", "dead-runs"),
+    *("key-file", "key-path", "key-source", "keys-differ", "leaving-half", "leaving-unknown", "leaving-unreached"),
+    *("link-carries", "links-replaced", "no-key", "not-listed", "not-ready", "not-running", "pacemaker"),
+    *("pacemaker-name", "proxmox", "quorum", "quorum-lost", "quorum-taken", "running-cluster", "series-apart"),
+    *("slow-node", "unread-changes", "version-mix"),
+}
+
+WITHOUT_INPUT = {
+    "address-absent": "The glossary lists it, but it is only a refusal. As a refusal it has an input.",
+    "link-unusable": "It needs links that were chosen in a session.",
+    "not-answered-yet": "It needs a node that answers late, during a diagnosis. See tests/doctor/.",
+    "not-up-to-date": "It needs a cluster directory with a node that missed a change. See tests/workflow/.",
+    "ring-changed": "It needs a history or an archive of logs, which a report does not hold. See tests/doctor/.",
+}
+"""Finding codes without a recorded input, with the reason."""
+
+SUPERSEDED = {
+    ("fba7141e", "apply plan", "config-version"): "The file is refused as `conf`.",
+    ("fba7141e", "doctor", "link-down"): "The finding is `unknown`.",
+    ("fba7141e", "doctor", "scheduling-pause"): "The field `pauses` of the report is not read.",
+    ("fba7141e", "doctor", "tool-hung"): "It is reported as part of `daemon-hung`.",
+    ("fba7141e", "member plan", "pacemaker"): "The plan is not refused; the snapshot has no Pacemaker resources.",
+    ("fba7141e", "network", "link-is-routed"): "The finding is `no-common-network`.",
+    ("fba7141e", "network", "name-differs"): "The finding is `name-wrong`.",
+    ("fba7141e", "network", "names-share-address"): "There is no finding.",
+    ("fba7141e", "probe", "udp-rejected"): "The finding is `udp-blocked`.",
+}
+"""Inputs of fba7141e that no longer trigger their code. The input of fe718a0b for the same code is tested instead."""
+
+
+def recorded_codes(*, refusals: bool) -> set[str]:
+    return {code for _, check, code in INPUTS if check.endswith(" plan") == refusals}
+
+
+@pytest.mark.parametrize(("release", "check", "code"), [key for key in INPUTS if key not in SUPERSEDED])
+def test_released_code_is_emitted(release: str, check: str, code: str) -> None:
+    assert code in emitted_codes(check, INPUTS[release, check, code])
+
+
+def test_every_superseded_input_has_a_successor() -> None:
+    tested = {(check.endswith(" plan"), code) for _, check, code in INPUTS.keys() - SUPERSEDED.keys()}
+    assert {(check.endswith(" plan"), code) for _, check, code in SUPERSEDED} <= tested
+
+
+def test_every_released_finding_code_has_an_input_or_a_reason() -> None:
+    released = {code for release in RELEASES for code in document(release, "interface.json")["findings"]}
+    assert released - recorded_codes(refusals=False) == WITHOUT_INPUT.keys()
+
+
+def test_every_released_refusal_code_has_an_input() -> None:
+    assert recorded_codes(refusals=True) == REFUSALS

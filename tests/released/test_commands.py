@@ -1,0 +1,82 @@
+"""Commands that need no node answer recorded inputs as the released versions did: codes, JSON keys and limits."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from corotui.cli.main import main
+from tests.released.recordings import RELEASES, cases, document
+from tests.support.json_keys import key_types
+
+Run = Callable[[Sequence[str], Mapping[str, str]], tuple[int, list[Any]]]
+
+CONF_CODES = cases("conf-codes.jsonl", "code")
+LIMITS = cases("limits.jsonl", "limit")
+KEYS = {release: document(release, "json-keys.json") for release in RELEASES}
+
+MORE_SPECIFIC = {
+    "fba7141e/after-open-brace": "trailing-comment",
+    "fba7141e/around-close-brace": "trailing-comment",
+    "fba7141e/device-votes": "device-ffsplit",
+    "fba7141e/no-links": "nodelist-missing",
+    "fba7141e/quorum-nodes": "nodelist-missing",
+}
+"""Inputs for which the two releases disagree -> the code of fe718a0b. Its own inputs still require the older code."""
+
+RAISED = {"fba7141e/conf lines": 4}
+"""Limits that were raised -> factor by which the input must grow. A corosync.conf may now have 20,000 lines."""
+
+
+@pytest.fixture
+def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Run:
+    """Run a command in a folder with the given files. Return its exit code and JSON documents."""
+    monkeypatch.chdir(tmp_path)
+
+    def run_command(words: Sequence[str], files: Mapping[str, str]) -> tuple[int, list[Any]]:
+        for name, text in files.items():
+            Path(name).write_bytes(text.encode("latin-1"))
+        exit_code = main([*words, "--json"])
+        return exit_code, [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+
+    return run_command
+
+
+@pytest.mark.parametrize("name", CONF_CODES)
+def test_conf_check_emits_released_code(name: str, run: Run) -> None:
+    case = CONF_CODES[name]
+    exit_code, (checked,) = run(case["words"], case["files"])
+    found = [(diagnostic["code"], diagnostic["severity"]) for diagnostic in checked["diagnostics"]]
+    accepted = (case["code"], MORE_SPECIFIC.get(name))
+    assert any((code, case["severity"]) in found for code in accepted), found
+    assert exit_code == case["exit code"]
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_every_released_conf_code_has_an_input(release: str) -> None:
+    # fe718a0b lists codes that it never emitted. Their inputs are those of fba7141e.
+    recorded = {case["code"] for case in CONF_CODES.values()}
+    assert set(document(release, "interface.json")["findings of conf check"]) <= recorded
+
+
+@pytest.mark.parametrize(
+    ("release", "command"), [(release, command) for release in RELEASES for command in KEYS[release]["commands"]]
+)
+def test_json_keeps_keys_and_types_at_every_depth(release: str, command: str, run: Run) -> None:
+    recorded = KEYS[release]["commands"][command]
+    exit_code, documents = run(command.split(), KEYS[release]["files"])
+    today = key_types(documents)
+    assert {path: today.get(path) for path in recorded["keys"]} == recorded["keys"]
+    assert exit_code == recorded["exit code"]
+
+
+@pytest.mark.parametrize("name", LIMITS)
+def test_released_limit_is_enforced(name: str, run: Run) -> None:
+    case = LIMITS[name]
+    content = "".join(text * count for text, count in case["parts"]) * RAISED.get(name, 1)
+    exit_code, (printed,) = run(case["words"], {case["file"]: content})
+    assert (exit_code, printed.get("error")) == (case["exit code"], case["error"])
