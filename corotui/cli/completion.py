@@ -11,8 +11,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import CURSOR, CursorReached, Parser, is_cluster, subcommands
-from corotui.cli.verbs import VERBS, console_parser
 from corotui.cluster.model import name_fault
 from corotui.errors import UsageError
 
@@ -41,12 +41,12 @@ def candidates(words: Sequence[str]) -> list[Candidate]:
         return []
     before = [word for word in words[:-1] if word != "="]  # bash makes three words of --without=a
     option, equals, current = ("" if words[-1] == "=" else words[-1]).rpartition("=")
-    if before and before[0] in VERBS:
-        found = _after(VERBS[before[0]].parser(), before[1:], option + equals, current)
+    if before and before[0] in COMMANDS:
+        found = _after(COMMANDS[before[0]].parser(), before[1:], option + equals, current)
     else:
         found = _after(console_parser(), before, option + equals, current)
         if not before and not current.startswith("-"):
-            found = [*((name, verb.summary) for name, verb in VERBS.items()), *found]
+            found = [*((name, command.help.summary) for name, command in COMMANDS.items()), *found]
     return [
         (option + equals + word, meaning)
         for word, meaning in found

@@ -47,11 +47,11 @@ def _open_list(args: argparse.Namespace, style: Mapping[str, bool]) -> int:
         raise UsageError("The tour needs its practice cluster.", next_step="Start the tour: corotui practice tour")
     code, practice = run_list(Path.cwd(), **style)
     if practice:
-        run_anew(*practice)
+        exec_corotui(*practice)
     return code
 
 
-def run_anew(*arguments: str) -> NoReturn:
+def exec_corotui(*arguments: str) -> NoReturn:
     """Replaces this process by corotui with other arguments, started in the same way: by -m, a script or a zipapp."""
     start = sys.orig_argv[1 : len(sys.orig_argv) - len(sys.argv) + 1]
     os.execv(sys.executable, [sys.executable, *start, *arguments])  # noqa: S606 - no shell is the point

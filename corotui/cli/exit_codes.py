@@ -1,4 +1,4 @@
-"""The exit codes of the command line. Errors carry theirs in `errors.CorotuiError.exit_code`; a test compares both."""
+"""Exit codes of the command line. They must match `exit_code` of the classes in `corotui.errors`."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ INTERRUPTED: Final = 130
 BROKEN_PIPE: Final = 141
 
 MEANINGS: Final = {
-    DONE: "the work is done and nothing is wrong",
-    FAILED: "there are findings of severity error, or the work failed",
-    USAGE: "wrong arguments, or a file of yours that cannot be used",
-    UNREACHABLE: "a node could not be reached",
+    DONE: "success; no errors were found",
+    FAILED: "the command failed, or it found errors",
+    USAGE: "invalid arguments or an invalid input file",
+    UNREACHABLE: "a node was unreachable",
     REFUSED: "refused; nothing was changed",
-    INTERRUPTED: "stopped by a signal, at a safe point where work was under way",
-    BROKEN_PIPE: "the reader of the output went away",
+    INTERRUPTED: "interrupted by a signal; a running change stops at a safe point",
+    BROKEN_PIPE: "standard output was closed (broken pipe)",
 }
-"""What each code means: for the help, the manual pages and the README."""
+"""The description of each code in the help, the manual pages and the guide."""

@@ -80,7 +80,7 @@ class Gate:
             except PlanChangedError as error:
                 if not self.can_prompt or self.interrupted:
                     raise
-                self._out.tell(f"{self._out.mark('warning')} {error.what} {error.changed} Planning again.")
+                self._out.important(f"{self._out.mark('warning')} {error.what} {error.changed} Planning again.")
                 self.workflow.members.drop_proposal()
                 self.workflow.local.refresh()
 
@@ -90,7 +90,7 @@ class Gate:
         raise_refusals(plan, all_overrides(plan))  # report final refusals before any prompt
         for refusal in refusals_of(plan):
             if overrides.covers(refusal):
-                self._out.say(f"{self._out.mark('warning')} {refusal.sentence} (Allowed by {refusal.flag}.)")
+                self._out.info(f"{self._out.mark('warning')} {refusal.sentence} (Allowed by {refusal.flag}.)")
         if not self.can_prompt:
             approved = approve(plan, overrides, prompted=False)
             if change.question and change.needs_yes and not vars(self._args).get("dry_run"):
@@ -102,7 +102,7 @@ class Gate:
         for override in dict.fromkeys(refusal.override for refusal in pending):
             refusals = [refusal for refusal in pending if refusal.override is override]
             for refusal in refusals:
-                self._out.tell(refusal.sentence)
+                self._out.important(refusal.sentence)
             declined = f"{refusals[0].what} {refusals[0].next_step}"
             await confirm(self._out, "Continue anyway?", yes=False, refusal=declined)
         if change.question:

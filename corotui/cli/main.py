@@ -16,8 +16,8 @@ from pathlib import Path
 
 from corotui import __version__
 from corotui.cli import exit_codes
+from corotui.cli.definitions import COMMANDS, console_parser, help_parser
 from corotui.cli.output import Output, OutputError
-from corotui.cli.verbs import VERBS, console_parser, help_parser
 from corotui.cluster.text import outgoing_text
 from corotui.directory.files import write_private
 from corotui.errors import CorotuiError, UsageError, WorkError, leaves
@@ -39,7 +39,7 @@ def _said_by_verb(arguments: Sequence[str], what: str, out: Output) -> int | Non
 
     None: the module has no such function, or leaves the error to the caller.
     """
-    verb = VERBS.get(arguments[0]) if arguments else None
+    verb = COMMANDS.get(arguments[0]) if arguments else None
     on_error = getattr(verb.load(), "on_error", None) if verb else None
     if on_error is None:
         return None
@@ -54,7 +54,7 @@ def report_lost_output(error: OSError) -> int:
     out.discard_data()
     if isinstance(error, BrokenPipeError):
         return exit_codes.BROKEN_PIPE
-    out.tell(f"The output could not be written: {error.strerror}.")
+    out.important(f"The output could not be written: {error.strerror}.")
     return exit_codes.FAILED
 
 
@@ -65,7 +65,7 @@ def _run_guarded(arguments: Sequence[str], out: Output) -> int:
             code = _run(arguments, out)
         out.flush()
     except KeyboardInterrupt:
-        out.say("Interrupted.")
+        out.info("Interrupted.")
         return exit_codes.INTERRUPTED
     except Exception as error:
         errors = list(leaves(error)) if isinstance(error, ExceptionGroup) else [error]
@@ -89,8 +89,8 @@ def _run(arguments: Sequence[str], out: Output) -> int:
     except FileNotFoundError:
         step = "Change to one that exists."
         raise UsageError("The working directory was deleted.", changed="", next_step=step) from None
-    if arguments and arguments[0] in VERBS:
-        return _run_verb(arguments, out)
+    if arguments and arguments[0] in COMMANDS:
+        return _run_command(arguments, out)
     if {"-h", "--help"}.intersection(arguments):
         help_parser().print_help()
         return exit_codes.DONE
@@ -100,8 +100,8 @@ def _run(arguments: Sequence[str], out: Output) -> int:
     return open_console(console_parser().parse_args(arguments))
 
 
-def _run_verb(arguments: Sequence[str], out: Output) -> int:
-    verb = VERBS[arguments[0]]
+def _run_command(arguments: Sequence[str], out: Output) -> int:
+    verb = COMMANDS[arguments[0]]
     args = verb.parser().parse_words(arguments[1:])
     out.json, out.quiet = "json" in args, "quiet" in args
     return asyncio.run(verb.run(args, out))
@@ -119,7 +119,7 @@ def _find_named_cluster(arguments: Sequence[str]) -> Sequence[str]:
 
     if len(named := clusters_named(word)) == 1:
         return [str(named[0]) if argument == word else argument for argument in arguments]
-    near = get_close_matches(word, VERBS, 1)
+    near = get_close_matches(word, COMMANDS, 1)
     step = (
         f"Did you mean `corotui {near[0]}`?" if near else f"{describe_missing(word)}; `corotui --help` names the verbs."
     )
@@ -135,7 +135,7 @@ def print_uncaught(out: Output) -> Iterator[None]:
 
     class Handler(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:
-            out.say_block(self.format(record))
+            out.info_block(self.format(record))
 
     handler = Handler(logging.WARNING)
     logging.getLogger().addHandler(handler)
@@ -157,9 +157,9 @@ def report_defect(error: BaseException, out: Output) -> str:
         write_private(path, f"{head}\n{details}".encode(errors="replace"))
         kept = f" (details in {path})"
     except (OSError, WorkError):
-        out.say_block(details)
+        out.info_block(details)
         kept = ""
     what = f"This is a defect of corotui{kept}: {type(error).__name__}: {error}"
-    out.tell(what)
-    out.tell("Please report it with its details. `corotui status` shows the state of the cluster.")
+    out.important(what)
+    out.important("Please report it with its details. `corotui status` shows the state of the cluster.")
     return what

@@ -44,10 +44,10 @@ class Output:
         self.quiet = quiet
         self._status = ""
         self._question = ""  # the open question, which stays the last line of the terminal
-        self.is_declining = False
+        self.prompts_cancelled = False
         """Whether the open question and all later ones end as if the input had, because the work was asked to stop. An
         undo has the passwords that were given before; if it needs another one, `corotui recover` asks for it."""
-        self.ignores_loss = False
+        self.ignore_write_errors = False
         """Whether a lost terminal or pipe ends only the output. Work on nodes must not end half way."""
 
     def context(self, now: float = 0.0) -> RenderContext:
@@ -106,32 +106,32 @@ class Output:
         """Drops what is still to be written to stdout, once writing there has failed."""
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
-    def say(self, line: str) -> None:
+    def info(self, line: str) -> None:
         """A message on stderr, on one line."""
         if not self.quiet:
-            self.tell(line)
+            self.important(line)
 
-    def tell(self, line: str) -> None:
+    def important(self, line: str) -> None:
         """A message on stderr that --quiet does not hide: what a question is about, or why something failed."""
         self._write_message(outgoing_line(line))
 
-    def say_block(self, text: str) -> None:
+    def info_block(self, text: str) -> None:
         """A message of several lines on stderr."""
         if not self.quiet:
             self._write_message(outgoing_text(text))
 
-    async def ask(self, question: str) -> str | None:
+    async def prompt(self, question: str) -> str | None:
         """Asks on the terminal. Returns the line that is typed, None where the input has ended."""
         answer = await self._ask(question, is_hidden=False)
         return None if answer is None else answer.text()
 
-    async def ask_secret(self, prompt: str) -> Secret | None:
+    async def prompt_secret(self, prompt: str) -> Secret | None:
         """Asks on the terminal without showing what is typed."""
         return await self._ask(prompt, is_hidden=True)
 
     async def _ask(self, question: str, *, is_hidden: bool) -> Secret | None:
         """Asks without blocking the event loop. Messages that come before the answer are written above the question."""
-        if self.is_declining:
+        if self.prompts_cancelled:
             return None
         self.show_status("")
         self._question, answer = outgoing_line(question), None
@@ -139,7 +139,7 @@ class Output:
             try:
                 sys.stderr.write(self._question)
                 sys.stderr.flush()
-                answer = await read_line(lambda: self.is_declining)
+                answer = await read_line(lambda: self.prompts_cancelled)
             finally:
                 self._question = ""
                 if answer is None or is_hidden:  # no Enter was shown
@@ -148,7 +148,7 @@ class Output:
                         sys.stderr.flush()
         return answer
 
-    def ask_blocking(self, question: str) -> str:
+    def prompt_blocking(self, question: str) -> str:
         """For work without an event loop: asks on stderr and returns the line that is typed, "" at its end."""
         self.show_status("")
         sys.stderr.write(outgoing_line(question))
@@ -164,7 +164,7 @@ class Output:
         try:
             yield
         except OSError as error:
-            if self.ignores_loss:
+            if self.ignore_write_errors:
                 self.discard_data()
             elif isinstance(error, BrokenPipeError):
                 raise
@@ -192,7 +192,7 @@ class Output:
     def error(self, error: CorotuiError) -> None:
         """An error as a sentence on stderr; with --json also as a document on stdout."""
         self.document(error.to_json())
-        self.tell(str(error))
+        self.important(str(error))
 
     def event(self, event: Event) -> None:
         """One event as a JSON line on stdout."""

@@ -23,13 +23,13 @@ async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> Non
     if not has_terminal():
         raise RefusedError(refusal, next_step="There is no terminal to ask on; --yes answers for you.")
     out.flush()  # the plan may still be on its way into a pipe, as to `tee`
-    if not _is_yes(await out.ask(f"{question} [y/N] ")):
+    if not _is_yes(await out.prompt(f"{question} [y/N] ")):
         raise RefusedError(refusal)
 
 
-def ask_yes_no(out: Output, question: str) -> bool:
+def prompt_yes_no(out: Output, question: str) -> bool:
     """Asks on the terminal and blocks until it is answered; False without a terminal."""
-    return has_terminal() and _is_yes(out.ask_blocking(f"{question} [y/N] "))
+    return has_terminal() and _is_yes(out.prompt_blocking(f"{question} [y/N] "))
 
 
 def _is_yes(answer: str | None) -> bool:
@@ -46,14 +46,14 @@ class TerminalPrompter:
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
         if self._accept_new_host_keys:
-            self._out.say(f"{node}: accepting the {key_type} host key {fingerprint} of {host} port {port}.")
+            self._out.info(f"{node}: accepting the {key_type} host key {fingerprint} of {host} port {port}.")
             return True
         if not self._can_ask():
             return False
         async with self._lock:
-            self._out.tell(f"{node}: the host key of {host} port {port} is not known yet.")
-            self._out.tell(f"  {key_type} {fingerprint}")
-            answer = await self._out.ask(f"Is this the right key of {node}? [yes/N] ")
+            self._out.important(f"{node}: the host key of {host} port {port} is not known yet.")
+            self._out.important(f"  {key_type} {fingerprint}")
+            answer = await self._out.prompt(f"Is this the right key of {node}? [yes/N] ")
         return answer is not None and answer.strip().lower() == "yes"
 
     async def password(self, node: str, prompt: str) -> Secret | None:
@@ -70,19 +70,21 @@ class TerminalPrompter:
             # The question about other nodes comes after the password. Some operators type the password at once, and an
             # answer to a plain question is visible.
             if others:
-                self._out.tell(f"{node}: sudo asks {user} for a password. It can serve {names} too; you are asked.")
-            password = await self._out.ask_secret(f"{node}: sudo password of {user}: ")
+                self._out.important(
+                    f"{node}: sudo asks {user} for a password. It can serve {names} too; you are asked."
+                )
+            password = await self._out.prompt_secret(f"{node}: sudo password of {user}: ")
             if password is None:
                 return None
-            answer = await self._out.ask(f"Use it on {names} too? [Y/n] ") if others else None
+            answer = await self._out.prompt(f"Use it on {names} too? [Y/n] ") if others else None
         serves_all = answer is not None and answer.strip().lower() in ("", "y", "yes")
         return SudoAnswer(password, (node, *others) if serves_all else (node,))
 
     def _can_ask(self) -> bool:
-        return has_terminal() and not self._out.is_declining
+        return has_terminal() and not self._out.prompts_cancelled
 
     async def _secret(self, prompt: str) -> Secret | None:
         if not self._can_ask():
             return None
         async with self._lock:
-            return await self._out.ask_secret(prompt)
+            return await self._out.prompt_secret(prompt)

@@ -48,7 +48,7 @@ async def open_workflow(
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     workflow = Workflow(Directory.open(args.directory), prompter=prompter)
     workflow.load(judge=judge)
-    workflow.subscribe(lambda state: None, partial(say_note, out))
+    workflow.subscribe(lambda state: None, partial(print_note, out))
     remember_cluster(Path(args.directory))
     await workflow.judged()
     if show_waiting:
@@ -60,10 +60,10 @@ async def open_workflow(
             await workflow.close()
 
 
-def say_note(out: Output, event: Event) -> None:
+def print_note(out: Output, event: Event) -> None:
     """Prints a Note for the operator; other events are not printed."""
     if isinstance(event, Note):
-        out.say(f"{event.node}: {event.text}" if event.node else event.text)
+        out.info(f"{event.node}: {event.text}" if event.node else event.text)
 
 
 @contextmanager
@@ -134,7 +134,7 @@ class StepReporter:
         self._out.show_status("")
 
     def _say(self, node: str | None, text: str) -> None:
-        self._out.say(f"  {node or 'all':{_COLUMN}} {text}")
+        self._out.info(f"  {node or 'all':{_COLUMN}} {text}")
 
     def _change_step(self, event: StepChanged) -> None:
         for step, cells in list(self._steps.items()):
@@ -174,7 +174,7 @@ class StepReporter:
         for (state, detail), names in lines.items():
             severity, meaning = _ENDED.get(state, ("warning", "did not end"))
             text = ": ".join(filter(None, (format_list(names, most=_MAX_NAMES), meaning, detail)))
-            self._out.say(f"{self._out.mark(severity)} {step:{_COLUMN}}  {text}  {format_duration(seconds)}")
+            self._out.info(f"{self._out.mark(severity)} {step:{_COLUMN}}  {text}  {format_duration(seconds)}")
 
 
 def take_directory(args: argparse.Namespace, words: Sequence[str]) -> tuple[str, ...]:
@@ -190,17 +190,17 @@ def print_outcome(out: Output, outcome: Outcome) -> None:
     Then come the length of an outage that was longer than planned and the command that reverts the change.
     --quiet omits these two.
     """
-    out.tell(outcome.what)
+    out.important(outcome.what)
     for node, problem in outcome.problems.items():
-        out.tell(f"  {node}: {problem}")
+        out.important(f"  {node}: {problem}")
         for line in outcome.recent_logs.get(node, ()):
-            out.tell(f"      {line}")
+            out.important(f"      {line}")
     if outcome.next_step:
-        out.tell(outcome.next_step)
+        out.important(outcome.next_step)
     if outcome.overrun:
-        out.say(outcome.overrun)
+        out.info(outcome.overrun)
     if outcome.revert:
-        out.say(outcome.revert)
+        out.info(outcome.revert)
     out.document({"event": "done", **outcome.to_json(), "exit_code": exit_code(outcome)})
 
 
@@ -229,13 +229,13 @@ def stop_on_signals(request_stop: Callable[[], None], out: Output) -> Iterator[C
     """
     received: list[signal.Signals] = []
     loop = asyncio.get_running_loop()
-    out.ignores_loss = True
+    out.ignore_write_errors = True
 
     def handle(number: signal.Signals) -> None:
         if not received:
-            out.say("Stopping at the next safe point.")
+            out.info("Stopping at the next safe point.")
         received.append(number)
-        out.is_declining = True
+        out.prompts_cancelled = True
         request_stop()
 
     for number in _SIGNALS:

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from corotui.cli.commands.build import build_options, platform_lines
-from corotui.cli.verbs import VERBS
+from corotui.cli.definitions import COMMANDS
 from corotui.cluster.model import Cluster, Install, InstallMethod
 from tests.support.command_line import CommandLine
 
@@ -29,7 +29,7 @@ def test_build_archive_requires_sha256(run: CommandLine) -> None:
 def test_archive_option_overrides_cluster_version(given: list[str], built: str) -> None:
     line = ["--archive", "/srv/corosync-3.1.99.tar.gz", "--sha256", "ab" * 32, *given]
     cluster = Cluster("db", install=Install(InstallMethod.SOURCE, "3.1.7"))
-    assert build_options(VERBS["build"].parser().parse_args(line), cluster).version == built
+    assert build_options(COMMANDS["build"].parser().parse_args(line), cluster).version == built
 
 
 def test_platform_lines_omit_empty_values() -> None:

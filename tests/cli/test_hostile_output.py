@@ -43,7 +43,7 @@ def test_results_and_messages(capsys: pytest.CaptureFixture[str], monkeypatch: p
     monkeypatch.setattr("sys.stdout.isatty", lambda: True, raising=False)
     monkeypatch.setenv("NO_COLOR", "1")
     out.file(HOSTILE.encode("utf-8", "replace"))
-    for write in (out.data, out.block, out.say, out.tell, out.say_block):
+    for write in (out.data, out.block, out.info, out.important, out.info_block):
         write(HOSTILE)
     out.findings([plant(FINDING)], title=HOSTILE)
     out.error(FileError(HOSTILE, HOSTILE, key=HOSTILE))
@@ -73,8 +73,8 @@ async def test_logs_questions_and_what_goes_on(
 
     monkeypatch.setattr("corotui.cli.output.read_line", end_input)
     monkeypatch.setattr("corotui.cli.output.hidden_typing", nullcontext)
-    assert await out.ask(f"{HOSTILE}? ") is None
-    assert await out.ask_secret(HOSTILE) is None
+    assert await out.prompt(f"{HOSTILE}? ") is None
+    assert await out.prompt_secret(HOSTILE) is None
     monkeypatch.setattr("sys.stderr.isatty", lambda: True, raising=False)
     monkeypatch.setenv("COLUMNS", "400")
     out.show_status(HOSTILE)

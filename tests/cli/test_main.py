@@ -11,8 +11,8 @@ import pytest
 
 from corotui import __version__
 from corotui.cli.commands.reference import manual_pages
+from corotui.cli.definitions import COMMANDS
 from corotui.cli.main import main
-from corotui.cli.verbs import VERBS
 from corotui.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
 from corotui.errors import CorotuiError, FileError, HostKeyError, NodeUnreachableError, RefusedError, WorkError
@@ -32,7 +32,7 @@ def test_warnings_of_libraries_are_not_printed(no_sshd: str) -> None:
 def test_help_names_every_verb_and_fits_80_columns(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     run("--help")
-    assert [verb for verb in VERBS if f"\n    {verb}" not in run.out] == []
+    assert [verb for verb in COMMANDS if f"\n  {verb} " not in run.out] == []
     text = "".join([run.out, *manual_pages().values()])
     assert [line for line in text.replace("\\-", "-").splitlines() if len(line) > 80 and line[:1] == " "] == []
 
@@ -143,7 +143,7 @@ def test_a_full_disk_behind_the_output_is_no_defect(line: str, buffered: str) ->
 @pytest.mark.parametrize("line", ["explain", "--nonsense", "plan --nonsense", "qdevice add", "conf check"])
 def test_wrong_arguments_are_a_document_too(line: str, run: CommandLine) -> None:
     assert run(*line.split(), code=2).out == ""
-    assert "--help` names the arguments." in run.err
+    assert "--help`" in run.err
     document = run.json(*line.split(), code=2)
     assert (document["error"], document["exit_code"]) == ("UsageError", 2)
     assert document["what"] in run.err
@@ -154,15 +154,15 @@ def test_wrong_arguments_are_a_document_too(line: str, run: CommandLine) -> None
 )
 def test_json_may_stand_before_and_after_a_subcommand(line: str) -> None:
     verb, *words = line.split()
-    assert "json" in VERBS[verb].parser().parse_args(["--json", *words])
-    assert "json" in VERBS[verb].parser().parse_args([*words, "--json"])
-    assert "json" not in VERBS[verb].parser().parse_args(words)
+    assert "json" in COMMANDS[verb].parser().parse_args(["--json", *words])
+    assert "json" in COMMANDS[verb].parser().parse_args([*words, "--json"])
+    assert "json" not in COMMANDS[verb].parser().parse_args(words)
 
 
 @pytest.mark.parametrize("line", ["member remove db --dead n3", "member rename db --yes n1 n2", "link remove db -q 1"])
 def test_an_option_may_stand_behind_the_directory(line: str) -> None:
     verb, *words = line.split()
-    assert VERBS[verb].parser().parse_words(words).directory == "db"
+    assert COMMANDS[verb].parser().parse_words(words).directory == "db"
 
 
 def test_a_reader_that_goes_away_is_no_fault() -> None:

@@ -112,7 +112,7 @@ async def test_what_is_said_while_a_question_is_open_appears_at_once_above_it(mo
     async def read_line(_: object) -> Secret:
         out.show_status("  connecting ...")
         for write, line in (
-            (out.say, "node2: connected"),
+            (out.info, "node2: connected"),
             (out.data, "node3 vanished, quorum lost"),
         ):
             write(line)
@@ -123,7 +123,7 @@ async def test_what_is_said_while_a_question_is_open_appears_at_once_above_it(mo
     for name in ("stdout", "stderr"):
         monkeypatch.setattr(sys, name, screen)
     out.show_status("  asking ...")
-    assert await out.ask("Is this the right key? ") == "yes"
+    assert await out.prompt("Is this the right key? ") == "yes"
     out.show_status("  connecting ...")
     assert screen.getvalue().rstrip().endswith("  connecting ...")
 

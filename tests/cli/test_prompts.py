@@ -180,12 +180,12 @@ async def main():
     out = Output(json=False)
 
     def tell():
-        out.tell("node2 answers.")
+        out.important("node2 answers.")
         sys.stderr.write("> ")
         sys.stderr.flush()
 
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, tell)
-    print("It is", repr(await out.ask("Sure? ")))
+    print("It is", repr(await out.prompt("Sure? ")))
 
 asyncio.run(main())
 """

@@ -16,9 +16,9 @@ import pytest
 from corotui.cli import exit_codes
 from corotui.cli.commands.reference import manual_page, manual_pages
 from corotui.cli.completion import DIRECTORY, SHELLS, candidates, shell_script
+from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.main import main
 from corotui.cli.parser import Parser, subcommands
-from corotui.cli.verbs import VERBS, console_parser
 from corotui.cluster.model import Node
 from corotui.conf.host import HOST_KEYS
 from corotui.console.dialogs.help import help_topic
@@ -35,12 +35,12 @@ from tests.support.programs import installed
 
 def test_each_verb_has_a_page_with_all_its_options() -> None:
     pages = manual_pages()
-    assert set(pages) == {"corotui.1"} | {f"corotui-{verb}.1" for verb in VERBS}
-    for verb in VERBS:
+    assert set(pages) == {"corotui.1"} | {f"corotui-{verb}.1" for verb in COMMANDS}
+    for verb in COMMANDS:
         page = pages[f"corotui-{verb}.1"].replace("\\-", "-")
         assert f"corotui-{verb} - " in page
         assert [
-            name for option in VERBS[verb].parser().options for name in option.option_strings if name not in page
+            name for option in COMMANDS[verb].parser().options for name in option.option_strings if name not in page
         ] == []
 
 
@@ -75,7 +75,7 @@ def test_the_formatter_has_nothing_to_say() -> None:
 
 
 def test_every_verb_is_described(run: CommandLine) -> None:
-    for verb in VERBS:
+    for verb in COMMANDS:
         schema = json.loads(run("schema", verb).out)
         assert schema["title"] == f"corotui {verb} --json"
     run("schema", "mice", code=2)
@@ -121,8 +121,8 @@ def cluster(tmp_path: Path) -> str:
 
 
 def test_the_first_word_is_a_verb_or_a_directory() -> None:
-    assert words("") == [*VERBS, ":directory"]
-    assert words("re") == ["recover", "restore", "restart", "ready", "report", ":directory"]
+    assert words("") == [*COMMANDS, ":directory"]
+    assert words("re") == ["restore", "restart", "ready", "recover", "report", ":directory"]
 
 
 @pytest.mark.parametrize(
@@ -212,10 +212,10 @@ def test_every_command_is_understood(page: Path) -> None:
     assert commands or page.name == "screens.md"
     for command in commands:
         words = shlex.split(command, comments=True)[1:]
-        if words[0] not in VERBS:
+        if words[0] not in COMMANDS:
             console_parser().parse_args(words)
             continue
-        args = VERBS[words[0]].parser().parse_args(words[1:])
+        args = COMMANDS[words[0]].parser().parse_args(words[1:])
         if words[:2] == ["practice", "fault"] and args.fault:
             assert args.fault in {fault.name for fault in FAULTS}
 
@@ -229,11 +229,11 @@ def all_options(parser: Parser) -> set[str]:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_every_option_exists(page: Path) -> None:
     """Those in `VERB --option`, and those that a sentence names alone."""
-    options = {verb: all_options(VERBS[verb].parser()) for verb in VERBS}
+    options = {verb: all_options(COMMANDS[verb].parser()) for verb in COMMANDS}
     anywhere = all_options(console_parser()).union(*options.values())
     for words in re.findall(r"`([^`\n]+)`", page.read_text(encoding="utf-8")):
         first = words.removeprefix("corotui ").split()[0]
-        if first in VERBS or first.startswith("--"):
+        if first in COMMANDS or first.startswith("--"):
             named = re.findall(r"(?<![\w-])--[a-z][a-z-]*", words)
             assert set(named) <= options.get(first, anywhere), words
 

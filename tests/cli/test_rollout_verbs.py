@@ -124,7 +124,7 @@ def test_work_goes_on_when_nobody_listens(monkeypatch: pytest.MonkeyPatch) -> No
         monkeypatch.setattr("sys.stdout", closed_pipe)
         with pytest.raises(BrokenPipeError):
             out.event(Note(text="a"))
-        out.ignores_loss = True
+        out.ignore_write_errors = True
         out.event(Note(text="b"))
         out.flush()
 

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from corotui.cli.commands.practice import practice
+from corotui.cli.definitions import COMMANDS
 from corotui.cli.main import main
 from corotui.cli.output import Output
-from corotui.cli.verbs import VERBS
 from corotui.cluster.events import Note
 from corotui.practice import (
     NodeActivity,
@@ -215,7 +215,7 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def open_console(*words: str) -> None:
-    args = VERBS["practice"].parser().parse_args(list(words))
+    args = COMMANDS["practice"].parser().parse_args(list(words))
     with pytest.raises(ConsoleOpened):
         asyncio.run(practice(args, Output(json=False)))
 

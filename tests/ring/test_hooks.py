@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from corotui.cli.verbs import VERBS
+from corotui.cli.definitions.monitor import HOOKS_EXAMPLE
 from corotui.cluster.events import Event, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.errors import FileError, UntrustedFileError, WorkError
@@ -33,7 +33,7 @@ def file_of(tmp_path: Path, text: str) -> Path:
 
 
 def test_the_example_of_the_help_is_a_file_of_hooks(tmp_path: Path) -> None:
-    example = textwrap.dedent(VERBS["watch"].help.partition("Such a file:\n\n")[2])
+    example = textwrap.dedent(HOOKS_EXAMPLE)
     page, chat = read_hooks(file_of(tmp_path, example))
     assert page.command[0] == "/usr/local/bin/page"
     assert page.wants(LOST)

@@ -11,7 +11,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
-from corotui.cli.commands.reference import verb_schema
+from corotui.cli.commands.reference import command_schema
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history import store
@@ -74,7 +74,7 @@ def test_new_field_reaches_json_schema_and_history(tmp_path: Path, monkeypatch: 
 
 
 def test_served_schema_describes_exactly_the_printed_keys() -> None:
-    described = verb_schema("status")["$defs"]["NodeView"]["properties"]
+    described = command_schema("status")["$defs"]["NodeView"]["properties"]
     printed = example(NodeView).to_json()
     assert list(described) == list(printed)
     assert list(described["links"]["items"]["properties"]) == list(printed["links"][0])

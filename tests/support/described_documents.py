@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from corotui.cli import main
-from corotui.cli.commands.reference import verb_schema
+from corotui.cli.commands.reference import command_schema
 from corotui.cli.output import Output, encode
 
 _TYPES: Mapping[str, tuple[type, ...]] = {
@@ -22,7 +22,7 @@ _TYPES: Mapping[str, tuple[type, ...]] = {
     "array": (list, tuple),
     "object": (dict,),
 }
-_schema = cache(verb_schema)
+_schema = cache(command_schema)
 
 
 def mismatches(value: Any, schema: Mapping[str, Any], root: Mapping[str, Any], at: str = "") -> Iterator[str]:
@@ -62,7 +62,7 @@ def assert_described(verb: str, document: object) -> None:
 def _described_documents(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each document that `main` prints in a test is as its schema says."""
     verbs: list[str] = []
-    run, write = main._run_verb, Output.document
+    run, write = main._run_command, Output.document
 
     def run_verb(arguments: Sequence[str], out: Output) -> int:
         verbs.append(arguments[0])
@@ -73,5 +73,5 @@ def _described_documents(monkeypatch: pytest.MonkeyPatch) -> None:
         if verbs:
             assert_described(verbs[-1], json.loads(encode({"schema": 1, **value})))
 
-    monkeypatch.setattr(main, "_run_verb", run_verb)
+    monkeypatch.setattr(main, "_run_command", run_verb)
     monkeypatch.setattr(Output, "document", document)

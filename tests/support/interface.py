@@ -18,9 +18,9 @@ from typing import Any
 
 from corotui import errors
 from corotui.cli.commands.metrics import ring_metrics
-from corotui.cli.commands.reference import verb_schema
+from corotui.cli.commands.reference import command_schema
+from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import subcommands
-from corotui.cli.verbs import VERBS, console_parser
 from corotui.conf.check import CODES
 from corotui.console.keymap.actions import ACTIONS
 from corotui.console.keymap.entries import OLD_KEYS
@@ -96,7 +96,7 @@ def interface() -> dict[str, object]:
 
 def _verbs() -> Iterator[tuple[str, dict[str, str]]]:
     """Yields each verb with its arguments, and whether they take a value; those without a name have a number."""
-    parsers = [("", console_parser()), *((verb, VERBS[verb].parser()) for verb in VERBS)]
+    parsers = [("", console_parser()), *((verb, COMMANDS[verb].parser()) for verb in COMMANDS)]
     for words, parser in parsers:
         arguments = {}
         for place, action in enumerate([*parser.positionals, *parser.options], 1):
@@ -200,8 +200,8 @@ def _documents() -> dict[str, object]:
     """The keys of what verbs print with --json, each with the types and words that it can have."""
     documents: dict[str, dict[str, Any]] = {}
     objects: dict[str, dict[str, str]] = {}
-    for verb in VERBS:
-        schema: dict[str, Any] = verb_schema(verb)
+    for verb in COMMANDS:
+        schema: dict[str, Any] = command_schema(verb)
         objects |= {name: dict(_flat(each)) for name, each in schema["$defs"].items()}
         for each in schema["anyOf"]:
             keys = dict(_flat(each))

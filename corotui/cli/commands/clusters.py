@@ -27,7 +27,7 @@ async def new(args: argparse.Namespace, out: Output) -> int:
     remember_cluster(directory.path)
     out.document({"directory": str(directory.path), "nodes": [node.name for node in nodes]})
     count, opening = format_count(len(nodes), "node"), command("corotui", str(directory.path))
-    out.say(f"{directory.path} is a cluster directory with {count}. Open it: {opening}")
+    out.info(f"{directory.path} is a cluster directory with {count}. Open it: {opening}")
     return 0
 
 
@@ -64,11 +64,11 @@ async def _adopt(args: argparse.Namespace, out: Output) -> int:
             await workflow.nodes.connect()
             for node in workflow.state.nodes:
                 if node.error:
-                    out.say(f"{node.name}: {node.error}")
+                    out.info(f"{node.name}: {node.error}")
     names = [node.name for node in adopted.nodes]
     out.document({"directory": str(target.absolute()), "cluster": adopted.name, "nodes": names})
-    out.say(f"{target} holds the cluster {adopted.name} with {format_count(len(names), 'node')}: {', '.join(names)}.")
-    out.say(f"Show its ring: {command('corotui', 'status', str(target))}")
+    out.info(f"{target} holds the cluster {adopted.name} with {format_count(len(names), 'node')}: {', '.join(names)}.")
+    out.info(f"Show its ring: {command('corotui', 'status', str(target))}")
     return 0
 
 

@@ -69,7 +69,7 @@ def _check(args: argparse.Namespace, out: Output) -> int:
             document = read_conf(path)
         except FileError as error:
             out.document({"file": path, **error.to_json()})  # each file gets a document, even one that cannot be read
-            out.tell(str(error))
+            out.important(str(error))
             code = error.exit_code
             continue
         host = _host_for(document, args.node, facts)
@@ -112,7 +112,7 @@ def _load_host_facts(path: str, out: Output) -> Host:
     host = host_from_json(value, path)
     for key in sorted(value.keys() - HOST_KEYS):
         near = difflib.get_close_matches(key, HOST_KEYS, 1)
-        out.say(f"{path}: {key}: unknown key{f'; did you mean {near[0]}?' if near else '.'}")
+        out.info(f"{path}: {key}: unknown key{f'; did you mean {near[0]}?' if near else '.'}")
     return host
 
 
@@ -205,7 +205,7 @@ def _set(args: argparse.Namespace, out: Output) -> int:
     out.document({**diff.to_json(), "refused": {}})
     _print_changes(diff, out)
     if diff.changes and directory is not None:
-        out.say(f"`corotui apply {args.file}` brings it to the nodes.")
+        out.info(f"`corotui apply {args.file}` brings it to the nodes.")
     return exit_codes.DONE
 
 
@@ -280,7 +280,7 @@ def _say_refusals(refused: Mapping[str, Sequence[Diagnostic]], out: Output) -> N
     """Says what corosync refuses in each file."""
     for path, diagnostics in refused.items():
         for each in diagnostics:
-            out.say(_diagnostic_line(each, f"corosync refuses {path}", out))
+            out.info(_diagnostic_line(each, f"corosync refuses {path}", out))
 
 
 def _diagnostic_line(diagnostic: Diagnostic, file: str, out: Output) -> str:
@@ -294,7 +294,7 @@ def _convert(args: argparse.Namespace, out: Output) -> int:
     conversion = convert(document, release=_release(args), names=parse_names(args.name, document), nodes=nodes)
     for entry in conversion.report:
         place = f"line {entry.line}: " if entry.line else ""
-        out.say(f"{entry.what:8} {place}{entry.text} - {entry.why}")
+        out.info(f"{entry.what:8} {place}{entry.text} - {entry.why}")
     _print_conf(conversion.document.data, out, conversion.to_json())
     return int(any(entry.what == "refused" for entry in conversion.report))
 
@@ -302,7 +302,7 @@ def _convert(args: argparse.Namespace, out: Output) -> int:
 def _format(args: argparse.Namespace, out: Output) -> int:
     formatted = format_document(read_conf(args.files[0]))
     for note in formatted.notes:
-        out.say(note)
+        out.info(note)
     refused = find_refusals(formatted.document)
     _say_refusals({args.files[0]: refused}, out)
     _print_conf(formatted.document.data, out, {"notes": formatted.notes, "refused": refused})

@@ -114,7 +114,7 @@ def _print_findings(findings: Sequence[Finding], seconds: float, out: Output, *,
     out.findings(errors, certainty=True)
     out.findings(later, certainty=True, title="Less urgent:")
     fixable = not read and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
-    out.say(f"{summary}. `--fix CODE` shows and runs what fixes a finding." if fixable else f"{summary}.")
+    out.info(f"{summary}. `--fix CODE` shows and runs what fixes a finding." if fixable else f"{summary}.")
 
 
 def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -> tuple[Finding, ...]:
@@ -157,7 +157,7 @@ async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tup
     with closing(Gate(workflow, args, out)) as gate:
         succeeded = await _attempt(run(gate), out)
     if succeeded and exit_code(outcomes[0]) == exit_codes.FAILED:
-        out.tell(workflow.state.error or outcomes[0].what)
+        out.important(workflow.state.error or outcomes[0].what)
         succeeded = False
     return plans[-1].findings if plans else (), not succeeded, gate.interrupted
 
@@ -187,7 +187,7 @@ async def _attempt(work: Awaitable[None], out: Output) -> bool:
         if not is_known_error(failure) or all(isinstance(error, RefusedError | UsageError) for error in errors):
             raise
         for error in errors:
-            out.tell(str(error))
+            out.important(str(error))
         return False
     return True
 
@@ -215,7 +215,7 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     missing = [node.name for node in state.evidence if not node.reachable]
     out.document({"file": str(path), "bytes": len(data), "findings": len(findings), "missing": missing})
     answered = format_count(len(state.evidence) - len(missing), "node")
-    out.say(f"{path}: {answered}, {format_count(len(findings), 'finding')}, {len(data) / 1024:,.0f} KiB.")
+    out.info(f"{path}: {answered}, {format_count(len(findings), 'finding')}, {len(data) / 1024:,.0f} KiB.")
     if missing:
-        out.say(f"Not in it, since they could not be reached: {', '.join(missing)}.")
+        out.info(f"Not in it, since they could not be reached: {', '.join(missing)}.")
     return exit_codes.UNREACHABLE if missing else exit_codes.DONE

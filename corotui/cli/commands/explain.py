@@ -104,7 +104,7 @@ def _explain_log(lines: Iterable[str], everything: bool, out: Output) -> int:
     left_out = len(summary.messages) - len(shown)
     if left_out:
         told += f"; {format_count(left_out, 'message')} of a healthy ring left out, --all shows them"
-    out.say(f"{told}; {summary.unknown_count:,} not known.")
+    out.info(f"{told}; {summary.unknown_count:,} not known.")
     return exit_codes.DONE if summary.messages else exit_codes.FAILED
 
 

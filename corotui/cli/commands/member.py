@@ -120,5 +120,5 @@ def _list(args: argparse.Namespace, out: Output) -> int:
         out.data(line if misses is None else f"{line}  misses generation {misses}")
     out.document({"members": members})
     if not records:
-        out.say("No node was seen as a member from this directory yet.")
+        out.info("No node was seen as a member from this directory yet.")
     return exit_codes.DONE

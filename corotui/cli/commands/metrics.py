@@ -35,7 +35,7 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out, show_waiting=True, judge=False) as workflow:
         with _served(workflow.state.cluster.name, lambda: last, *args.listen) as url, suppress(TimeoutError):
             out.document({"event": "listening", "url": url})
-            out.say(f"The ring's metrics are at {url} until this is interrupted.")
+            out.info(f"The ring's metrics are at {url} until this is interrupted.")
             async with asyncio.timeout(args.duration), aclosing(watched_ring(workflow, args, out)) as changes:
                 async for change in changes:
                     if isinstance(change, Ring):

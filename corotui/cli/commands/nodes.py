@@ -112,7 +112,7 @@ async def _examine(
 def _conclude(findings: tuple[Finding, ...], failed: Mapping[str, CorotuiError], out: Output) -> int:
     """Says why nodes did not answer. Returns the exit code."""
     for error in failed.values():
-        out.tell(str(error))
+        out.important(str(error))
     found = exit_codes.FAILED if worst_severity(findings) is Severity.ERROR else exit_codes.DONE
     return _exit_code(failed.values()) or found
 
@@ -155,9 +155,9 @@ async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> No
     workflow.edit.save_conf(conf, [before])
     await workflow.judged()
     for change in diff_documents(parse(before), parse(conf)).changes:
-        out.say(f"corosync.conf: {change.sentence}")
+        out.info(f"corosync.conf: {change.sentence}")
     if conf != before:
-        out.say(f"Roll it out: {command('corotui', 'apply', workflow.state.directory)}")
+        out.info(f"Roll it out: {command('corotui', 'apply', workflow.state.directory)}")
 
 
 def _networks(texts: list[str] | None) -> list[IpNetwork] | None:

@@ -14,11 +14,11 @@ from functools import partial
 from textwrap import wrap
 
 from corotui.cli import exit_codes
-from corotui.cli.console import run_anew
+from corotui.cli.console import exec_corotui
+from corotui.cli.definitions import COMMANDS
 from corotui.cli.output import Output
-from corotui.cli.prompts import ask_yes_no
-from corotui.cli.session import open_workflow, say_note
-from corotui.cli.verbs import VERBS
+from corotui.cli.prompts import prompt_yes_no
+from corotui.cli.session import open_workflow, print_note
 from corotui.cluster.commands import quote
 from corotui.cluster.phrasing import format_age, format_count
 from corotui.errors import RefusedError, UsageError
@@ -59,9 +59,9 @@ def _start_cluster(args: argparse.Namespace, out: Output) -> PracticeCluster:
     shape = Shape(**{key: given[key] for key in _SHAPE if key in given})
 
     def ask(question: str) -> bool:
-        return bool(given.get("yes")) or ask_yes_no(out, question)
+        return bool(given.get("yes")) or prompt_yes_no(out, question)
 
-    return lifecycle.up(args.name, shape, directory=given.get("directory"), ask=ask, report=partial(say_note, out))
+    return lifecycle.up(args.name, shape, directory=given.get("directory"), ask=ask, report=partial(print_note, out))
 
 
 def _status(args: argparse.Namespace, out: Output) -> int:
@@ -107,24 +107,24 @@ def _fault(args: argparse.Namespace, out: Output) -> int:
     if args.node is None:
         example = f"corotui practice fault{name_flag(args.name)} host-firewall node2"
         raise UsageError(f"No node was given for the fault. Example: {example}", changed="")
-    inject(args.fault, args.node, name=args.name, report=partial(say_note, out))
+    inject(args.fault, args.node, name=args.name, report=partial(print_note, out))
     out.document({"name": args.name, "fault": args.fault, "node": args.node})
     return 0
 
 
 def _heal(args: argparse.Namespace, out: Output) -> int:
-    healed = heal(name=args.name, report=partial(say_note, out))
+    healed = heal(name=args.name, report=partial(print_note, out))
     out.document({"name": args.name, "healed": [asdict(fault) for fault in healed]})
     if not healed:
-        out.say(f"There are no active faults on {args.name}.")
+        out.info(f"There are no active faults on {args.name}.")
     return 0
 
 
 def _down(args: argparse.Namespace, out: Output) -> int:
-    removed = lifecycle.down(args.name, report=partial(say_note, out))
+    removed = lifecycle.down(args.name, report=partial(print_note, out))
     out.document({"name": args.name, "removed": removed})
     if not removed:
-        out.say(f"There is no practice cluster named {args.name}.")
+        out.info(f"There is no practice cluster named {args.name}.")
     return 0
 
 
@@ -138,11 +138,11 @@ def _console(args: argparse.Namespace, out: Output) -> int:
         )
     options = ["--tour"] if args.action == "tour" else []
     directory = _directory(args, out)
-    out.say(
+    out.info(
         "The nodes keep running after you quit the console. "
         f"Run `corotui practice down{name_flag(args.name)}` to remove them."
     )
-    run_anew(*options, directory)  # the console has its own event loop
+    exec_corotui(*options, directory)  # the console has its own event loop
 
 
 def _directory(args: argparse.Namespace, out: Output) -> str:
@@ -176,11 +176,11 @@ async def _drill(args: argparse.Namespace, out: Output) -> int:
         return await _check_answer(args, out)
     status = lifecycle.status(args.name)
     if status is None and not out.json:
-        apply = VERBS["apply"]
+        apply = COMMANDS["apply"]
         cluster = _start_cluster(args, out)
         await apply.run(apply.parser().parse_args([str(cluster.directory), "--yes"]), out)
     if status is None or status.drill_began is None:
-        drill.begin(name=args.name, report=partial(say_note, out))
+        drill.begin(name=args.name, report=partial(print_note, out))
     _show_question(drill.current(args.name), args.name, out)
     return exit_codes.DONE
 

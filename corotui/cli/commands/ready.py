@@ -47,7 +47,7 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
                 ]
             )
         elif cluster.need or (cluster.need is None and cluster.ring is not None and cluster.ring.is_heard):
-            out.say(f"`{apply}` shows the change and its price, and asks.")
+            out.info(f"`{apply}` shows the change and its price, and asks.")
     codes += [exit_codes.FAILED for cluster in clusters if cluster.need != Need.NOTHING]
     return max(codes, default=exit_codes.DONE)
 

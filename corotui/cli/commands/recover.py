@@ -62,7 +62,7 @@ async def _prepare_forget(workflow: Workflow, args: argparse.Namespace, out: Out
     execute = partial(workflow.recovery.forget, why=args.why)
     if not plan.title:
         return Change(plan, execute, "")
-    show = out.say if args.yes else out.tell  # --quiet must not hide what the prompt is about
+    show = out.info if args.yes else out.important  # --quiet must not hide what the prompt is about
     show(f"{plan.title} was interrupted. Closing it leaves the nodes in this state:")
     for sentence in plan.sentences:
         show(f"  {sentence}")

@@ -1,4 +1,4 @@
-"""`corotui man`, `completion` and `schema`: what the command line says of itself."""
+"""`corotui man`, `completion` and `schema`: commands that document corotui itself."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from typing import Any
 from corotui import __version__
 from corotui.cli import exit_codes
 from corotui.cli.completion import shell_script
+from corotui.cli.definitions import COMMANDS, help_parser
 from corotui.cli.output import Output
-from corotui.cli.parser import Parser, subcommands
+from corotui.cli.parser import Parser
 from corotui.cli.schemas import load_schemas
-from corotui.cli.verbs import VERBS, help_parser
 
 
 async def completion(args: argparse.Namespace, out: Output) -> int:
-    """Prints the script. Returns the exit code."""
+    """Print the completion script for a shell."""
     script = shell_script(args.shell)
     out.document({"shell": args.shell, "script": script})
     out.file(script.encode())
@@ -29,15 +29,15 @@ async def completion(args: argparse.Namespace, out: Output) -> int:
 
 
 async def schema(args: argparse.Namespace, out: Output) -> int:
-    """Prints the schema, which is JSON in any case. Returns the exit code."""
-    Output(json=False).file(f"{json.dumps(verb_schema(args.verb), indent=2)}\n".encode())
+    """Print the schema of a command. The output is the same with and without --json."""
+    Output(json=False).file(f"{json.dumps(command_schema(args.command), indent=2)}\n".encode())
     return exit_codes.DONE
 
 
-def verb_schema(verb: str) -> dict[str, Any]:  # Any: JSON
-    """The schema of each line that a verb prints, with all objects to which the schema refers."""
+def command_schema(command: str) -> dict[str, Any]:  # Any: JSON
+    """Return the schema of the lines that a command prints, including all definitions that it refers to."""
     known = load_schemas()
-    documents = [known["documents"][name] for name in known["verbs"][verb]]
+    documents = [known["documents"][name] for name in known["verbs"][command]]
     objects: dict[str, object] = {}
     text = json.dumps(documents)
     while new := set(re.findall(r'"#/\$defs/(\w+)"', text)) - objects.keys():
@@ -45,53 +45,54 @@ def verb_schema(verb: str) -> dict[str, Any]:  # Any: JSON
         text = json.dumps(objects)
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
-        "title": f"corotui {verb} --json",
+        "title": f"corotui {command} --json",
         "anyOf": documents,
         "$defs": objects,
     }
 
 
 async def man(args: argparse.Namespace, out: Output) -> int:
-    """Shows the page. Returns the exit code."""
-    page = manual_page(args.verb)
-    out.document({"page": f"corotui-{args.verb}" if args.verb else "corotui", "source": page})
+    """Show a manual page with man(1), or print its source."""
+    page = manual_page(args.command)
+    out.document({"page": f"corotui-{args.command}" if args.command else "corotui", "source": page})
     if out.json or not sys.stdout.isatty() or not shutil.which("man"):
         out.file(page.encode())
         return exit_codes.DONE
     with tempfile.NamedTemporaryFile("w", suffix=".1", encoding="utf-8") as file:
         file.write(page)
         file.flush()
-        return subprocess.run(["man", file.name], check=False).returncode  # noqa: ASYNC221 - nothing else runs
+        return subprocess.run(["man", file.name], check=False).returncode  # noqa: ASYNC221 - no other task is running
 
 
 def manual_pages() -> dict[str, str]:
-    """All pages by the name of their file."""
-    return {"corotui.1": manual_page(None)} | {f"corotui-{verb}.1": manual_page(verb) for verb in VERBS}
+    """Return all manual pages by file name."""
+    return {"corotui.1": manual_page(None)} | {f"corotui-{command}.1": manual_page(command) for command in COMMANDS}
 
 
-def manual_page(verb: str | None) -> str:
-    """The page of a verb, or of corotui as a whole: its help, and that of its subcommands."""
-    summary = VERBS[verb].summary if verb else "from bare machines to a healthy Corosync ring, in a terminal"
-    parser = VERBS[verb].parser() if verb else help_parser()
-    name = f"corotui-{verb}" if verb else "corotui"
+def manual_page(command: str | None) -> str:
+    """Return the manual page of a command and its subcommands, or the overview page if `command` is None."""
+    summary = (
+        COMMANDS[command].help.summary if command else "Set up, change, monitor and troubleshoot Corosync clusters"
+    )
+    parser = COMMANDS[command].parser() if command else help_parser()
+    name = f"corotui-{command}" if command else "corotui"
     lines = [f'.TH {name.upper()} 1 "" "corotui {__version__}" "User Commands"', ".SH NAME"]
-    lines += [f"{name} \\- {_escaped(summary.rstrip('.'))}", *_section("description", parser)]
-    for choice in parser.positionals if verb else ():
-        for subcommand, each in subcommands(choice).items():
-            lines += _section(subcommand, each)
+    lines += [f"{name} \\- {_escape(summary)}", *_section("description", parser)]
+    for subcommand, subparser in parser.subparsers.items():
+        lines += _section(subcommand, subparser)
     return "\n".join(lines) + "\n"
 
 
 def _section(title: str, parser: Parser) -> list[str]:
-    """The help of a parser as a section, line by line. Its headings become those of the manual page."""
+    """Convert the help of a parser to a section of a manual page. Its headings become subheadings."""
     help_lines = parser.format_help().rstrip().split("\n")
     headings = {
-        line: f".SS {line.rstrip(':').capitalize()}" for line in help_lines if re.fullmatch("[A-Za-z ]+:", line)
+        line: f".SS {line.rstrip(':').capitalize()}" for line in help_lines if re.fullmatch("[A-Z][a-z ]+:", line)
     }
-    return [f".SH {title.upper()}", ".nf", *(headings.get(line) or _escaped(line) for line in help_lines), ".fi"]
+    return [f".SH {title.upper()}", ".nf", *(headings.get(line) or _escape(line) for line in help_lines), ".fi"]
 
 
-def _escaped(text: str) -> str:
-    """Escapes text so that troff takes none of it for a request."""
+def _escape(text: str) -> str:
+    """Escape text so that troff does not interpret any of it as a request."""
     text = text.replace("\\", "\\e").replace("-", "\\-")
     return f"\\&{text}" if text[:1] in (".", "'") else text

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
-from corotui.cli.session import open_workflow, say_note
+from corotui.cli.session import open_workflow, print_note
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_moment, parse_past
 from corotui.cluster.text import lines_of
@@ -78,7 +78,7 @@ async def _list_clusters(args: argparse.Namespace, out: Output) -> int:
     clusters = [cluster async for cluster in survey(directories, prompter)]
     codes = print_overview(clusters, out)
     if not clusters:
-        out.say("No cluster is known yet. `corotui new DIR` creates one, `corotui practice` one to practise on.")
+        out.info("No cluster is known yet. `corotui new DIR` creates one, `corotui practice` one to practise on.")
     codes += [ring_exit_code(cluster.ring) for cluster in clusters if cluster.ring is not None]
     return max(codes, default=exit_codes.DONE)
 
@@ -214,7 +214,7 @@ async def watched_ring(
     """
     hooks = read_hooks(args.hooks) if args.hooks else ()
     async with (
-        hooked(hooks, workflow.state.cluster.name, partial(say_note, out)) as call_hooks,
+        hooked(hooks, workflow.state.cluster.name, partial(print_note, out)) as call_hooks,
         aclosing(workflow.ring.changes(args.interval, record=args.record)) as changes,
     ):
         async for change in changes:
@@ -270,7 +270,7 @@ def _print_changes(
         for day, of_day in groupby(changes, lambda change: format_moment(change.at).partition(" ")[0]):
             out.lines([day, *(event_line(change, out) for change in of_day)])
     else:
-        out.say(f"Nothing changed since {format_moment(since)}.")
+        out.info(f"Nothing changed since {format_moment(since)}.")
 
 
 def _print_state(directory: Directory, history: HistoryReader, at: float, now: float, out: Output) -> None:

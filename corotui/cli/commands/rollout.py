@@ -94,7 +94,7 @@ async def pull(args: argparse.Namespace, out: Output) -> int:
     for change in diff.changes if before is not None else ():
         out.data(change.sentence)
     whose = f"of {args.source}" if args.source else "of the nodes"
-    out.say(f"corosync.conf is that {whose}{' already' if conf == before else ' now'}.")
+    out.info(f"corosync.conf is that {whose}{' already' if conf == before else ' now'}.")
     return 0
 
 
@@ -135,5 +135,5 @@ def _list_generations(directory: Directory, out: Output) -> int:
         out.data(f"{generation.number:4}  {format_moment(generation.at)}  {generation.sha256[:12]}  {change}{note}")
     out.document({"generations": listed})
     if not generations:
-        out.say("Nothing was rolled out from this directory yet.")
+        out.info("Nothing was rolled out from this directory yet.")
     return exit_codes.DONE

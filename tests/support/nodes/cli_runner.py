@@ -21,7 +21,7 @@ from tempfile import TemporaryFile
 from typing import Any, NoReturn
 
 from corotui.__main__ import main as command_line
-from corotui.cli.verbs import VERBS
+from corotui.cli.definitions import COMMANDS
 from corotui.messages.dictionary import load_messages
 from corotui.practice import PracticeCluster
 from tests.support.described_documents import assert_described
@@ -86,7 +86,7 @@ def configured(practice: PracticeCluster, where: Path) -> Path:
 def corotui(*words: str | Path, stdin: str = "", timeout: float = 240) -> subprocess.CompletedProcess[str]:
     """Runs the command line without a terminal, in a copy of this process: it need not import everything again."""
     line = ["corotui", *map(str, words)]
-    import_verbs()
+    import_commands()
     with TemporaryFile() as given, TemporaryFile() as out, TemporaryFile() as err:
         given.write(stdin.encode())
         given.seek(0)
@@ -114,10 +114,10 @@ def corotui(*words: str | Path, stdin: str = "", timeout: float = 240) -> subpro
 
 
 @cache
-def import_verbs() -> None:
-    """Imports what the verbs do, once for all that this process runs."""
-    for verb in VERBS.values():
-        verb.load()
+def import_commands() -> None:
+    """Import the implementations of all commands, once per process."""
+    for command in COMMANDS.values():
+        command.load()
     for group in ("edit", "nodes", "builds", "members", "rollout", "qdevice", "ring", "doctor", "fixes", "recovery"):
         import_module(f"corotui.workflow.{group}")
     import_module("corotui.ssh.connect")  # asyncssh: a third of the CPU of a verb

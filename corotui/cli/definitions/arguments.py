@@ -1,0 +1,139 @@
+"""Arguments that several commands share."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from corotui.cli.parser import Parser
+
+APPROVAL = """Before changing anything, corotui shows the plan and prompts for confirmation. Use --yes to run without a
+prompt. --yes does not override safety checks: a plan that interrupts quorum also requires --allow-quorum-loss, and a
+plan that moves or stops Pacemaker resources requires --allow-pacemaker. If files or nodes change after planning, you
+are prompted again with a new plan; without a prompt, the command exits with code 4."""
+"""The paragraph that describes the approval gate in the help of a command that changes a cluster."""
+
+
+def add_flag(parser: argparse._ActionsContainer, *names: str, **options: Any) -> None:  # Any: passed to argparse
+    """Add an option that takes no value."""
+    parser.add_argument(*names, action="store_true", **options)
+
+
+def add_directory(parser: Parser) -> None:
+    """Add the optional argument DIR."""
+    parser.add_argument(
+        "directory", nargs="?", default=".", metavar="DIR", help="cluster directory (default: current directory)"
+    )
+
+
+def add_connection_options(parser: Parser) -> None:
+    """Add --accept-new-host-keys and --verbose."""
+    add_flag(
+        parser,
+        "--accept-new-host-keys",
+        help="accept unknown SSH host keys without prompting; a changed key is always refused",
+    )
+    add_flag(parser, "-v", "--verbose", help="also show each command that runs on a node")
+
+
+def add_cluster_arguments(parser: Parser) -> None:
+    """Add DIR and the connection options."""
+    add_directory(parser)
+    add_connection_options(parser)
+
+
+def add_login_options(parser: Parser) -> None:
+    """Add the options for logging in to a host that is not in cluster.toml yet."""
+    add_flag(parser, "--sudo", help="use sudo to become root on the host")
+    parser.add_argument("--key", metavar="FILE", help="SSH private key")
+
+
+def add_confirmation_options(parser: Parser, yes_help: str = "do not prompt for confirmation") -> None:
+    """Add --yes and --dry-run."""
+    add_flag(parser, "--yes", help=yes_help)
+    add_flag(parser, "--dry-run", help="show the plan without changing anything")
+
+
+def add_key_options(parser: Parser) -> None:
+    """Add the options that select the cluster's authkey."""
+    parser.add_argument(
+        "--key-from",
+        metavar="NODE",
+        default="",
+        help="if the nodes have different authkeys, copy the authkey of NODE to all nodes",
+    )
+    parser.add_argument(
+        "--accept-key-file",
+        metavar="PATH",
+        default="",
+        help="treat PATH, the value of totem.keyfile, as the authkey even if it does not look like one",
+    )
+
+
+def _add_override(parser: Parser, name: str, override: str, text: str) -> None:
+    """Add a flag that overrides a safety check. `override` is a value of `rollout.overrides.Override`."""
+    parser.add_argument(name, dest="overrides", action="append_const", const=override, help=text)
+
+
+def add_allow_slow(parser: Parser) -> None:
+    _add_override(parser, "--allow-slow", "slow", "change a node even if it takes seconds to respond")
+
+
+def add_allow_finding(parser: Parser) -> None:
+    parser.add_argument(
+        "--allow-finding",
+        action="append",
+        default=[],
+        metavar="CODE",
+        help="proceed even if `corotui check` reports the error CODE; may be repeated",
+    )
+
+
+def add_impact_overrides(parser: Parser) -> None:
+    """Add the flags that the impact of a plan can require."""
+    _add_override(
+        parser,
+        "--allow-quorum-loss",
+        "quorum",
+        "proceed even if the cluster would lose quorum, or would gain it only because nodes are removed",
+    )
+    _add_override(parser, "--allow-pacemaker", "pacemaker", "proceed even if Pacemaker resources would move or stop")
+
+
+def add_stop_options(parser: Parser) -> None:
+    """Add the flags of commands that stop or restart nodes."""
+    add_impact_overrides(parser)
+    add_flag(
+        parser,
+        "--move-resources",
+        help="move Pacemaker resources off each node before restarting it (default: use maintenance mode if "
+        "possible); implies --allow-pacemaker",
+    )
+
+
+def add_rollout_overrides(parser: Parser) -> None:
+    """Add --keep and all override flags that a rollout can require."""
+    _add_override(
+        parser,
+        "--take-over",
+        "running",
+        "replace the configuration of a running corosync even if it did not come from this cluster directory",
+    )
+    _add_override(
+        parser,
+        "--allow-absent-address",
+        "absent-address",
+        "start a node even if it lacks one of its configured addresses; that link stays down",
+    )
+    add_allow_slow(parser)
+    add_flag(parser, "--keep", help="leave a failed change in place instead of rolling it back")
+    add_stop_options(parser)
+    add_allow_finding(parser)
+
+
+def add_change_options(parser: Parser) -> None:
+    """Add all options that a change of corosync.conf can require."""
+    add_connection_options(parser)
+    add_confirmation_options(parser)
+    add_rollout_overrides(parser)
+    add_key_options(parser)

@@ -1,0 +1,64 @@
+"""Commands that document corotui itself."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from corotui.cli.definitions.change import GROUP as CHANGE
+from corotui.cli.definitions.command import Group
+from corotui.cli.definitions.conf import GROUP as CONF
+from corotui.cli.definitions.monitor import GROUP as MONITOR
+from corotui.cli.definitions.practice import GROUP as PRACTICE
+from corotui.cli.definitions.setup import GROUP as SETUP
+from corotui.cli.definitions.troubleshoot import GROUP as TROUBLESHOOT
+from corotui.cli.parser import Parser
+
+GROUP = Group("Help")
+GROUPS: tuple[Group, ...] = (SETUP, CHANGE, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
+"""All groups in the order of the help. `man` and `schema` accept the name of any command."""
+
+
+def _command_names() -> Collection[str]:
+    return [command.name for group in GROUPS for command in group.commands]
+
+
+@GROUP.command(
+    module="reference",
+    summary="Show a manual page",
+    description="""Shows the manual page of corotui or of a command. If standard output is not a terminal, the troff
+source is printed.
+
+If corotui is installed, `man corotui` and `man corotui-apply` also work.""",
+    examples={"corotui man apply": "Show the manual page of `corotui apply`"},
+)
+def man(parser: Parser) -> None:
+    parser.add_argument(
+        "command", nargs="?", choices=_command_names(), metavar="COMMAND", help="command (default: the overview)"
+    )
+
+
+@GROUP.command(
+    module="reference",
+    summary="Print the JSON Schema of a command's --json output",
+    description="""Every JSON document has a "schema" key with the schema version. New keys may be added within a
+version. The version increases if a key is removed or changes its meaning.
+
+Commands that change a cluster print one document per line for each event, with the result on the last line.""",
+    examples={"corotui schema status": "Print the schema of `corotui status --json`"},
+)
+def schema(parser: Parser) -> None:
+    parser.add_argument("command", choices=_command_names(), metavar="COMMAND", help="command to describe")
+
+
+@GROUP.command(
+    module="reference",
+    summary="Print a shell completion script",
+    description="The script completes commands, options, node names, finding codes and corosync.conf keys.",
+    examples={
+        'eval "$(corotui completion bash)"': "For bash, add this line to ~/.bashrc",
+        "source <(corotui completion zsh)": "For zsh, add this line to ~/.zshrc after compinit",
+        "corotui completion fish > ~/.config/fish/completions/corotui.fish": "For fish, run this command once",
+    },
+)
+def completion(parser: Parser) -> None:
+    parser.add_argument("shell", choices=("bash", "zsh", "fish"), help="shell to print the script for")

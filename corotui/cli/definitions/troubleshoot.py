@@ -1,0 +1,103 @@
+"""Commands that diagnose problems."""
+
+from __future__ import annotations
+
+from corotui.cli.definitions.arguments import (
+    APPROVAL,
+    add_cluster_arguments,
+    add_flag,
+    add_key_options,
+    add_rollout_overrides,
+)
+from corotui.cli.definitions.command import Group
+from corotui.cli.parser import Parser
+from corotui.cluster.phrasing import TIME_FORMS
+
+GROUP = Group("Troubleshoot")
+
+
+@GROUP.command(
+    module="doctor",
+    summary="Diagnose cluster problems and optionally fix them",
+    description=f"""Examines all nodes in parallel and reports each cause with its effects and a fix. Less urgent
+findings, such as problems that take effect only at the next start, come last. Nothing is changed without --fix. If
+large packets were lost between two nodes, the doctor sends four more to a closed port to confirm the loss.
+
+--prove first tests UDP connectivity between all pairs of nodes, as `corotui network --prove` does. This detects
+problems that leave no trace in the logs, such as dropped large packets.
+
+--fix CODE fixes the findings with that code and then diagnoses again. It also fixes other errors on the same nodes,
+because a node cannot rejoin until all of them are fixed.
+
+{APPROVAL}
+
+--at TIME diagnoses a past incident from the recorded history (see `corotui history`) and the nodes' logs. The exit code
+is 0 regardless of the findings. TIME is {TIME_FORMS}.
+
+--from FILE diagnoses without contacting any node. FILE is a report from `corotui report`, or one or more archives from
+`sos report` or `crm report`.""",
+    examples={
+        "corotui doctor db": "Diagnose the cluster",
+        "corotui doctor db --fix host-firewall": "Fix the findings with the code host-firewall",
+        "corotui doctor db --at 03:12": "Find out what happened at 03:12",
+        "corotui doctor --from report.html": "Diagnose from a saved report",
+    },
+)
+def doctor(parser: Parser) -> None:
+    add_cluster_arguments(parser)
+    parser.add_argument(
+        "--from",
+        dest="files",
+        nargs="+",
+        metavar="FILE",
+        help="diagnose from a corotui report, or from `sos report` or `crm report` archives",
+    )
+    add_flag(parser, "--prove", help="first test UDP connectivity between all pairs of nodes")
+    parser.add_argument("--at", metavar="TIME", help="diagnose the incident at TIME, such as 03:12")
+    parser.add_argument("--fix", metavar="CODE", help="apply the first suggested fix for each finding with this code")
+    parser.add_argument("--node", metavar="NODE", help="with --fix, change only this node")
+    add_flag(parser, "--yes", help="with --fix, do not prompt for confirmation")
+    add_rollout_overrides(parser)
+    add_key_options(parser)
+
+
+@GROUP.command(
+    module="doctor",
+    summary="Save diagnostic data and findings to a file",
+    description="""Writes the data that the doctor collects from all nodes, including configurations, logs, past changes
+and findings. Unreachable nodes are skipped. If FILE ends in .json, the report is JSON. Otherwise it is a self-contained
+HTML page. `corotui doctor --from FILE` reads both formats without access to the nodes.
+
+Keys, tokens and passwords are removed. The report contains host names, addresses and logs, so review it before you
+share it.""",
+    examples={"corotui report db -o report.html": "Write an HTML report"},
+)
+def report(parser: Parser) -> None:
+    add_cluster_arguments(parser)
+    parser.add_argument("-o", "--output", required=True, metavar="FILE", help="file to write, with mode 0600")
+
+
+@GROUP.command(
+    module="explain",
+    summary="Explain a log message, error code or term",
+    description="""Explains log messages, exit codes, service results and tool errors from corosync, knet, libqb, the
+quorum device and systemd, and suggests what to check next. It also explains corotui's finding codes such as
+host-firewall, corosync.conf options, and terms such as quorum.
+
+Input with several lines is treated as a log. Each distinct message is explained once, and messages that also occur in a
+healthy cluster are omitted.""",
+    examples={
+        "corotui explain '[TOTEM ] Token has not been received in 2737 ms'": "Explain a log message",
+        "corotui explain exit 8": "Explain an exit code of corosync",
+        "corotui explain split brain": "Explain a term",
+        "journalctl -u corosync --since -1h | corotui explain -": "Explain the log of the last hour",
+    },
+)
+def explain(parser: Parser) -> None:
+    parser.add_argument(
+        "text",
+        nargs="+",
+        metavar="LINE|CODE|WORD",
+        help="line from a log or from corosync.conf, code, term, or - for standard input",
+    )
+    add_flag(parser, "--all", help="also explain log messages that occur in a healthy cluster")
