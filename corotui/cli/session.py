@@ -36,21 +36,21 @@ from corotui.workflow.workflow import Workflow
 
 @asynccontextmanager
 async def open_workflow(
-    args: argparse.Namespace, out: Output, *, show_waiting: bool = False, judge: bool = True
+    args: argparse.Namespace, out: Output, *, show_waiting: bool = False, evaluate: bool = True
 ) -> AsyncIterator[Workflow]:
     """The loaded workflow of `args.directory`; its connections are closed at the end.
 
-    `judge`: whether links and findings are derived from what is known. The ring can be shown without them.
+    `evaluate`: whether links and findings are derived from what is known. The ring can be shown without them.
     `show_waiting`: for verbs that ask the nodes. Their steps are then shown on stderr, and never in JSON.
 
     Raises FileError where the directory holds no usable cluster.toml, and UsageError where no node can be asked.
     """
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     workflow = Workflow(Directory.open(args.directory), prompter=prompter)
-    workflow.load(judge=judge)
+    workflow.load(evaluate=evaluate)
     workflow.subscribe(lambda state: None, partial(print_note, out))
     remember_cluster(Path(args.directory))
-    await workflow.judged()
+    await workflow.evaluated()
     if show_waiting:
         workflow.require_nodes()
     with report_steps(workflow, args, out) if show_waiting and not out.json else nullcontext():

@@ -58,7 +58,7 @@ def load_workflow(directory: str) -> tuple[Workflow, ConsolePrompter]:
     """Reads a cluster directory. Returns its workflow, and the prompter that asks the workflow's questions."""
     prompter = ConsolePrompter()
     workflow = Workflow(Directory.open(directory), prompter=prompter)
-    workflow.load(judge=False)
+    workflow.load(evaluate=False)
     return workflow, prompter
 
 

@@ -141,7 +141,7 @@ class Session:
 
     async def _reconnect(self) -> None:
         """Connects by itself if the directory was in use before. A new one waits for Enter."""
-        self.workflow.judge()
+        self.workflow.evaluate()
         if self.state.runs_corosync:
             self.watch_ring()  # at once: a node that hangs keeps the facts waiting for seconds
         if self.state.facts and not self.state.busy:

@@ -1,1 +1,1 @@
-"""The ring as the nodes see it: queried once, or watched."""
+"""Cluster membership as the nodes report it, from a single query or from continuous monitoring."""

@@ -1,4 +1,4 @@
-"""The kinds of ring events and their typed fields. Values and field names are stored, and printed in JSON."""
+"""Event kinds and their typed fields. The values and field names are stored and appear in JSON output."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class LinkScope(StrEnum):
 
 
 class EventSource(StrEnum):
-    """How corotui learned of an event."""
+    """How corotui detected an event."""
 
     LIVE = "live"
     JOURNAL = "journal"  # replayed from the nodes' journals after a gap in monitoring
@@ -130,22 +130,22 @@ class EventFields:
     votes_needed: int | None = None
     """The votes needed for quorum."""
     changes: tuple[str, ...] = ()
-    """The settings that a reload changed, for people."""
+    """Human-readable descriptions of the settings that a reload changed."""
     resource: str | None = None
     """The name of the Pacemaker resource."""
     operator: str | None = None
-    """Who made the change."""
+    """The user who made the change."""
     title: str | None = None
-    """The title of an operation, for people."""
+    """The human-readable title of an operation."""
     error: str | None = None
-    """The error of the node, for people."""
+    """The node's error message."""
     until: float | None = None
     """When monitoring resumed, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wording:
-    """An event in words."""
+    """The description of an event."""
 
     text: str
     """What happened."""

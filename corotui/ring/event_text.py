@@ -1,4 +1,4 @@
-"""Renders events as sentences for people. This wording may change; released_text.py has the one that may not."""
+"""Human-readable event descriptions. This wording may change; the frozen wording is in released_text.py."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Turns successive states of the cluster into events: one event for one cause, over all nodes and links. Pure.
+"""Derive events from successive cluster states: one event per cause, across all nodes and links. No I/O.
 
-`ChangeTracker` compares each ring with the one before. If a membership change explains another change, such as a lost
-link, only the membership change is reported.
+`ChangeTracker` compares each state with the previous state. If a membership change explains another change, such as a
+lost link, only the membership change is reported.
 """
 
 from __future__ import annotations
@@ -14,14 +14,16 @@ from math import inf
 from corotui.cluster.finding import Severity
 from corotui.conf.semantic_diff import diff_maps
 from corotui.ring.event_kinds import EventFields, EventKind
-from corotui.ring.links import FigureTracker, LinkTracker, RingTimers, ring_timers
+from corotui.ring.links import LinkTracker, MetricTracker, RingTimers, ring_timers
 from corotui.ring.member_events import SETTLING, MemberTracker
 from corotui.ring.model import NodeView, Ring, RingEvent, answering_views
 from corotui.ring.resources import ResourceTracker
 
-_STARTING = 30.0
-"""Seconds from a node's return to the ring until ssh must answer: sshd may start after corosync, and a node that was
-away for long is tried rarely."""
+_SSH_GRACE_PERIOD = 30.0
+"""Seconds to wait for SSH after a node rejoins.
+
+sshd may start after corosync, and connection attempts to a node that was down for a long time are infrequent.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +46,7 @@ class NodeTracker:
     def __init__(self) -> None:
         self._reported: dict[str, _Fault | None] = {}
         self._since: dict[str, float] = {}
-        """Since when a node has had a fault that is not reported yet."""
+        """The start time of each node's fault that has not been reported yet."""
         self._pauses: dict[str, tuple[float, int]] = {}
         """Member -> when it joined, and the time of its last known pause."""
         self._clock_jumps: dict[str, tuple[float, float]] = {}
@@ -52,13 +54,13 @@ class NodeTracker:
     def update(
         self, views: tuple[NodeView, ...], members: Mapping[str, float], ring_id: str, at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Return the faults that began and ended. `members`: members of the ring `ring_id` -> when they joined."""
+        """Return events for faults that began or ended. `members` has the join time of each member of `ring_id`."""
         events = []
         for view in views:
             name = view.name
             fault = _fault(view)
             if not view.reachable and not view.taken_at:
-                continue  # it has not answered yet
+                continue  # the node has not responded yet
             if name not in members:
                 self._reported[name] = None
             reported = self._reported.setdefault(name, fault)  # a fault in the first view is not a change
@@ -68,18 +70,18 @@ class NodeTracker:
             if fault is None or fault is reported or name not in members:
                 self._since.pop(name, None)
                 continue
-            others_run = any(other.answers for other in views if other is not view)
-            patience = timers.new_ring if others_run else timers.ssh
-            due = self._since.setdefault(name, at) + patience
+            others_respond = any(other.answers for other in views if other is not view)
+            delay = timers.new_ring if others_respond else timers.ssh
+            due = self._since.setdefault(name, at) + delay
             if members[name] and fault is _UNREACHABLE:
-                due = max(due, members[name] + _STARTING)
+                due = max(due, members[name] + _SSH_GRACE_PERIOD)
             if at >= due:
                 events.append(RingEvent(at, fault.begins, fault.severity, name, EventFields(error=view.error or None)))
                 self._reported[name] = fault
         return events + self._clock_events(views, at) + self._pause_events(views, members, ring_id, at)
 
     def _clock_events(self, views: tuple[NodeView, ...], at: float) -> list[RingEvent]:
-        """Tells clocks that were set. The ring does not need the clocks, but a reader who compares logs does."""
+        """Return events for clock jumps. They do not affect corosync, but they matter when logs are compared."""
         events = []
         for view in views:
             if view.clock_jump is not None and view.clock_jump != self._clock_jumps.get(view.name):
@@ -91,9 +93,9 @@ class NodeTracker:
     def _pause_events(
         self, views: tuple[NodeView, ...], members: Mapping[str, float], ring_id: str, at: float
     ) -> list[RingEvent]:
-        """Tells pauses, in which corosync did not run, as its statistics have them.
+        """Return events for the scheduling pauses in corosync's statistics.
 
-        If the node left the ring because of a pause, its return is told instead.
+        If a pause made the node leave the cluster, only its rejoining is reported.
         """
         events = []
         for view in answering_views(views):
@@ -103,7 +105,7 @@ class NodeTracker:
             now, seconds = view.last_pause or (0, 0.0)
             if joined_at != members[view.name]:
                 if view.ring_id != ring_id:
-                    continue  # this view is older than the node's return
+                    continue  # this view predates the node's rejoining
             elif now > before:
                 fields = EventFields(seconds=seconds)
                 events.append(RingEvent(at, EventKind.COROSYNC_PAUSED, Severity.WARNING, view.name, fields))
@@ -120,22 +122,22 @@ def _fault(view: NodeView) -> _Fault | None:
 
 
 class DeviceTracker:
-    """Tells when no member gets the device's vote any more. A loss only while a ring forms is not told."""
+    """Reports when no member receives the quorum device's vote. Ignores a brief loss while a membership forms."""
 
     def __init__(self) -> None:
         self._votes: bool | None = None
-        """What was told last, None before a member has named a device."""
+        """The last reported state; None until a member has reported a device."""
         self._differs_since: float | None = None
 
     def update(
         self, views: tuple[NodeView, ...], members: Collection[str], at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Returns the loss of the vote, or its return."""
-        asked = [view for view in answering_views(views) if view.name in members and view.device is not None]
-        if not asked:
+        """Return an event if the vote was lost or restored."""
+        with_device = [view for view in answering_views(views) if view.name in members and view.device is not None]
+        if not with_device:
             self._votes = self._differs_since = None
             return []
-        votes = any(view.device is not None and view.device.votes_here for view in asked)
+        votes = any(view.device is not None and view.device.votes_here for view in with_device)
         if self._votes is None:
             self._votes = votes
         if votes == self._votes:
@@ -149,46 +151,48 @@ class DeviceTracker:
         self._differs_since = None
         if votes:
             return [RingEvent(at, EventKind.QDEVICE_VOTE_RESTORED)]
-        own = sum(view.votes or 0 for view in asked)
-        needed = max(view.quorum or 0 for view in asked)
+        own = sum(view.votes or 0 for view in with_device)
+        needed = max(view.quorum or 0 for view in with_device)
         fields = EventFields(votes=own, votes_needed=needed)
         return [RingEvent(at, EventKind.QDEVICE_VOTE_LOST, Severity.WARNING, fields=fields)]
 
 
 _CONFIGURED = re.compile(r"(?:totem|nodelist\.node|quorum|logging|system)\.")
 Changes = tuple[str, ...]
-"""Each change in a few words."""
+"""A short description of each changed setting."""
 
 
 class ReloadTracker:
-    """Compares the settings that the nodes run with, and tells a change once, although all nodes have it."""
+    """Detects changes of the running configuration, and reports each change once for all nodes."""
 
     def __init__(self) -> None:
         self._settings: dict[str, Mapping[str, str]] = {}
-        self._told: dict[Changes, float] = {}
+        self._reported: dict[Changes, float] = {}
 
-    def update(self, views: tuple[NodeView, ...], at: float, same: float) -> list[RingEvent]:
-        """Returns the reloads. `same`: equal changes on several nodes within so many seconds are one reload."""
+    def update(self, views: tuple[NodeView, ...], at: float, merge_window: float) -> list[RingEvent]:
+        """Return reload events. Equal changes on several nodes within `merge_window` seconds count as one reload."""
         events = []
-        self._told = {changes: told for changes, told in self._told.items() if at - told < same}
+        self._reported = {
+            changes: reported_at for changes, reported_at in self._reported.items() if at - reported_at < merge_window
+        }
         for view in views:
             if not view.running:
-                self._settings.pop(view.name, None)  # it reads its file anew when it starts
+                self._settings.pop(view.name, None)  # corosync rereads its file when it starts
             before = self._settings.get(view.name)
-            # Without its version the file is not read whole: the daemon starts or ends.
+            # A map without totem.version is incomplete, because the daemon is starting or stopping.
             if not view.settings or (before and "totem.version" in before.keys() - view.settings.keys()):
                 continue
             self._settings[view.name] = view.settings
             if before is None or before is view.settings or not (changes := _changes(before, view.settings)):
                 continue
-            if changes not in self._told:
+            if changes not in self._reported:
                 events.append(RingEvent(at, EventKind.CONFIG_RELOADED, fields=EventFields(changes=changes)))
-            self._told[changes] = at
+            self._reported[changes] = at
         return events
 
 
 def _changes(before: Mapping[str, str], after: Mapping[str, str]) -> Changes:
-    """What a reload changed. config_version is told only where nothing else changed."""
+    """Return the settings that a reload changed. config_version is listed only if nothing else changed."""
     if not any(_CONFIGURED.match(key) for key, _ in before.items() ^ after.items()):
         return ()
     changes = diff_maps(before, after).changes
@@ -196,22 +200,22 @@ def _changes(before: Mapping[str, str], after: Mapping[str, str]) -> Changes:
     return tuple(change.phrase for change in notable or changes)
 
 
-_QUIET = 600.0  # seconds after a late token was told in which another one is not
+_LATE_TOKEN_INTERVAL = 600.0  # minimum seconds between two late-token events
 
 
 class LateTokenTracker:
-    """Tells that the token was late, unless another change explains that: a lost node makes the token late, too."""
+    """Reports a late token, unless another event explains it. For example, a lost node also delays the token."""
 
     def __init__(self) -> None:
         self._known: dict[str, tuple[float, float]] = {}
         self._late: tuple[float, float] | None = None
-        """When the token was late first, and for how many seconds at most."""
-        self._told_at = -inf
+        """The time of the first delay, and the longest delay in seconds."""
+        self._reported_at = -inf
 
     def update(
         self, views: tuple[NodeView, ...], explained_at: float, at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Returns a late token once no other change has followed. `explained_at`: when another change was last told."""
+        """Return a late-token event if no other event followed. `explained_at` is the time of the last other event."""
         for view in views:
             if view.late_token is not None and view.late_token != self._known.get(view.name):
                 self._known[view.name] = view.late_token
@@ -221,44 +225,45 @@ class LateTokenTracker:
             return []
         since, seconds = self._late
         self._late = None
-        if at - self._told_at < _QUIET or explained_at > since - timers.new_ring:
+        if at - self._reported_at < _LATE_TOKEN_INTERVAL or explained_at > since - timers.new_ring:
             return []
-        self._told_at = at
+        self._reported_at = at
         return [RingEvent(at, EventKind.TOKEN_LATE, Severity.WARNING, fields=EventFields(seconds=seconds))]
 
 
 class ChangeTracker:
-    """Compares each ring with the last known state, so a node that is silent for a while is no change by itself.
+    """Compares each cluster state with the last known state, and returns the differences as events.
 
-    One cause gives one event: a change that a change of the members explains is not told. A node's links go down
-    seconds before the ring goes on without the node, so some events wait until their cause is clear.
+    A node that is briefly unreachable is not a change. Each cause produces one event, so effects of a membership change
+    are not reported. A node's links go down seconds before the membership changes, so some events are delayed until
+    their cause is clear.
     """
 
     def __init__(self, *, patient: bool = False) -> None:
-        """`patient`: whether events may wait for their cause, because the next ring comes soon. Else none waits."""
-        self._patient = patient
+        """Set `patient` if updates are frequent, so that events can be delayed until their cause is clear."""
+        self._debounce = patient
         self._members = MemberTracker()
         self._nodes = NodeTracker()
         self._links = LinkTracker()
         self._device = DeviceTracker()
         self._resources = ResourceTracker()
-        self._lost_at: float | None = None  # when the ring last lost a member, and with it the resources there
+        self._lost_at: float | None = None  # when the cluster last lost a member, and with it that member's resources
         self._reloads = ReloadTracker()
-        self._figures = FigureTracker()
+        self._metrics = MetricTracker()
         self._late_token = LateTokenTracker()
         self._explained_at = -inf
-        self._reloaded_at = -inf  # corosync may be late with the token while it takes new settings
+        self._reloaded_at = -inf  # a reload can delay the token
         self.due = inf
-        """When the next waiting event may have to be told, even if no node says anything new."""
+        """The time at which a delayed event may become due, even if no node reports a change."""
 
     def update(self, ring: Ring, at: float) -> tuple[RingEvent, ...]:
-        """Returns the changes from the last ring to this one, causes before effects; none for the first ring."""
+        """Return the events since the previous state, causes before effects. The first state produces no events."""
         views = ring.nodes
         self._members.observe(views)
-        if self._patient and (settles_at := self._members.settles_at(views, at)) is not None:
+        if self._debounce and (settles_at := self._members.settles_at(views, at)) is not None:
             self.due = settles_at
             return ()
-        timers = ring_timers(views) if self._patient else RingTimers()
+        timers = ring_timers(views) if self._debounce else RingTimers()
         events = self._members.update(views, at)
         members = self._members.joined_at
         ring_id = self._members.ring.ring_id if self._members.ring else ""
@@ -277,8 +282,8 @@ class ChangeTracker:
         events += reloads
         events += self._reformed(at, timers)
         events += self._resources.update(ring.pacemaker, self._lost_at)
-        if self._patient:
-            events += self._figures.update(views, members, at)
+        if self._debounce:
+            events += self._metrics.update(views, members, at)
             events += self._late_token.update(views, max(self._explained_at, self._reloaded_at), at, timers)
         self.due = self._links.due
         if self._members.reformed is not None:
@@ -293,7 +298,7 @@ class ChangeTracker:
     def _reformed(self, at: float, timers: RingTimers) -> list[RingEvent]:
         """Return the event for a new membership with the same members, unless another event explains it."""
         event = self._members.reformed
-        if event is None or (self._patient and at - event.at < 2 * SETTLING):
+        if event is None or (self._debounce and at - event.at < 2 * SETTLING):
             return []
         self._members.reformed = None
         if event.at - self._explained_at < timers.new_ring:

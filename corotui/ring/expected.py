@@ -1,4 +1,4 @@
-"""What a healthy ring consists of, according to the cluster directory: its nodes, their names and their votes. Pure."""
+"""The nodes, names and votes that a healthy cluster must have, according to the cluster directory. No I/O."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from corotui.conf.version import Version
 
 
 def names_from_conf(conf: bytes | None, cluster_nodes: Sequence[Node] = ()) -> dict[int, str]:
-    """Node id -> name, from the nodelist of a corosync.conf; empty where there is no file.
+    """Return the node names by node ID from the nodelist of a corosync.conf; empty if there is no file.
 
     An entry without a name belongs to the node in `cluster_nodes` whose host or name is the entry's ring0_addr.
 
-    Without a nodelist (1.x) the id of a node is its IPv4 address on ring 0 in the byte order of the processor, here
-    that of x86 and ARM (totemip_parse and totemconfig.c, 1.4). So the id is computed for each of `cluster_nodes` whose
-    host is an address.
+    Without a nodelist (1.x), the node ID is the IPv4 address on ring 0 in host byte order (totemip_parse and
+    totemconfig.c, 1.4). In that case the ID is computed for each of `cluster_nodes` whose host is an address, assuming
+    little-endian order as on x86 and ARM.
     """
     if conf is None:
         return {}
@@ -40,7 +40,7 @@ def _nodeid_from_ipv4(host: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class ExpectedRing:
-    """The nodes and votes that a ring must have to be healthy."""
+    """The nodes and votes that a cluster must have to be healthy."""
 
     nodes: tuple[str, ...]
     """Names of the cluster's nodes, in the order of cluster.toml."""
@@ -51,19 +51,19 @@ class ExpectedRing:
     expected_votes: int | None = None
     """Votes that every node expects; None if they are not checked."""
     device_votes: int = 0
-    """How many of `total_votes` the quorum device has, 0 without a device."""
+    """The quorum device's share of `total_votes`; 0 without a device."""
     needs_device: bool = True
-    """Whether the ring is healthy only if its quorum device votes. A rollout does not wait for that vote."""
+    """Whether the cluster is healthy only if its quorum device votes. A rollout does not wait for that vote."""
     absent: tuple[str, ...] = ()
-    """Nodes of corosync.conf that the operator goes on without. Links to them do not count."""
+    """Nodes in corosync.conf that the operator chose to skip. Links to these nodes are ignored."""
 
 
 def expected_ring(
     nodes: Sequence[Node], conf: bytes | None, release: Version, *, absent: Sequence[str] = ()
 ) -> ExpectedRing:
-    """Returns what a ring of these nodes with this corosync.conf must be. `release`: the corosync that reads the file.
+    """Return the expected state of a cluster with these nodes and this corosync.conf.
 
-    `absent`: nodes of the file that the operator goes on without.
+    `release` is the corosync version that reads the file. `absent` lists nodes that the operator chose to skip.
     """
     return ring_from_conf([node.name for node in nodes], names_from_conf(conf, nodes), conf, release, absent=absent)
 
@@ -76,14 +76,12 @@ def ring_from_conf(
     *,
     absent: Sequence[str] = (),
 ) -> ExpectedRing:
-    """Does what `expected_ring` does, for nodes of which only the names are known.
+    """Return the expected state like `expected_ring`, from node names only. `names` maps node IDs to names.
 
-    `names`: node id -> name; `absent` as in ExpectedRing.
-
-    Votes are not checked without a file or without votequorum, and with 1.x, which counts them in another way
-    (DEFAULT_EXPECTED_VOTES_V1). votequorum keeps the expected votes at the highest number of votes that it saw
-    (exec/votequorum.c, recalculate_quorum, 3.1.7). With last_man_standing they follow the members, so only the total
-    counts.
+    Votes are not checked without a file, without votequorum, or with 1.x, which counts them differently
+    (DEFAULT_EXPECTED_VOTES_V1). votequorum keeps the expected votes at the highest number of votes that it has seen
+    (exec/votequorum.c, recalculate_quorum, 3.1.7). With last_man_standing the expected votes follow the membership, so
+    only the total is checked.
     """
     nodes = tuple(members)
     quorum = None

@@ -1,7 +1,6 @@
-"""Hooks: commands of this machine and webhooks that are called when the ring changes.
+"""Hooks: local commands and webhooks that are called for cluster events.
 
-`read_hooks` reads the file in which the operator describes them. `hooked` calls them beside a watch, without delaying
-it.
+`read_hooks` reads the hooks file. `hooked` calls the hooks in the background, so they never delay monitoring.
 """
 
 from __future__ import annotations
@@ -34,29 +33,29 @@ from corotui.ssh.fanout import wait_for_event
 
 @dataclass(frozen=True, slots=True)
 class Hook:
-    """What is called when the ring changes, and how often."""
+    """A command or webhook, with its event filters and rate limit."""
 
     command: tuple[str, ...] = ()
-    """Words of a command of this machine; empty for a webhook."""
+    """The arguments of a local command; empty for a webhook."""
     url: str = ""
-    """The webhook, which may hold a secret; "" for a command."""
+    """The webhook URL, which may contain a secret; empty for a command."""
     events: tuple[str, ...] = ("*",)
-    """Glob patterns for the sentence of an event: "node3 *"."""
+    """Glob patterns for the event text, such as "node3 *"."""
     kinds: tuple[EventKind, ...] = ()
     """The kinds of events; empty for all."""
     severity: Severity = Severity.INFO
-    """The least severity of a change."""
+    """The minimum severity of an event."""
     wait: float = 5.0
-    """Seconds that a call waits after the first change, so that related changes come in one call."""
+    """Seconds to wait after the first event, so that related events are sent in one call."""
     interval: float = 60.0
-    """Seconds from one call to the next, at least."""
+    """Minimum seconds between two calls."""
 
     @property
     def label(self) -> str:
         """The name of the hook in messages: the program, or only the host of the URL, whose path may be a secret."""
         return self.command[0] if self.command else urlsplit(self.url).hostname or "webhook"
 
-    def wants(self, event: RingEvent) -> bool:
+    def matches(self, event: RingEvent) -> bool:
         """True if the event passes all filters. A pattern may match the released sentence or the current one."""
         if event.severity.rank > self.severity.rank:
             return False
@@ -67,9 +66,9 @@ class Hook:
 
 
 def read_hooks(path: Path) -> tuple[Hook, ...]:
-    """Returns the hooks of a file. No other user may be able to write it, since its commands are run.
+    """Return the hooks in a file. The file must not be writable by other users, because its commands are run.
 
-    Raises FileError for a file that cannot be read or understood, and UntrustedFileError.
+    Raises FileError if the file is unreadable or invalid, and UntrustedFileError if other users can write to it.
     """
     with suppress(OSError):  # `read_toml` reports a path that cannot be accessed
         if not stat.S_ISREG(path.stat().st_mode):
@@ -84,7 +83,7 @@ def read_hooks(path: Path) -> tuple[Hook, ...]:
     return tuple(_hook(table, str(path), f"hook {number}") for number, table in enumerate(document["hook"], 1))
 
 
-def _is_web_address(value: object) -> bool:
+def _is_http_url(value: object) -> bool:
     try:
         parts = urlsplit(value) if isinstance(value, str) else None
     except ValueError:
@@ -92,35 +91,35 @@ def _is_web_address(value: object) -> bool:
     return parts is not None and parts.scheme in ("https", "http") and bool(parts.hostname)
 
 
-def _is_words(value: object) -> bool:
-    return isinstance(value, list) and all(isinstance(each, str) for each in value)
+def _is_string_list(value: object) -> bool:
+    return isinstance(value, list) and all(isinstance(item, str) for item in value)
 
 
-def _is_time(value: object) -> bool:
+def _is_duration(value: object) -> bool:
     return isinstance(value, int | float) and 0 <= value <= 86400
 
 
 _KEYS: Mapping[str, tuple[Callable[[object], bool], str]] = {
-    "command": (_is_words, "a list of strings"),
-    "url": (_is_web_address, "an address that begins with https:// or http://"),
-    "events": (_is_words, "a list of strings"),
-    "kinds": (lambda value: _is_words(value) and bool(value), "a list of one or more event kinds"),
+    "command": (_is_string_list, "a list of strings"),
+    "url": (_is_http_url, "a URL that starts with https:// or http://"),
+    "events": (_is_string_list, "a list of strings"),
+    "kinds": (lambda value: _is_string_list(value) and bool(value), "a list of one or more event kinds"),
     "severity": (lambda value: value in ("info", "warning", "error"), "info, warning or error"),
-    "wait": (_is_time, "seconds, at most a day"),
-    "interval": (_is_time, "seconds, at most a day"),
+    "wait": (_is_duration, "a number of seconds from 0 to 86400"),
+    "interval": (_is_duration, "a number of seconds from 0 to 86400"),
 }
-"""Key of a [[hook]] table -> a check of its value, and what the value must be, in words."""
+"""For each key of a [[hook]] table, a validator and a description of the valid values."""
 
 
 def _hook(table: Mapping[str, Any], path: str, where: str) -> Hook:
     for key, value in table.items():
         if key not in _KEYS:
-            raise FileError(path, "A hook has no such key.", key=f"{where}: {key}")
-        is_right, what = _KEYS[key]
-        if not is_right(value):
-            raise FileError(path, f"This must be {what}.", key=f"{where}: {key}")
+            raise FileError(path, f"Unknown key. The valid keys are: {', '.join(_KEYS)}.", key=f"{where}: {key}")
+        is_valid, what = _KEYS[key]
+        if not is_valid(value):
+            raise FileError(path, f"The value must be {what}.", key=f"{where}: {key}")
     if bool(table.get("command")) == ("url" in table):
-        raise FileError(path, "A hook has either a command or a url.", key=f"{where}: command")
+        raise FileError(path, "A hook must have either `command` or `url`, but not both.", key=f"{where}: command")
     values: dict[str, Any] = {key: tuple(value) if isinstance(value, list) else value for key, value in table.items()}
     values["severity"] = Severity(table.get("severity", "info"))
     values["kinds"] = tuple(_kind(name, path, f"{where}: kinds") for name in table.get("kinds", ()))
@@ -139,22 +138,22 @@ def _kind(name: str, path: str, key: str) -> EventKind:
 
 
 MAX_EVENTS: Final = 100
-"""The most changes in one call, the newest. Of the others only the number is told."""
-_MAX_WAITING = 10_000  # changes that wait while calls fail
+"""The maximum number of events in one call. Older events are only counted."""
+_MAX_PENDING = 10_000  # events that are queued while calls fail
 RETRY_AFTER: Final = 10.0
-"""Seconds from a call that failed to the next one, at least."""
+"""Minimum seconds before a failed call is retried."""
 MAX_SECONDS: Final = 30
-"""Seconds that a call may take."""
+"""The timeout of a call, in seconds."""
 
 
 def message(cluster: str, changes: Sequence[RingEvent]) -> bytes:
-    """Returns the JSON that a hook gets. Some words are from nodes, so secrets and control characters are taken out."""
+    """Return the JSON payload for a hook. Secrets and control characters are removed, as some text comes from nodes."""
     events = changes[-MAX_EVENTS:]
     left_out = len(changes) - len(events)
-    lines = [f"{left_out} earlier changes are left out."] if left_out else []
+    lines = [f"Earlier events omitted: {left_out}."] if left_out else []
     lines += [_line(event) for event in events]
     separator = "\n" if len(lines) > 1 else " "
-    text = separator.join([f"Ring {cluster}:", *lines])
+    text = separator.join([f"Cluster {cluster}:", *lines])
     document = {
         "text": text,
         "cluster": cluster,
@@ -170,7 +169,7 @@ def _line(event: RingEvent) -> str:
 
 
 async def call(hook: Hook, body: bytes) -> None:
-    """Hands the message over. Raises WorkError where the command fails or the webhook does not take it."""
+    """Deliver the payload. Raises WorkError if the command fails or the webhook rejects the request."""
     if hook.command:
         await _run(hook, body)
     else:
@@ -178,7 +177,7 @@ async def call(hook: Hook, body: bytes) -> None:
 
 
 async def _run(hook: Hook, body: bytes) -> None:
-    """Runs the command in a process group of its own, so that its child processes end with it."""
+    """Run the command in its own process group, so that a timeout also kills its child processes."""
     try:
         process = await asyncio.create_subprocess_exec(
             *hook.command,
@@ -188,116 +187,117 @@ async def _run(hook: Hook, body: bytes) -> None:
             start_new_session=True,
         )
     except (OSError, ValueError) as error:
-        raise WorkError(f"{hook.label} cannot be run: {error}", changed="") from error
+        raise WorkError(f"{hook.label} could not be started: {error}", changed="") from error
     try:
         async with asyncio.timeout(MAX_SECONDS):
             await process.communicate(body)
     except TimeoutError:
-        raise WorkError(f"{hook.label} did not end within {MAX_SECONDS} s and was killed", changed="") from None
+        raise WorkError(f"{hook.label} timed out after {MAX_SECONDS} s and was killed", changed="") from None
     finally:
         if process.returncode is None:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
     if process.returncode:
-        raise WorkError(f"{hook.label} returned {process.returncode}", changed="")
+        raise WorkError(f"{hook.label} exited with status {process.returncode}", changed="")
 
 
 class _NoRedirect(urllib.request.HTTPRedirectHandler):
-    """Follows no redirect: that would turn the POST into a GET, and may lead from https to http."""
+    """Disables redirects, which would turn the POST into a GET and could downgrade https to http."""
 
     def redirect_request(self, *_: object, **__: object) -> None:
         return None
 
 
 def _post(hook: Hook, body: bytes) -> None:
-    request = urllib.request.Request(  # noqa: S310 - read_hooks lets only http and https pass
+    request = urllib.request.Request(  # noqa: S310 - read_hooks accepts only http and https
         hook.url, body, {"Content-Type": "application/json", "User-Agent": "corotui"}, method="POST"
     )
     try:
         with urllib.request.build_opener(_NoRedirect).open(request, timeout=MAX_SECONDS / 3):
             pass
-    except (OSError, HTTPException, ValueError) as error:  # of urllib: URLError, HTTPError
-        why = getattr(error, "reason", None) or type(error).__name__
-        code = getattr(error, "code", None)
-        raise WorkError(f"{hook.label} did not take it: {f'{code} ' if code else ''}{why}", changed="") from error
+    except (OSError, HTTPException, ValueError) as error:  # includes urllib's URLError and HTTPError
+        reason = getattr(error, "reason", None) or type(error).__name__
+        if code := getattr(error, "code", None):
+            reason = f"{code} {reason}"
+        raise WorkError(f"the request to {hook.label} failed ({reason})", changed="") from error
 
 
-_LAST_CALLS: Final = 10.0
-"""Seconds that the last calls may take when the watch ends."""
+_SHUTDOWN_TIMEOUT: Final = 10.0
+"""Seconds allowed for the final calls when monitoring ends."""
 
 
 @asynccontextmanager
 async def hooked(hooks: Sequence[Hook], cluster: str, report: EventSink) -> AsyncIterator[Callable[[RingEvent], None]]:
-    """Yields a function that takes each change of the ring. At the end each hook is called for what still waits.
+    """Yield a function that queues an event for the hooks. Pending events are delivered on exit.
 
-    A call that fails is a Note for `report`; its changes come with the next call.
+    A failed call is reported as a Note, and its events are included in the next call.
     """
     callers = [_Caller(hook, cluster, report) for hook in hooks]
     tasks = [asyncio.create_task(caller.run()) for caller in callers]
 
-    def take(event: RingEvent) -> None:
+    def add_event(event: RingEvent) -> None:
         for caller, task in zip(callers, tasks, strict=True):
             if task.done():
-                task.result()  # raises the defect: without one the task does not end before the watch
+                task.result()  # the task ends early only because of a bug, so raise its exception
             caller.add(event)
 
     try:
-        yield take
+        yield add_event
     finally:
         for caller in callers:
             caller.close()
         if tasks:
-            await asyncio.wait(tasks, timeout=_LAST_CALLS)
+            await asyncio.wait(tasks, timeout=_SHUTDOWN_TIMEOUT)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
 class _Caller:
-    """Calls one hook, never twice at the same time. Changes of a call that failed come with the next call."""
+    """Calls one hook, one call at a time. The events of a failed call are included in the next call."""
 
     def __init__(self, hook: Hook, cluster: str, report: EventSink) -> None:
         self._hook = hook
         self._cluster = cluster
         self._report = report
-        self._waiting: list[RingEvent] = []
+        self._pending: list[RingEvent] = []
         self._wake = asyncio.Event()
         self._closed = asyncio.Event()
         self._failed = False
 
     def add(self, event: RingEvent) -> None:
-        """Takes a change of the ring, if the hook wants it."""
-        if self._hook.wants(event):
-            self._waiting.append(event)
+        """Queue an event if it matches the hook's filters."""
+        if self._hook.matches(event):
+            self._pending.append(event)
             self._wake.set()
 
     def close(self) -> None:
-        """Lets `run` make the last call at once and end."""
+        """Make `run` deliver the pending events immediately and return."""
         self._closed.set()
         self._wake.set()
 
     async def run(self) -> None:
-        """Calls the hook some time after the first change, and then at intervals for as long as changes come."""
+        """Call the hook shortly after the first event, and then at intervals while more events arrive."""
         while not self._closed.is_set():
             await self._wake.wait()
             await wait_for_event(self._closed, self._hook.wait)
-            while self._waiting and not self._closed.is_set():
+            while self._pending and not self._closed.is_set():
                 await self._call()
                 await wait_for_event(self._closed, max(self._hook.interval, RETRY_AFTER if self._failed else 0.0))
             self._wake.clear()
-        if self._waiting:
+        if self._pending:
             await self._call()
 
     async def _call(self) -> None:
-        changes = self._waiting
-        self._waiting = []
+        changes = self._pending
+        self._pending = []
         try:
             await call(self._hook, message(self._cluster, changes))
         except WorkError as error:
-            self._waiting = [*changes, *self._waiting][-_MAX_WAITING:]
+            self._pending = [*changes, *self._pending][-_MAX_PENDING:]
             if not self._failed:
-                self._report(Note(text=f"A hook failed: {error.what}. Its changes come with the next call."))
+                self._report(Note(text=f"A hook failed: {error.what}. Its events will be sent with the next call."))
             self._failed = True
         else:
             self._failed = False

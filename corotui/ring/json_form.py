@@ -1,4 +1,4 @@
-"""Derives the JSON form and the JSON Schema of a dataclass from its fields, so that the two cannot differ.
+"""Derive the JSON form and the JSON Schema of a dataclass from its fields, so that the two cannot differ.
 
 A field's name is its key and its docstring is its description. Field metadata (`json_key`, `TRANSIENT`) renames or
 omits a field. The stored history uses the same form.

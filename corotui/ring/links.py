@@ -1,6 +1,6 @@
-"""The links of a ring: which are down, what these have in common, and what changes on links. Pure.
+"""Link state: which links are down, what they have in common, and how links change. No I/O.
 
-One fault may take down a link between many nodes. All of that is one finding, and one event.
+One fault can take down a link between many nodes. It is reported as one finding and one event.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from corotui.ring.event_kinds import EventCause, EventFields, EventKind, LinkSco
 from corotui.ring.model import LinkEnds, NodeView, RingEvent, answering_views
 
 LINK_DOWN = "link-down"
-"""Code of a finding for links that are down."""
+"""Finding code for links that are down."""
 LINK_MISSING = "link-missing"
-"""Code of a finding for a link of corosync.conf that running daemons do not have."""
+"""Finding code for a link that is in corosync.conf but not in the running daemons."""
 
 
 @dataclass(slots=True)
 class Outage:
-    """A link that is down between some nodes, for one reason."""
+    """A link that is down between some nodes because of a single fault."""
 
     link: int
     scope: LinkScope
@@ -35,7 +35,7 @@ class Outage:
     since: float
     flaps: bool = False
     up_since: float | None = None
-    """When it came up again, None while it is down."""
+    """The time at which the link came back up; None while it is down."""
 
     @property
     def node(self) -> str | None:
@@ -68,7 +68,7 @@ class Outage:
 
 
 def link_states(views: tuple[NodeView, ...]) -> dict[LinkEnds, bool]:
-    """Whether each link between two nodes is up: every end that answers must say so."""
+    """Return the state of each link between two nodes. A link is up only if every responding end reports it as up."""
     pairs: dict[LinkEnds, bool] = {}
     for view in answering_views(views):
         for link in view.links:
@@ -77,7 +77,7 @@ def link_states(views: tuple[NodeView, ...]) -> dict[LinkEnds, bool]:
 
 
 def link_outages(down: Collection[LinkEnds], links: Collection[LinkEnds], at: float = 0.0) -> list[Outage]:
-    """Groups links that are down by what they have in common: all nodes, one node, or nothing."""
+    """Group the links that are down by scope: all nodes, one node, or a single pair of nodes."""
     outages: list[Outage] = []
     rest = set(down)
     for number in sorted({link for link, _, _ in down}):
@@ -98,29 +98,30 @@ def link_outages(down: Collection[LinkEnds], links: Collection[LinkEnds], at: fl
 
 
 def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterator[Finding]:
-    """Findings for links that are down (`link-down`), and for configured links that daemons lack (`link-missing`).
+    """Yield findings for links that are down (`link-down`) or missing from the running daemons (`link-missing`).
 
-    Between two members a link that is down costs redundancy. To another node it may be why that node is missing.
-    `inside`: the members of the ring. Links to a node without a running corosync are left out: that node has a finding
-    of its own.
+    `inside` lists the current members. A failed link between two members only reduces redundancy, but a failed link to
+    a non-member may be why that node is missing. Links to a node without a running corosync are ignored, because that
+    node has its own finding.
     """
     yield from _missing(views)
     gone = {view.name for view in views if view.name not in inside and (not view.running or view.hung)}
-    says: dict[LinkEnds, dict[str, bool]] = {}
+    reported: dict[LinkEnds, dict[str, bool]] = {}
     for view in answering_views(views):
         for link in view.links:
             only_repeats_members = link.down_count is None and link.peer not in view.members
             if link.enabled and not only_repeats_members and gone.isdisjoint((view.name, link.peer)):
-                says.setdefault(view.ends(link), {})[view.name] = link.connected
-    for outage in link_outages([ends for ends, each in says.items() if not all(each.values())], says):
-        ends = [says[pair] for pair in outage.pairs]
-        down = sorted({name for each in ends for name, is_up in each.items() if not is_up})
-        up = [name for each in ends for name, is_up in each.items() if is_up] if len(ends) == 1 else []
+                reported.setdefault(view.ends(link), {})[view.name] = link.connected
+    for outage in link_outages([ends for ends, states in reported.items() if not all(states.values())], reported):
+        ends = [reported[pair] for pair in outage.pairs]
+        down = sorted({name for states in ends for name, is_up in states.items() if not is_up})
+        up = [name for states in ends for name, is_up in states.items() if is_up] if len(ends) == 1 else []
         nodes = {name for _, *names in outage.pairs for name in names}
+        disagreement = f", but {up[0]} reports it as up" if up else ""
         yield Finding(
             Severity.WARNING if nodes <= {*inside} else Severity.ERROR,
             LINK_DOWN,
-            f"L{outage.name[1:]} is down{f', but {up[0]} says it is up' if up else ''}.",
+            f"Link {outage.link} {outage.ends} is down{disagreement}.",
             node=outage.node or (down[0] if len(down) == 1 else None),
             place=outage.name,
             evidence=tuple(Evidence(f"{outage.name} disconnected", name, "corosync-cfgtool -s") for name in down),
@@ -128,7 +129,7 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
 
 
 def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:
-    """A finding for each link that daemons were told to have and do not."""
+    """Yield a finding for each configured link that the running daemons do not have."""
     nodes: dict[int, dict[str, None]] = {}
     for view in answering_views(views):
         for link in view.links:
@@ -138,36 +139,37 @@ def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             LINK_MISSING,
-            f"Link {number} of corosync.conf does not exist in the running corosync of {joined([*names])}.",
+            f"Link {number} is in corosync.conf but is missing from the running corosync on {joined([*names])}.",
             node=next(iter(names)) if len(names) == 1 else None,
             place=f"link {number}",
-            why="knet refused it when corosync started or read its configuration; the log of that moment says why. The "
-            "ring has no redundancy by this link.",
+            why=(
+                "knet rejected the link when corosync started or reloaded its configuration, so the link provides "
+                "no redundancy. The corosync log from that time shows the reason."
+            ),
             evidence=tuple(Evidence(f"no link {number}", name, "corosync-cfgtool -s") for name in names),
         )
 
 
-_LOOK = 0.3  # seconds: knet checks its links five times a second, and the news of one node may come later
-_ALL_ENDS = 1.0  # seconds, at least, until all ends of a link have noticed one fault
+_CHECK_DELAY = 0.3  # seconds; knet checks its links five times a second, and a node's report may be delayed
+_ALL_ENDS = 1.0  # minimum seconds to wait for all ends of a link to detect a fault
 _NEW_RING = 12.0  # seconds: `RingTimers.new_ring` with the defaults of corosync 3
 _PING = 0.75  # seconds: the default ping interval of corosync 3
 
 
 @dataclass(frozen=True, slots=True)
 class RingTimers:
-    """How long corosync itself takes to notice and to settle, in seconds."""
+    """How long corosync takes to detect a fault and to recover, in seconds."""
 
     new_ring: float = 0.0
-    """From a node's silence until the others go on without it, at most: token and consensus, with half as much and 2 s
-    to spare."""
+    """The maximum time from a node failure to the new membership: 1.5 times (token + consensus), plus 2 s."""
     all_ends: float = 0.0
-    """From the first end of a link that notices its loss until the last one does: knet's ping interval."""
+    """The time between the first and the last end of a link detecting its loss: knet's ping interval."""
     ssh: float = 0.0
-    """Until a node is connected again, if only its ssh connection was lost."""
+    """The time to reconnect to a node if only its SSH connection was lost."""
 
 
 def ring_timers(views: Iterable[NodeView]) -> RingTimers:
-    """Returns the timers that the nodes report, the longest of each; the defaults of corosync 3 where none does."""
+    """Return the highest value that any node reports for each timer, or the corosync 3 default."""
     formed = []
     pings = []
     for view in views:
@@ -177,7 +179,7 @@ def ring_timers(views: Iterable[NodeView]) -> RingTimers:
             formed.append(2 + 1.5 * (token + consensus))
         if interval := _timer(view, "interface.0.knet_ping_interval"):
             pings.append(interval)
-    all_ends = max(_ALL_ENDS, _LOOK + max(pings, default=_PING))
+    all_ends = max(_ALL_ENDS, _CHECK_DELAY + max(pings, default=_PING))
     return RingTimers(max(formed, default=_NEW_RING), all_ends, ssh=3.0)
 
 
@@ -186,50 +188,50 @@ def _timer(view: NodeView, name: str) -> float:
     return (tools.parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
 
 
-_FLAPPING = 30.0  # seconds: a link that is down again within this time flaps
-_STEADY = 10.0  # seconds without a change after which a link has stopped flapping
+_FLAPPING = 30.0  # seconds; a link that goes down again within this time is flapping
+_STABLE_AFTER = 10.0  # seconds without a change after which a link has stopped flapping
 
 
 @dataclass(slots=True)
 class LinkTracker:
-    """Tells of a lost link once all its ends have had the time to notice.
+    """Reports a lost link after all its ends have had time to detect the loss.
 
-    If no other link connects two nodes, the ring itself is about to change. Then only the change of the ring is told.
+    If no other link connects the two nodes, the membership is about to change, and only that change is reported.
     """
 
     _down: dict[LinkEnds, float] = field(default_factory=dict)
-    """Links that are down and were not told yet -> when the first end noticed."""
+    """Links that are down but not reported yet, with the time at which the first end detected the loss."""
     _outages: list[Outage] = field(default_factory=list)
-    _proved: set[LinkEnds] = field(default_factory=set)
-    """Links that have been up since their nodes joined. The other links may still be on their way up."""
+    _seen_up: set[LinkEnds] = field(default_factory=set)
+    """Links that have been up since their nodes joined. Other links may still be coming up."""
     _is_first: bool = True
     due: float = inf
-    """When the next link in `_down` has to be told."""
+    """The time at which the next link in `_down` must be reported."""
 
     def update(
         self, views: tuple[NodeView, ...], members: Collection[str], at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Returns the links between members of the ring that went down, came up, or do both all the time."""
+        """Return events for links between members that went down, came up or are flapping."""
         links = {ends: up for ends, up in link_states(views).items() if ends[1] in members and ends[2] in members}
         down = {ends for ends, up in links.items() if not up}
-        self._proved = (self._proved & links.keys()) | (links.keys() - down)
+        self._seen_up = (self._seen_up & links.keys()) | (links.keys() - down)
         self._outages = [outage for outage in self._outages if outage.pairs <= links.keys()]
-        for outage in self._outages:  # further ends of the same link notice the loss later
+        for outage in self._outages:  # other ends of the same link detect the loss later
             if outage.up_since is None or outage.flaps:
                 outage.pairs |= {ends for ends in down if ends[0] == outage.link and outage.node in ends[1:]}
                 down -= outage.pairs
         events = [event for outage in [*self._outages] for event in self._follow(outage, links, at)]
         self._down = {ends: self._down.get(ends, at) for ends in down}
-        times = {ends: since + self._patience(ends, links, timers) for ends, since in self._down.items()}
+        times = {ends: since + self._report_delay(ends, links, timers) for ends, since in self._down.items()}
         due = {ends[0] for ends, time in times.items() if time <= at}
-        events += self._tell_outages({ends for ends in self._down if ends[0] in due}, links, at)
+        events += self._report_outages({ends for ends in self._down if ends[0] in due}, links, at)
         self._down = {ends: since for ends, since in self._down.items() if ends[0] not in due}
         self.due = min((times[ends] for ends in self._down), default=inf)
         self._is_first = self._is_first and not links
         return events
 
-    def _tell_outages(self, down: Collection[LinkEnds], links: Mapping[LinkEnds, bool], at: float) -> list[RingEvent]:
-        """Returns an event for each outage of these links, and remembers the outage."""
+    def _report_outages(self, down: Collection[LinkEnds], links: Mapping[LinkEnds, bool], at: float) -> list[RingEvent]:
+        """Return an event for each outage of these links, and remembers the outage."""
         events: list[RingEvent] = []
         for outage in link_outages(down, links, at)[:MAX_LISTED]:
             before = next((other for other in self._outages if other.fields == outage.fields), None)
@@ -245,18 +247,19 @@ class LinkTracker:
                 events.append(RingEvent(at, EventKind.LINK_DOWN, Severity.WARNING, outage.node, fields))
         return events
 
-    def _patience(self, ends: LinkEnds, links: Mapping[LinkEnds, bool], timers: RingTimers) -> float:
-        """Seconds from the loss of a link until it is told.
+    def _report_delay(self, ends: LinkEnds, links: Mapping[LinkEnds, bool], timers: RingTimers) -> float:
+        """Return the seconds to wait before reporting a lost link.
 
-        If no other link connects the nodes, or if this one was never up since they joined, the ring may change first.
+        The wait is longer if no other link connects the nodes, or if this link has not been up since they joined,
+        because the membership may change first.
         """
         if self._is_first:
             return 0.0
-        others = any(up and each[1:] == ends[1:] for each, up in links.items())
-        return timers.all_ends if others and ends in self._proved else timers.new_ring
+        others = any(up and other[1:] == ends[1:] for other, up in links.items())
+        return timers.all_ends if others and ends in self._seen_up else timers.new_ring
 
     def _follow(self, outage: Outage, links: Mapping[LinkEnds, bool], at: float) -> list[RingEvent]:
-        """Returns what to tell of an outage that was told: the link is up, is down for good, or is steady again."""
+        """Return follow-up events for a reported outage: the link is up, stays down, or has stopped flapping."""
         is_down = not all(links[ends] for ends in outage.pairs)
         if outage.up_since is None and not is_down:
             outage.up_since = at
@@ -270,69 +273,69 @@ class LinkTracker:
         elif outage.up_since is not None and outage.flaps and is_down:
             outage.since = at
             outage.up_since = None
-        elif outage.up_since is not None and at - outage.up_since > (_STEADY if outage.flaps else _FLAPPING):
+        elif outage.up_since is not None and at - outage.up_since > (_STABLE_AFTER if outage.flaps else _FLAPPING):
             self._outages.remove(outage)
             if outage.flaps:
                 return [RingEvent(at, EventKind.LINK_STABLE, Severity.INFO, outage.node, outage.fields)]
         return []
 
 
-_STEP = 15.0  # seconds between two checks of the figures: nodes tell their figures more often
-_LASTING = 30.0  # seconds for which a figure must be unusual, or usual again: a moment of load is no news
-_REMEMBERED = 240  # checks from which the usual value is taken: those of an hour
-_LEARNT = 20  # checks before any value can be unusual
+_CHECK_INTERVAL = 15.0  # seconds between two checks of the metrics; nodes report them more often
+_MIN_DURATION = 30.0  # seconds for which a metric must stay high or normal, so that short load peaks are ignored
+_BASELINE_SAMPLES = 240  # samples from which the baseline is computed (one hour)
+_MIN_SAMPLES = 20  # samples needed before a value can count as high
 _ALL_NODES: LinkEnds = (-1, "", "")
-"""Stands in place of a link for a figure of the whole ring."""
+"""A placeholder link for a metric of the whole cluster."""
 
 
 @dataclass(slots=True)
-class _Band:
-    """The usual range of a figure, for each link, and which links are outside of it."""
+class _Baseline:
+    """Tracks the normal range of a metric for each link, and which links are outside that range."""
 
     high: EventKind
     """The event for a link that leaves the range."""
     normal: EventKind
     """The event for a link that returns to the range."""
     times: int
-    """A value is outside if it is more than so many times the usual value …"""
+    """A value is outside the range if it exceeds the baseline by this factor and also by `margin`."""
     margin: int
-    """… and greater by at least this much."""
+    """The minimum absolute difference from the baseline."""
     _seen: dict[LinkEnds, deque[int]] = field(default_factory=dict)
     _since: dict[LinkEnds, float] = field(default_factory=dict)
-    """Since when a link has been outside without being told, or back in the range without being told."""
-    _told: dict[LinkEnds, EventFields] = field(default_factory=dict)
-    """Links that were reported as outside -> the group of links in that event."""
+    """The time at which each link left or re-entered the range, if that has not been reported yet."""
+    _reported: dict[LinkEnds, EventFields] = field(default_factory=dict)
+    """For each link that was reported as outside the range, the group of links in that event."""
 
-    def update(self, figures: Mapping[LinkEnds, int], at: float) -> list[RingEvent]:
-        """Returns an event for links that left the range, one for all links with a common node, and for those back."""
-        reported = list(dict.fromkeys(self._told.values()))
+    def update(self, values: Mapping[LinkEnds, int], at: float) -> list[RingEvent]:
+        """Return events for links that left or re-entered the range. Links with a common node share one event."""
+        reported = list(dict.fromkeys(self._reported.values()))
         left: dict[LinkEnds, tuple[int, int]] = {}  # the value and the usual value
-        self._seen = {ends: seen for ends, seen in self._seen.items() if ends in figures}
-        self._told = {ends: group for ends, group in self._told.items() if ends in figures}
-        for ends, figure in figures.items():
-            seen = self._seen.setdefault(ends, deque(maxlen=_REMEMBERED))
-            usual = int(statistics.median(seen)) if len(seen) >= _LEARNT else figure
-            is_outside = figure > self.times * usual and figure >= usual + self.margin
+        self._seen = {ends: seen for ends, seen in self._seen.items() if ends in values}
+        self._reported = {ends: group for ends, group in self._reported.items() if ends in values}
+        for ends, current in values.items():
+            seen = self._seen.setdefault(ends, deque(maxlen=_BASELINE_SAMPLES))
+            usual = int(statistics.median(seen)) if len(seen) >= _MIN_SAMPLES else current
+            is_outside = current > self.times * usual and current >= usual + self.margin
             if not is_outside:
-                seen.append(figure)
+                seen.append(current)
             since = min(at, self._since.get(ends, at))  # the clock may have been set back
             self._since[ends] = since
-            if is_outside == (ends in self._told):
+            if is_outside == (ends in self._reported):
                 del self._since[ends]
-            elif at - since >= _LASTING:
+            elif at - since >= _MIN_DURATION:
                 del self._since[ends]
                 if is_outside:
-                    left[ends] = figure, usual
+                    left[ends] = current, usual
                 else:
-                    del self._told[ends]
+                    del self._reported[ends]
         events = []
-        for group, links in _groups(left, figures):
+        for group, links in _groups(left, values):
             if group not in reported:
                 value, usual = left[min(links)]
                 fields = replace(group, value=value, usual=usual)
                 events.append(RingEvent(at, self.high, Severity.WARNING, fields=fields))
-            self._told.update(dict.fromkeys(links, group))
-        still_outside = set(self._told.values())
+            self._reported.update(dict.fromkeys(links, group))
+        still_outside = set(self._reported.values())
         events += [RingEvent(at, self.normal, fields=group) for group in reported if group not in still_outside]
         return events[:MAX_LISTED]
 
@@ -346,36 +349,36 @@ def _groups(
     return [(outage.fields, outage.pairs) for outage in link_outages(links, all_links)]
 
 
-class FigureTracker:
-    """Tells of figures that stay unusual for a while."""
+class MetricTracker:
+    """Reports sustained increases in latency, packet loss and retransmits."""
 
     def __init__(self) -> None:
-        self._latency = _Band(EventKind.LATENCY_HIGH, EventKind.LATENCY_NORMAL, times=5, margin=10_000)
-        self._loss = _Band(EventKind.PACKET_LOSS_HIGH, EventKind.PACKET_LOSS_NORMAL, times=1, margin=10)
-        self._storm = _Band(EventKind.RETRANSMITS_HIGH, EventKind.RETRANSMITS_NORMAL, times=5, margin=10)
-        self._resent: dict[str, int] = {}
-        self._looked_at = 0.0
+        self._latency = _Baseline(EventKind.LATENCY_HIGH, EventKind.LATENCY_NORMAL, times=5, margin=10_000)
+        self._loss = _Baseline(EventKind.PACKET_LOSS_HIGH, EventKind.PACKET_LOSS_NORMAL, times=1, margin=10)
+        self._retransmit_rate = _Baseline(EventKind.RETRANSMITS_HIGH, EventKind.RETRANSMITS_NORMAL, times=5, margin=10)
+        self._retransmits: dict[str, int] = {}
+        self._checked_at = 0.0
 
     def update(self, views: tuple[NodeView, ...], members: Collection[str], at: float) -> list[RingEvent]:
-        """Returns what became unusual between members of the ring, or usual again."""
-        passed = at - self._looked_at
-        if 0 <= passed < _STEP:
+        """Return events for metrics between members that became high or returned to normal."""
+        elapsed = at - self._checked_at
+        if 0 <= elapsed < _CHECK_INTERVAL:
             return []
-        self._looked_at = at
+        self._checked_at = at
         latencies: dict[LinkEnds, int] = {}
         losses: dict[LinkEnds, int] = {}
-        more = 0
+        new_retransmits = 0
         for view in answering_views(views):
             for link in view.links if view.name in members else ():
                 if link.connected and link.peer in members:
                     ends = view.ends(link)
                     latencies[ends] = max(latencies.get(ends, 0), link.latency or 0)
                     losses[ends] = max(losses.get(ends, 0), link.loss or 0)
-            resent = view.retransmits or 0
-            more += max(0, resent - self._resent.get(view.name, resent))
-            self._resent[view.name] = resent
+            retransmits = view.retransmits or 0
+            new_retransmits += max(0, retransmits - self._retransmits.get(view.name, retransmits))
+            self._retransmits[view.name] = retransmits
         return [
             *self._latency.update(latencies, at),
             *self._loss.update(losses, at),
-            *self._storm.update({_ALL_NODES: int(more / passed)}, at),
+            *self._retransmit_rate.update({_ALL_NODES: int(new_retransmits / elapsed)}, at),
         ]

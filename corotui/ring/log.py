@@ -1,4 +1,4 @@
-"""What corosync logs on the nodes, and systemd about it, while it happens."""
+"""Follow the journal messages of corosync, and of systemd about corosync, on all nodes."""
 
 from __future__ import annotations
 
@@ -16,29 +16,29 @@ from corotui.ssh.connections import Connections
 from corotui.ssh.remote_script import with_functions
 
 KEPT: Final = 2_000
-"""How many lines a MergedLog keeps, of all nodes together."""
-_FIRST = 300  # earlier lines of a node that are read at first
-_AT_ONCE = 50  # lines that may wait for the reader of `follow_logs`
-_PAUSE = 5.0  # seconds until a node that was lost is asked again
+"""The maximum number of lines in a MergedLog, for all nodes together."""
+_INITIAL_LINES = 300  # existing lines that are read from each node at the start
+_QUEUE_SIZE = 50  # lines that are buffered for the consumer of `follow_logs`
+_RETRY_DELAY = 5.0  # seconds before reconnecting to a lost node
 
-# stdin ends with the session. journalctl would notice that only with its next line, so the script ends it.
+# stdin closes when the session ends. journalctl would not notice until its next line, so the script kills it.
 _SCRIPT = f"""
 date +%s.%N
-corosync_journal exec journalctl -q -f -n {_FIRST} -o short-unix 2>/dev/null &
+corosync_journal exec journalctl -q -f -n {_INITIAL_LINES} -o short-unix 2>/dev/null &
 while read -r _; do :; done
 kill $!
 #end"""
 
 
 class MergedLog:
-    """The newest lines of all nodes on one time axis."""
+    """The most recent log lines of all nodes, sorted by time."""
 
     def __init__(self) -> None:
         self.lines: list[LoggedLine] = []
         """Oldest first."""
 
     def add(self, line: LoggedLine) -> None:
-        """Puts a line where its time belongs. Drops the oldest line if there are too many."""
+        """Insert a line in time order. Drop the oldest line if the log is full."""
         insort(self.lines, line, key=attrgetter("at"))
         if len(self.lines) > KEPT:
             del self.lines[0]
@@ -47,11 +47,11 @@ class MergedLog:
 async def follow_logs(
     connections: Connections, nodes_now: Callable[[], Sequence[str]]
 ) -> AsyncGenerator[LoggedLine, None]:
-    """Yields the last lines of all nodes, and each new one, until it is closed. Lost nodes are asked again.
+    """Yield the recent lines of all nodes and then every new line, until closed. Reconnects to lost nodes.
 
-    `nodes_now` returns the names of the nodes. A node that joins is followed as soon as another node logs that.
+    `nodes_now` returns the current node names. A new node is followed as soon as another node logs that it joined.
     """
-    lines: asyncio.Queue[LoggedLine] = asyncio.Queue(_AT_ONCE)
+    lines: asyncio.Queue[LoggedLine] = asyncio.Queue(_QUEUE_SIZE)
     tasks: dict[str, asyncio.Task[None]] = {}
     try:
         while True:
@@ -76,11 +76,12 @@ async def _follow(connections: Connections, name: str, lines: asyncio.Queue[Logg
                 known = last
                 while True:
                     for line in parse_journal(name, await session.read_line(), ahead=ahead):
-                        if line.at > known + 0.001:  # each session compares the clocks anew, so a line's time differs
+                        # each session measures the clock offset again, so times vary slightly
+                        if line.at > known + 0.001:
                             last = line.at
                             await lines.put(line)
         except (AuthenticationError, HostKeyError):
             return  # `watch` reports this error; repeated refused logins lock accounts
         except CorotuiError:
             pass
-        await asyncio.sleep(_PAUSE)
+        await asyncio.sleep(_RETRY_DELAY)

@@ -1,8 +1,8 @@
-"""Detects changes of membership and quorum. Pure.
+"""Detect changes of membership and quorum. No I/O.
 
 Nodes report late and in any order, so the views of one moment may describe several successive memberships. A restart
 has three: the remaining nodes without the restarted one, the new daemon alone, and all nodes again. The tracker follows
-one membership, and only moves forward. A new daemon that is still alone is never taken for a partition.
+one membership, and only moves forward. A new daemon that is still alone is never mistaken for a partition.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class MemberTracker:
         self._last_views: dict[str, NodeView] = {}
         """The last view of each node that reported the membership which was followed at that time."""
         self._token_losses: dict[str, int] = {}
-        """The count of each node when it first reported the followed membership."""
+        """Each node's count of lost tokens when it first reported the followed membership."""
         self._exited: set[str] = set()
         """Members whose daemon has exited since they were in the followed membership."""
         self._cut_off: set[str] = set()
@@ -45,10 +45,10 @@ class MemberTracker:
         self._quorum: QuorumChange | None = None
         """LOST or UNKNOWN while the followed membership has no quorum."""
         self._moved_at: float | None = None
-        """Since when some nodes report a new membership and others do not."""
+        """The time since which some nodes, but not all, have reported a new membership."""
 
     def observe(self, views: Sequence[NodeView]) -> None:
-        """Remember evidence that the next view of a node may replace. Call this for every ring, before `update`."""
+        """Remember evidence that the next view of a node may replace. Call this for every state, before `update`."""
         if self.ring is None:
             return
         for view in views:
@@ -62,7 +62,7 @@ class MemberTracker:
                 self._skipped.setdefault(part.ring_id, part)
 
     def settles_at(self, views: Sequence[NodeView], at: float) -> float | None:
-        """Return until when to wait if some nodes report a new membership and others do not yet; else None."""
+        """Return how long to wait (a deadline) if only some nodes report a new membership so far; otherwise None."""
         usable = self._usable(views)
         moved = [view for view in usable if self.ring is not None and view.ring_id != self.ring.ring_id]
         if not 0 < len(moved) < len(usable):
@@ -70,8 +70,8 @@ class MemberTracker:
             return None
         if self._moved_at is None:
             self._moved_at = at
-        patience = _ANNOUNCED if any(view.is_outdated for view in usable) else SETTLING
-        until = self._moved_at + patience
+        delay = _ANNOUNCED if any(view.is_outdated for view in usable) else SETTLING
+        until = self._moved_at + delay
         return until if at < until else None
 
     def update(self, views: Sequence[NodeView], at: float) -> list[RingEvent]:
@@ -137,7 +137,7 @@ class MemberTracker:
         return last is None or not _is_older(view.ring_id, last.ring_id)
 
     def _rings_since(self, view: NodeView) -> int | None:
-        """Return by how much the node's count of memberships grew since its last followed one; None if unknown."""
+        """Return the number of memberships that the node entered since its last followed one; None if unknown."""
         last = self._last_views.get(view.name)
         if last is None or last.ring_id == view.ring_id or last.rings_formed is None or view.rings_formed is None:
             return None
@@ -153,7 +153,7 @@ class MemberTracker:
         return view.name in self._exited or self._rings_since(view) == 0
 
     def _followed(self, parts: Sequence[Partition]) -> Partition | None:
-        """Return the membership to follow. Among equals, that is the one which continues the followed membership."""
+        """Return the membership to follow. In a tie, prefer the membership that continues the current one."""
         if self.ring is None:
             return next((part for part in parts if part.quorate), next(iter(parts), None))
         quorate = [part for part in parts if part.quorate]
@@ -257,7 +257,7 @@ class MemberTracker:
     ) -> set[str]:
         """Return the nodes whose daemon continues to run, separated from `ring`.
 
-        Being alone is no proof, because a restarted daemon is alone too. A partition also costs a token, or shows in
+        A restarted daemon is also alone, so that is not enough. A partition also causes a token loss, or increases
         the separated daemon's count of memberships.
         """
         has_counters = any(name in self._token_losses for name in ring.members)

@@ -1,7 +1,7 @@
-"""The ring as all nodes together see it: who is in it, whether it is whole, and what is wrong with it. Pure.
+"""Merge the views of all nodes into the cluster's membership, health and findings. No I/O.
 
-The answer of a single node is never trusted: a node that was cut off still reports "3 members, quorate" for token +
-consensus (8 s with the defaults). What counts is how many nodes report the same members.
+A single node's view is never trusted: an isolated node still reports "3 members, quorate" for token + consensus (8 s by
+default). The result depends on how many nodes report the same members.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from corotui.ring.links import link_findings
 from corotui.ring.model import ErrorReason, NodeView, Ring, answering_views
 
 SPLIT_BRAIN = "split-brain"
-"""Code of the finding for parts of one ring that have quorum at the same time."""
+"""Finding code for several partitions of one cluster that have quorum simultaneously."""
 SEPARATE_RINGS = "separate-rings"
-"""Code of the finding for several quorate rings that do not know each other."""
+"""Finding code for nodes that form several independent clusters, each with quorum."""
 SURPLUS_MEMBER = "not-expected"
-"""Code of the finding for a member that the cluster directory does not name."""
+"""Finding code for a member that is not listed in the cluster directory."""
 VOTES_DIFFER = "votes-differ"
-"""Code of the finding for votes that are not those of the configuration."""
+"""Finding code for vote counts that differ from the configuration."""
 MAJORITY_LOST = "majority-lost"
-"""Code of the finding that no node has quorum."""
+"""Finding code for a cluster in which no node has quorum."""
 QUORUM_UNKNOWN = "quorum-unknown"
-"""Code of the finding for nodes without quorum while others, which may have it, were not heard."""
+"""Finding code for a cluster whose reachable nodes lack quorum, while its unreachable nodes may have quorum."""
 DEVICE_SILENT = "qdevice-no-vote"
-"""Code of the finding for a quorum device whose vote members do not count."""
+"""Finding code for a quorum device whose vote the members do not count."""
 
 
 def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
-    """Merges the views of all nodes, and compares the result with what the ring must be."""
+    """Merge the views of all nodes, and compare the result with the expected state."""
     expected = expected_ring.nodes
     if absent := expected_ring.absent:
         views = [replace(view, links=tuple(link for link in view.links if link.peer not in absent)) for view in views]
@@ -80,35 +80,35 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
 
 
 def _is_unconfigured(view: NodeView) -> bool:
-    """Whether the node runs the corosync.conf of its package: alone on loopback, and with quorum."""
+    """True if the node is running the package's default configuration: one quorate node on the loopback address."""
     if not view.quorate or len(view.members) != 1:
         return False
     return is_alone_on_loopback([node.addresses for node in running_nodes(view.settings, ())])
 
 
 def _without_votes(view: NodeView) -> NodeView:
-    """Returns the view without quorum and votes: the node's own ring is not part of this one, so there is no split."""
+    """Return the view without quorum and votes, so that an unconfigured node is not mistaken for a split brain."""
     return replace(view, quorate=False, expected_votes=None, total_votes=None, quorum=None)
 
 
 @dataclass(frozen=True, slots=True)
 class Partition:
-    """Nodes that report the same ring and the same members."""
+    """Nodes that report the same ring ID and the same members."""
 
     ring_id: str
-    """Ring id that they report."""
+    """The ring ID that the nodes report."""
     members: tuple[str, ...]
     """Names of the members."""
     reporters: tuple[str, ...]
     """Names of the nodes that report this membership."""
     quorate: bool
-    """Whether they report quorum."""
+    """Whether the nodes report quorum."""
     is_complete: bool = False
-    """Whether the reporters know of no other node: they expect no further votes, and have no link to another node."""
+    """Whether the reporters know of no other nodes: they expect no more votes and have no links to non-members."""
 
 
 def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
-    """Groups views to partitions, ordered by the number of reporters, then of members, then by name."""
+    """Group the views into partitions, sorted by number of reporters, then number of members, then name."""
     groups: dict[tuple[str, frozenset[str], bool], list[NodeView]] = {}
     for view in answering_views(views):
         groups.setdefault((view.ring_id, frozenset(view.members), view.quorate), []).append(view)
@@ -131,10 +131,10 @@ def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
 
 
 def unheard_majority(views: Sequence[NodeView], heard: Sequence[NodeView]) -> tuple[str, ...]:
-    """Names of the silent nodes that may have quorum together, while no node of `heard` has it; empty if they cannot.
+    """Return the unreachable nodes if together they could have quorum; otherwise an empty tuple.
 
-    Nodes that have stopped or hang cannot have quorum, nor can members of the rings that were heard. All other nodes
-    count with all votes that they may have.
+    `heard` has the views of the responding nodes, none of which has quorum. Members of their partitions cannot have
+    quorum, nor can stopped or hung nodes. All other nodes are assumed to have the most votes possible.
     """
     members = {name for view in heard for name in (view.name, *view.members)}
     unheard = [view for view in views if view.name not in members and not view.hung]
@@ -142,11 +142,11 @@ def unheard_majority(views: Sequence[NodeView], heard: Sequence[NodeView]) -> tu
     known = len(views) - len(unheard)
     for view in heard:
         if view.expected_votes is None or view.total_votes is None or view.quorum is None:
-            can_be = 2 * len(unheard) > len(views)
+            is_possible = 2 * len(unheard) > len(views)
         else:
             others = known - len({view.name, *view.members})
-            can_be = view.expected_votes - view.total_votes - others >= view.quorum
-        if not can_be:
+            is_possible = view.expected_votes - view.total_votes - others >= view.quorum
+        if not is_possible:
             return ()
     if not heard and 2 * len(unheard) <= len(views):
         return ()
@@ -156,19 +156,19 @@ def unheard_majority(views: Sequence[NodeView], heard: Sequence[NodeView]) -> tu
 def find_lack(
     view: NodeView | None, members: Sequence[str], *, quorate: bool = True, before: NodeView | None = None
 ) -> str:
-    """Returns why a node does not see a whole ring of these members, a clause that follows its name; "" if it does.
+    """Return why a node does not see a healthy cluster of these members, as a clause to follow the node's name.
 
-    `quorate`: whether the node needs quorum. `before`: its view of an earlier ring; links that were down then may be
-    down now.
+    The result is empty if there is no problem. `quorate` requires the node to have quorum. Links that were already down
+    in the earlier view `before` are ignored.
     """
     if view is None or not view.reachable:
-        return "cannot be asked" + (f": {view.error}" if view is not None and view.error else "")
+        return "is unreachable" + (f": {view.error}" if view is not None and view.error else "")
     if view.hung:
-        return "runs corosync, which does not answer"
+        return "is running corosync, but corosync is not responding"
     if not view.running:
-        return "does not run corosync"
+        return "is not running corosync"
     if view.refuses:
-        return "runs corosync, which turns its tools away"
+        return "is running corosync, but corosync rejects connections from its tools"
     if missing := [name for name in members if name not in view.members]:
         return f"does not see {joined(missing)}"
     if quorate and not view.quorate:
@@ -181,95 +181,95 @@ def find_lack(
 
 @dataclass(frozen=True, slots=True)
 class StopForecast:
-    """What the ring keeps if nodes are stopped together."""
+    """The predicted effect on quorum of stopping some nodes simultaneously."""
 
     keeps_quorum: bool
     """Whether the remaining nodes keep quorum."""
     votes_left: int | None = None
     """Votes of the remaining nodes and of the quorum device if it votes now; None if they cannot be counted."""
     votes: int = 0
-    """Votes that the ring counts now."""
+    """The cluster's current total votes."""
     quorum: int | None = None
     """Votes that the remaining nodes need; None if votes are not counted."""
     reason: str = ""
-    """Why the votes do not decide, or which votes were not counted; "" otherwise."""
+    """Why the result does not depend on votes, or which votes were not counted; otherwise empty."""
 
     @property
     def sentence(self) -> str:
-        """The forecast in a few words: "quorum kept: 2 of 3 votes, 2 are needed"."""
+        """A short summary, such as "quorum kept: 2 of 3 votes, 2 needed"."""
         kept = "quorum kept" if self.keeps_quorum else "quorum lost"
         if self.votes_left is None or self.quorum is None:
-            return f"{kept}: {self.reason}" if self.reason else kept
+            return f"{kept} ({self.reason})" if self.reason else kept
         counted = f"{kept}: {self.votes_left} of {format_count(self.votes, 'vote')}, {self.quorum} needed"
         return f"{counted} ({self.reason})" if self.reason else counted
 
 
 def forecast_stop(current: Ring, nodes: Sequence[str]) -> StopForecast:
-    """Returns whether the ring keeps quorum if these nodes leave it now, all of them at once. Pure.
+    """Predict whether the cluster keeps quorum if these nodes leave simultaneously.
 
-    Votes that are not certain do not count: those of a node that cannot be asked, of a device whose vote is not cast,
-    and of a tie breaker. The rules are those of votequorum (exec/votequorum.c, 3.1.7):
+    Uncertain votes are not counted: those of an unreachable node, of a device that is not voting, and of a tie breaker.
+    The rules are those of votequorum (exec/votequorum.c, 3.1.7):
 
-    - two_node: the quorum that the nodes report is 1 already.
-    - wait_for_all: a node that comes back to a quorate ring takes over the ring's status, so a rolling restart does not
+    - two_node: the nodes already report a quorum of 1.
+    - wait_for_all: a node that rejoins a quorate cluster adopts the cluster's status, so a rolling restart does not
       wait for all nodes.
-    - last_man_standing: expected votes follow the members only after its window (10 s), so the present quorum counts.
-    - qdevice: its votes are in the total while they are cast. qnetd gives them to the nodes that are left.
+    - last_man_standing: expected votes are recalculated only after its window (10 s), so the current quorum applies.
+    - qdevice: its votes are part of the total while it is voting. qnetd gives them to the remaining nodes.
     """
     stopped = tuple(name for name in nodes if name in current.members)
     if not current.quorate:
-        return StopForecast(False, reason="there is no quorum now")
+        return StopForecast(False, reason="the cluster already has no quorum")
     if not stopped:
-        return StopForecast(True, reason="none of them is in the ring")
+        return StopForecast(True, reason="no current member is affected")
     remaining = [view for view in current.nodes if view.name in current.members and view.name not in stopped]
     if not remaining:
-        return StopForecast(False, reason="no node is left")
-    witnesses = [view for view in remaining if view.answers and view.quorate]
-    if not witnesses:
-        return StopForecast(False, reason="no node that stays can be asked")
+        return StopForecast(False, reason="no nodes remain")
+    responding = [view for view in remaining if view.answers and view.quorate]
+    if not responding:
+        return StopForecast(False, reason="no remaining node responds with quorum")
     counting = [
         (view, view.quorum, view.total_votes)
-        for view in witnesses
+        for view in responding
         if view.quorum is not None and view.total_votes is not None
     ]
     if not counting:
-        return StopForecast(True, reason="this ring counts no votes")
+        return StopForecast(True, reason="this cluster does not use votes")
     quorum = max(needed for _, needed, _ in counting)
     total = min(counted for _, _, counted in counting)
     device = min((view.device.votes or 0) if view.device else 0 for view, _, _ in counting)
     left = sum(view.votes or 0 for view in remaining) + device
-    tie = left < quorum and any("AutoTieBreaker" in view.flags for view in witnesses)
-    return StopForecast(left >= quorum, left, total, quorum, "the tie breaker is not counted on" if tie else "")
+    tie = left < quorum and any("AutoTieBreaker" in view.flags for view in responding)
+    return StopForecast(left >= quorum, left, total, quorum, "not counting the tie breaker" if tie else "")
 
 
 def node_findings(views: Sequence[NodeView], expected: Sequence[str]) -> list[Finding]:
-    """A finding for each node that was not asked, does not answer, or whose answer is not understood."""
-    unasked = sorted(set(expected) - {view.name for view in views})
-    findings = [_error(NODE_UNREACHABLE, name, f"{name} was not asked.") for name in unasked]
+    """Return a finding for each node that was not queried, did not respond, or returned unparsable output."""
+    not_queried = sorted(set(expected) - {view.name for view in views})
+    findings = [_error(NODE_UNREACHABLE, name, f"{name} was not queried.") for name in not_queried]
     for view in views:
         findings += beyond_limits(view.name, view.left_out)
         if not view.reachable:
-            findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} cannot be reached: {view.error}"))
+            findings.append(_error(NODE_UNREACHABLE, view.name, f"{view.name} is unreachable: {view.error}"))
         elif view.hung:
-            what = f"corosync on {view.name} runs but does not answer within 5 s."
+            what = f"corosync on {view.name} is running but did not respond within 5 s."
             evidence = (Evidence(view.error, view.name),) if view.error else ()
             findings.append(Finding(Severity.ERROR, "daemon-hung", what, node=view.name, evidence=evidence))
         elif view.error_reason is ErrorReason.NOT_INSTALLED and not view.corosync_version:
-            findings.append(_error("not-installed", view.name, f"{view.name} has no corosync."))
+            findings.append(_error("not-installed", view.name, f"corosync is not installed on {view.name}."))
         elif view.error_reason is ErrorReason.NO_ACCESS:
             findings.append(_without_access(view.name))
         elif view.error_reason is ErrorReason.NO_SPACE:
-            findings.append(_error("no-answer", view.name, f"On {view.name} {view.error}"))
-        elif not view.running:
             findings.append(
-                _error("daemon-stopped", view.name, f"corosync does not answer on {view.name}: {view.error}.")
+                _error("no-answer", view.name, f"corosync on {view.name} cannot respond because /dev/shm is full.")
             )
+        elif not view.running:
+            findings.append(_error("daemon-stopped", view.name, _describe_stopped(view)))
         elif view.error:
             findings.append(
                 Finding(
                     Severity.WARNING,
                     "not-understood",
-                    f"Part of the answer of {view.name} was not understood.",
+                    f"Part of the output from {view.name} could not be parsed.",
                     node=view.name,
                     evidence=(Evidence(view.error, view.name, "corosync-quorumtool -s"),),
                     certain=False,
@@ -278,21 +278,26 @@ def node_findings(views: Sequence[NodeView], expected: Sequence[str]) -> list[Fi
     return findings
 
 
+def _describe_stopped(view: NodeView) -> str:
+    if view.error_reason is ErrorReason.NOT_RUNNING or not view.error:
+        return f"corosync is not running on {view.name}."
+    return f"corosync is not responding on {view.name}: {view.error}."
+
+
 def _without_access(name: str) -> Finding:
-    """A finding for a user whom corosync does not answer. The user need not be root, but corosync has to know them."""
+    """Return the finding for a user without access to corosync. A non-root user needs a uidgid entry."""
     manual = (
-        f"Have root run on {name}, with the login of cluster.toml in the place of USER: "
-        "printf 'uidgid {\\n  uid: USER\\n}\\n' >/etc/corosync/uidgid.d/USER; "
-        "corosync-cmapctl -s uidgid.uid.$(id -u USER) u8 1. "
-        "The file counts from the next start on. Or set sudo = true in [ssh]."
+        f"Run this as root on {name}, replacing USER with the SSH user from cluster.toml: `printf 'uidgid {{\\n  "
+        "uid: USER\\n}}\\n' >/etc/corosync/uidgid.d/USER; corosync-cmapctl -s uidgid.uid.$(id -u USER) u8 1`. "
+        "The file keeps the access after corosync restarts. Alternatively, set sudo = true in [ssh]."
     )
     return Finding(
         Severity.ERROR,
         "no-access",
-        f"corosync on {name} does not answer this user.",
+        f"The SSH user has no access to corosync on {name}.",
         node=name,
-        why="It answers root, and those whom it is told to.",
-        remedies=(Remedy(f"allow the user to watch the ring on {name}", node=name, manual=manual),),
+        why="corosync accepts connections only from root and from users with a uidgid entry.",
+        remedies=(Remedy(f"give the SSH user access to corosync on {name}", node=name, manual=manual),),
     )
 
 
@@ -303,9 +308,10 @@ def membership_findings(
     expected: Sequence[str],
     unheard: Sequence[str] = (),
 ) -> list[Finding]:
-    """Findings about who is in the ring. `main`: the largest quorate partition of `parts`, None without quorum.
+    """Return findings about membership and quorum.
 
-    `unheard`: silent nodes that may have quorum if `main` is None.
+    `main` is the largest quorate partition in `parts`, or None without quorum. In that case `unheard` lists the
+    unreachable nodes that may have quorum.
     """
     findings: list[Finding] = []
     quorate = [part for part in parts if part.quorate]
@@ -323,15 +329,15 @@ def membership_findings(
     members = joined(reference.members, "+")
     for name in sorted(set(expected) - set(reference.members) - silent):
         own = next((part for part in parts if name in part.reporters), None)
-        own_view = f" It sees {format_count(len(own.members), 'member')} itself." if own else ""
-        findings.append(_error("member-missing", name, f"{name} is not in the ring of {members}.{own_view}"))
+        own_view = f" Its own partition has {format_count(len(own.members), 'member')}." if own else ""
+        findings.append(_error("member-missing", name, f"{name} is not in the partition of {members}.{own_view}"))
     findings += [
         Finding(
             Severity.ERROR,
             SURPLUS_MEMBER,
-            f"{name} is in the ring, but not in this cluster directory.",
+            f"{name} is a cluster member but is not listed in this cluster directory.",
             node=name,
-            why="It counts for quorum and takes part in every decision, although nobody here looks after it.",
+            why="The node counts toward quorum, but corotui does not manage it.",
             evidence=(_partition_evidence(reference),),
         )
         for name in sorted(set(reference.members) - set(expected))
@@ -342,8 +348,8 @@ def membership_findings(
             Finding(
                 Severity.WARNING,
                 VIEWS_DISAGREE,
-                "The nodes do not agree on one ring. After a change this passes within seconds; if it lasts, "
-                "packets arrive in one direction only.",
+                "The nodes disagree about the membership. This is normal for a few seconds after a change. If "
+                "it persists, packets are getting through in one direction only.",
                 evidence=tuple(_partition_evidence(part) for part in (reference, *others)),
                 certain=False,
             )
@@ -359,15 +365,20 @@ def _without_quorum(
         return Finding(
             Severity.ERROR,
             QUORUM_UNKNOWN,
-            f"No node that answers has quorum. Not heard: {joined(unheard)}.",
-            why="Those may have quorum and provide services. Look at them before you give quorum to others by hand: "
-            "both sides would write.",
+            f"No reachable node has quorum, and {joined(unheard)} cannot be reached.",
+            why=(
+                "The unreachable nodes may have quorum and still be running services. Check them before you force "
+                "quorum on the other nodes, or both sides could write data."
+            ),
             evidence=evidence,
             remedies=(
                 Remedy(
                     f"start {joined(unheard)}",
-                    manual="Or, if they are off and stay off for ever: `corotui member remove "
-                    f"{' '.join(unheard)} --dead` gives quorum to the others, and asks before that.",
+                    manual=(
+                        f"If these nodes are permanently down, run `corotui member remove {' '.join(unheard)} "
+                        "--dead` instead. It prompts for confirmation and then restores quorum on the remaining "
+                        "nodes."
+                    ),
                 ),
             ),
         )
@@ -375,14 +386,14 @@ def _without_quorum(
         (f", {format_count(view.quorum, 'vote')} needed" for view in answering_views(views) if view.quorum), ""
     )
     seen = f"{len(parts[0].members)} of {len(expected)} nodes{needed}"
-    what = f"The ring has no quorum: {seen}. No node provides services."
+    what = f"The cluster has no quorum ({seen}). No node is providing services."
     return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence)
 
 
 def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing) -> list[Finding]:
-    """A finding if members count other votes than the configuration gives them.
+    """Return a finding if the members' vote counts differ from the configuration.
 
-    A ring with missing or surplus members has other votes, too. That is no finding of its own.
+    Missing or unexpected members also change the counts, but they have their own findings.
     """
     if main is None or set(main.members) != set(expected_ring.nodes):
         return []
@@ -398,7 +409,9 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
             if counted is None or configured is None or counted == configured:
                 continue
             if label != "total votes" or counted != configured - expected_ring.device_votes:
-                wrong.setdefault(f"{counted} {label}, the configuration gives {configured}", []).append(view.name)
+                wrong.setdefault(f"{counted} {label}, but the configuration specifies {configured}", []).append(
+                    view.name
+                )
     if not wrong:
         return []
     first = next(iter(wrong))
@@ -406,15 +419,15 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
         Finding(
             Severity.ERROR,
             VOTES_DIFFER,
-            f"The ring counts {first}.",
-            why="Quorum is computed from the votes that the daemons count, whatever the file says.",
+            f"The cluster has {first}.",
+            why="Quorum is calculated from the vote counts in the running daemons, not from corosync.conf.",
             evidence=tuple(Evidence(text, ", ".join(names), "corosync-quorumtool -s") for text, names in wrong.items()),
         )
     ]
 
 
 def device_findings(views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing) -> list[Finding]:
-    """A finding if members count no vote of the quorum device. It has only the numbers; the doctor finds the cause."""
+    """Return a finding if members do not count the quorum device's vote. The doctor diagnoses the cause."""
     if main is None or not expected_ring.device_votes:
         return []
     silent = [
@@ -427,44 +440,49 @@ def device_findings(views: Sequence[NodeView], main: Partition | None, expected_
     names = joined([view.name for view in silent])
     first = silent[0]
     host = next((view.device.host for view in silent if view.device and view.device.host), "")
+    device = f"The quorum device on {host}" if host else "The quorum device"
     votes = format_count(expected_ring.device_votes, "vote")
     return [
         Finding(
             Severity.WARNING,
             DEVICE_SILENT,
-            f"The quorum device{f' on {host}' if host else ''} does not cast its {votes} for {names}.",
-            why=f"{first.total_votes} of {first.expected_votes} votes are left and {first.quorum} are needed, so the "
-            "ring survives fewer failures than it was set up for. `corotui doctor` says why the vote is missing.",
-            evidence=tuple(Evidence(_device_words(view), view.name, "corosync-quorumtool -s") for view in silent),
+            f"{device} is not casting its {votes} for {names}.",
+            why=(
+                f"The cluster has {first.total_votes} of {first.expected_votes} votes and needs {first.quorum}, so "
+                "it tolerates fewer failures than intended. Run `corotui doctor` to find out why the vote is "
+                "missing."
+            ),
+            evidence=tuple(Evidence(_describe_device(view), view.name, "corosync-quorumtool -s") for view in silent),
         )
     ]
 
 
-def _device_words(view: NodeView) -> str:
+def _describe_device(view: NodeView) -> str:
     device = view.device
     if device is None or not device.registered:
-        return "corosync-qdevice is not registered there"
-    alive = "answers corosync" if device.alive else "does not answer corosync"
-    return f"corosync-qdevice {alive} and {'votes' if device.votes_here else 'casts no vote'}"
+        return "corosync-qdevice is not registered with corosync"
+    alive = "is responding" if device.alive else "is not responding"
+    voting = "is voting" if device.votes_here else "is not voting"
+    return f"corosync-qdevice {alive} and {voting}"
 
 
 def _separate_rings(parts: tuple[Partition, ...]) -> Finding:
-    """The finding for several quorate rings: a split brain if a ring misses nodes, else rings with separate files."""
+    """Return the finding for several quorate partitions: a split brain, or independently configured clusters."""
     sides = " and ".join(joined(part.members, "+") for part in parts)
     evidence = tuple(_partition_evidence(part) for part in parts)
     if all(part.is_complete for part in parts):
         return Finding(
             Severity.ERROR,
             SEPARATE_RINGS,
-            f"The nodes form {len(parts)} rings that do not know each other: {sides}.",
-            why="Each has a configuration that names only its own nodes.",
+            f"The nodes form {len(parts)} separate clusters: {sides}.",
+            why="The configuration of each cluster lists only its own nodes.",
             evidence=evidence,
         )
     return Finding(
         Severity.ERROR,
         SPLIT_BRAIN,
-        f"{len(parts)} rings have quorum at the same time: {sides}. All of them may write now.",
-        why="Each side provides services on its own, and their data diverge.",
+        f"{len(parts)} partitions have quorum simultaneously: {sides}. All of them may be writing data.",
+        why="Each partition runs services independently, so their data will diverge.",
         evidence=evidence,
     )
 
@@ -475,6 +493,6 @@ def _error(code: str, node: str, what: str) -> Finding:
 
 def _partition_evidence(part: Partition) -> Evidence:
     state = "quorate" if part.quorate else "not quorate"
-    ring = f"ring {part.ring_id}, " if part.ring_id else ""
+    ring = f"ring ID {part.ring_id}, " if part.ring_id else ""
     text = f"{ring}members {joined(part.members, '+')}, {state}"
     return Evidence(text, ", ".join(part.reporters), "corosync-quorumtool -s")

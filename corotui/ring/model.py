@@ -1,4 +1,4 @@
-"""The ring as the nodes see it, and its changes."""
+"""Types for the cluster state that the nodes report, and for changes of that state."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from corotui.ring.pacemaker import Pacemaker
 from corotui.ring.released_text import released_wording
 
 LinkEnds = tuple[int, str, str]
-"""Number of a link and the names of its two nodes, in alphabetical order."""
+"""A link number and the names of the link's two nodes, in alphabetical order."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,15 +27,15 @@ class LinkView:
     peer: str
     """Name of the peer."""
     connected: bool
-    """Whether the peer answers on this link."""
+    """Whether the peer is reachable over this link."""
     enabled: bool = True
-    """Whether the daemon uses the link. False: the nodelist has it, and knet refused it."""
+    """Whether the daemon uses the link. False if the link is in the nodelist but knet rejected it."""
     latency: int | None = field(default=None, metadata=json_key("latency_us"))
-    """Average round trip in microseconds, None where this version of corosync does not report it."""
+    """Average round-trip time in microseconds; None if this corosync version does not report it."""
     mtu: int | None = None
-    """Bytes."""
+    """The MTU in bytes."""
     down_count: int | None = None
-    """How often the link went down since corosync started, None where it does not count."""
+    """Number of times the link went down since corosync started; None if corosync does not count them."""
     loss: int | None = field(default=None, metadata=json_key("loss_percent"))
     """Percentage of recent pings without a reply, None if they were not counted."""
 
@@ -45,15 +45,15 @@ class DeviceView:
     """The quorum device as a node sees it."""
 
     host: str = ""
-    """Host of corosync-qnetd as corosync.conf names it, "" if it does not."""
+    """The corosync-qnetd host from corosync.conf; empty if not set."""
     algorithm: str = ""
-    """How votes are given: ffsplit or lms."""
+    """The voting algorithm: ffsplit or lms."""
     registered: bool = False
     """Whether corosync-qdevice is registered with corosync on this node."""
     alive: bool = False
-    """Whether it answers corosync in time."""
+    """Whether corosync-qdevice responds to corosync in time."""
     votes_here: bool = False
-    """Whether it casts its vote for the partition of this node."""
+    """Whether the device votes for this node's partition."""
     votes: int | None = None
     """Votes of the device that this node counts, None if no member has a device registered."""
 
@@ -81,25 +81,25 @@ class NodeView:
     name: str
     """Name of the node."""
     reachable: bool
-    """Whether ssh answered."""
+    """Whether the node was reachable over SSH."""
     taken_at: float
-    """When the node answered last: Unix seconds by this machine's clock."""
+    """Time of the node's last response, in Unix seconds by this machine's clock."""
     corosync_version: str = field(default="", metadata=json_key("corosync"))
-    """Installed version, "" where there is none."""
+    """The installed corosync version; empty if corosync is not installed."""
     running: bool = False
-    """Whether corosync runs: it answered, or a query to it timed out."""
+    """Whether corosync is running: it responded, or a query to it timed out."""
     hung: bool = False
-    """Whether corosync runs but left at least one query unanswered for 5 s."""
+    """Whether corosync is running but did not respond to at least one query within 5 s."""
     node_id: int | None = None
-    """Its nodeid; None if unknown."""
+    """The node ID; None if unknown."""
     ring_id: str = ""
-    """As corosync-quorumtool prints it: "1.e"."""
+    """The ring ID as corosync-quorumtool prints it, such as "1.e"."""
     quorate: bool = False
-    """Whether it reports quorum."""
+    """Whether the node reports quorum."""
     members: tuple[str, ...] = ()
-    """Names from corosync.conf; the node id as text where a node has no name."""
+    """Member names from corosync.conf. A member without a name is listed by its node ID."""
     links: tuple[LinkView, ...] = ()
-    """Its links to the other nodes."""
+    """The node's links to the other nodes."""
     votes: int | None = None
     """Votes of this node."""
     expected_votes: int | None = None
@@ -109,11 +109,11 @@ class NodeView:
     quorum: int | None = None
     """Votes needed for quorum."""
     flags: tuple[str, ...] = ()
-    """Flags of votequorum: Quorate, WaitForAll ..."""
+    """The votequorum flags, such as Quorate and WaitForAll."""
     retransmits: int | None = None
     """Retransmitted messages since corosync started."""
     error: str = ""
-    """Why the node did not answer, or which part of its answer was not understood."""
+    """Why the node did not respond, or which part of its output could not be parsed."""
     error_reason: ErrorReason | None = None
     """The kind of `error`, None if there is no error."""
     token_losses: int | None = None
@@ -123,76 +123,79 @@ class NodeView:
     join_counts: tuple[int, ...] = ()
     """How often each of `members` has joined since corosync started on this node; empty if unknown."""
     left_out: tuple[str, ...] = ()
-    """Answers that were longer than a node's can be, a sentence for each."""
+    """One message for each output that exceeded a size limit."""
     device: DeviceView | None = None
-    """The quorum device, None if the node knows of none."""
+    """The quorum device; None if the node has none."""
     settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
-    """What corosync runs with, by cmap key; empty where it is not known."""
+    """The running configuration, by cmap key; empty if unknown."""
     last_pause: tuple[int, float] | None = field(default=None, metadata=TRANSIENT)
-    """When corosync was last not scheduled in time (Unix milliseconds of the node), and for how many seconds."""
+    """The last scheduling pause of corosync: its time (Unix milliseconds, node's clock) and length in seconds."""
     late_token: tuple[float, float] | None = field(default=None, metadata=TRANSIENT)
-    """When the node last missed the token for long (Unix seconds of this machine), and for how many seconds."""
+    """The last long token delay: its time (Unix seconds, this machine's clock) and length in seconds."""
     clock_jump: tuple[float, float] | None = field(default=None, metadata=TRANSIENT)
-    """When the node's clock was last set (Unix seconds of this machine), and by how many seconds."""
+    """The last jump of the node's clock: its time (Unix seconds, this machine's clock) and size in seconds."""
     has_pacemaker: bool = field(default=False, metadata=TRANSIENT)
     """Whether Pacemaker is installed."""
     is_outdated: bool = field(default=False, metadata=TRANSIENT)
-    """Whether the node said that something changed, and has not yet said what."""
+    """Whether the node has signaled a change whose details have not been fetched yet."""
 
     @property
     def answers(self) -> bool:
-        """Whether its corosync answered when the node was asked last."""
+        """True if corosync responded to the last query."""
         return self.reachable and self.running and not self.hung
 
     @property
     def refuses(self) -> bool:
-        """Whether corosync runs there and turns its tools away; `error` says why."""
+        """True if corosync is running but rejects connections from its tools. `error` has the reason."""
         return self.running and not self.hung and not self.members and bool(self.error)
 
     @property
     def configured_peers(self) -> frozenset[str]:
-        """The peers to which knet keeps links, up or down. Empty with other transports, which know only members."""
+        """The peers that have knet links, up or down. Empty for other transports, which only know the members."""
         return frozenset(link.peer for link in self.links if link.down_count is not None)
 
     def ends(self, link: LinkView) -> LinkEnds:
-        """The ends of one of the node's links, which are the same whichever end reports the link."""
+        """Return the identity of one of the node's links, which is the same for both ends of the link."""
         return (link.link, min(self.name, link.peer), max(self.name, link.peer))
 
     def peers_without_link(self, kept: Callable[[int], bool]) -> list[str]:
-        """Returns the peers that are not connected by any of the links whose numbers `kept` accepts, sorted."""
+        """Return the sorted peers that have no connected link among the link numbers that `kept` accepts."""
         peers = {link.peer for link in self.links}
         return sorted(peers - {link.peer for link in self.links if link.connected and kept(link.link)})
 
     def to_json(self) -> dict[str, object]:
-        """The view as a JSON object."""
+        """Return the view as a JSON object."""
         return dict(to_json_form(self))
 
 
 @dataclass(frozen=True, slots=True)
 class LinkSummary:
-    """A link of the ring, as all running nodes together report it."""
+    """The state of one link number, combined from all running nodes."""
 
     link: int
     """Number of the link, from 0."""
     paths: int
-    """Ends of connections on it: two for each pair of nodes that both report it."""
+    """Number of connection endpoints: two for each pair of nodes that both report the link."""
     connected: int
-    """How many of these ends have a peer that answers."""
+    """Number of endpoints that are connected to their peer."""
     latency: int | None
-    """Mean round trip of the connected ends in microseconds, None if none reports it."""
+    """Mean round-trip time of the connected endpoints in microseconds; None if no endpoint reports it."""
     down_count: int | None
-    """How often the ends went down since each corosync started, None if none counts that."""
+    """Total number of times the endpoints went down since corosync started; None if no endpoint counts them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ring:
-    """The ring, merged from the views of all nodes."""
+    """The cluster state, merged from the views of all nodes."""
 
     healthy: bool
-    """Whether every node answers, all report the same ring id and exactly the expected members and votes (those of a
-    quorum device included), with quorum, and every link is connected from both ends."""
+    """Whether the cluster is fully operational.
+
+    All nodes respond, have quorum, and report the same ring ID and exactly the expected members and votes (including
+    those of a quorum device). Every link is connected at both ends.
+    """
     quorate: bool
-    """Whether the ring has quorum."""
+    """Whether the cluster has quorum."""
     expected_count: int
     """Number of nodes of the cluster."""
     members: tuple[str, ...]
@@ -200,38 +203,38 @@ class Ring:
     nodes: tuple[NodeView, ...]
     """The view of each node."""
     findings: tuple[Finding, ...] = ()
-    """What is wrong with the ring as a whole."""
+    """Problems of the cluster as a whole."""
     unheard: tuple[str, ...] = ()
-    """Names of the nodes that were not heard and may have quorum; empty if the ring has it, or certainly none."""
+    """Unreachable nodes that may have quorum; empty if the quorum state is certain."""
     pacemaker: Pacemaker | None = None
-    """What runs above the ring, None where nobody asked or there is no Pacemaker."""
+    """The Pacemaker state; None if Pacemaker was not queried or is not installed."""
     above: Severity = Severity.OK
-    """The gravest severity of what is wrong with Pacemaker and its resources; INFO does not count."""
+    """The highest severity among the findings for Pacemaker and its resources, ignoring INFO."""
 
     @property
     def links(self) -> tuple[LinkSummary, ...]:
-        """Each link once."""
+        """One summary per link number."""
         return tuple(_summarise_links(self.nodes))
 
     @property
     def is_heard(self) -> bool:
-        """Whether any node answers now. If none does, `quorate` is False, and nothing is known of quorum."""
+        """True if any node is reachable. Otherwise `quorate` is False, but the real quorum state is unknown."""
         return any(node.reachable for node in self.nodes)
 
     @property
     def quorum_words(self) -> str:
-        """Whether the ring has quorum, as far as that is known."""
+        """The quorum state for display."""
         if self.quorate:
             return "quorate"
         return "quorum unknown" if self.unheard else "no quorum"
 
     @property
     def member_count(self) -> str:
-        """How many nodes are in the ring, and how many should be: "2 of 3". A member that is being added counts."""
+        """The current and expected number of members, such as "2 of 3". Includes a member that is being added."""
         return f"{len(self.members)} of {max(self.expected_count, len(self.members))}"
 
     def to_json(self) -> dict[str, object]:
-        """The ring as a JSON object."""
+        """Return the cluster state as a JSON object."""
         return {
             "healthy": self.healthy,
             "quorate": self.quorate,
@@ -252,13 +255,13 @@ class RingEvent:
     kind: EventKind
     """What happened."""
     severity: Severity = Severity.INFO
-    """How severe it is."""
+    """The severity of the event."""
     node: str | None = None
     """The affected node, None if there are several or none."""
     fields: EventFields = field(default_factory=EventFields)
     """The values that belong to the kind."""
     source: EventSource = EventSource.LIVE
-    """How corotui learned of it."""
+    """How corotui detected the event."""
     stored_wording: Wording | None = None
     """The wording of an event that an earlier release stored. Its fields are too incomplete to render it again."""
 
@@ -271,22 +274,22 @@ class RingEvent:
 
     @property
     def wording(self) -> Wording:
-        """The event in words, for people."""
+        """The human-readable description of the event."""
         return self.stored_wording or current_wording(self.kind, self.node, self.fields, self.source)
 
     @property
     def released(self) -> Wording:
-        """The event in the frozen words that hook patterns and scripts match."""
+        """The description in the frozen wording that hook patterns and scripts match."""
         return self.stored_wording or released_wording(self.kind, self.node, self.fields, self.source) or self.wording
 
     @property
     def text(self) -> str:
-        """The sentence for people: "node3 joined"."""
+        """The human-readable summary, such as "node3 joined"."""
         return self.wording.text
 
     @property
     def detail(self) -> str:
-        """The detail for people: "3 members, quorate"."""
+        """The human-readable detail, such as "3 members, quorate"."""
         return self.wording.detail
 
     def fields_json(self) -> dict[str, object]:
@@ -320,8 +323,8 @@ def event_schema() -> dict[str, Any]:  # Any: JSON
     sentences = {
         "text": "The event in the frozen wording that hook patterns and scripts can match.",
         "detail": "The detail in that frozen wording.",
-        "message": "The event in words for people. The wording may change.",
-        "message_detail": "The detail in words for people. The wording may change.",
+        "message": "A human-readable description of the event. The wording may change.",
+        "message_detail": "The human-readable detail. The wording may change.",
     }
     properties |= {key: {"type": "string", "description": text} for key, text in sentences.items()}
     return {
@@ -345,7 +348,7 @@ class LoggedLine:
 
 
 def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:
-    """Counts the paths of running nodes, by link."""
+    """Yield a summary for each link number, from the views of the running nodes."""
     by_number: dict[int, list[LinkView]] = {}
     for node in nodes:
         if node.running:
@@ -365,5 +368,5 @@ def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:
 
 
 def answering_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
-    """The views of nodes whose corosync reported its members in its last answer."""
+    """Return the views of the nodes whose corosync reported its members in the last query."""
     return tuple(view for view in views if view.answers and view.members)

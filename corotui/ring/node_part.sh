@@ -1,11 +1,11 @@
-# A node runs this script while its ring is watched. The script says at once that something changed, and from time to time
-# what the links measure. What it prints is described in stream.py.
-# POSIX sh. These variables are set before: beat (seconds between two signs of life), rest (signs of life between two
-# samples), lease (signs of life after which the script ends unless corotui has sent a line).
+# Runs on a node while the cluster is monitored. It reports changes immediately and link statistics periodically.
+# stream.py describes its output.
+# POSIX sh. The caller sets these variables: beat (seconds between heartbeats), rest (heartbeats between samples) and
+# lease (heartbeats without a keepalive from corotui after which the script exits).
 #
-# All sources write lines into one pipe, and this shell reads them. The pipe is opened for reading and writing, through
-# /proc, so that it never ends: `read` goes on waiting, and so does corosync-cmapctl, which would spin at the end of stdin.
-# No process is left behind: the first one that notices that corotui, or this shell, is gone ends the whole process group.
+# All sources write lines to one pipe, which this shell reads. The pipe is opened read-write through /proc, so it never
+# reaches EOF: `read` keeps waiting, and so does corosync-cmapctl, which would spin on a closed stdin.
+# No process is left behind: the first one to notice that corotui or this shell is gone kills the whole process group.
 
 trap '' PIPE
 exec 7<&0
@@ -20,14 +20,14 @@ end_all() {
     exit 1
 }
 
-# Reads the lines that corotui sends. If corotui is gone, stdin ends.
-hear() {
-    while read -r _; do echo heard; done
+# Read the keepalives from corotui. stdin closes if corotui is gone.
+read_keepalives() {
+    while read -r _; do echo keepalive; done
     end_all
 }
 
-# The difference between the clock and the time since the machine started, in seconds. It changes only if the clock is
-# set. On a busy machine `date` may take seconds to begin; then both are read again.
+# Print the difference between the clock and the uptime in seconds, which changes only if the clock jumps. On a busy
+# machine `date` can take seconds to start; in that case both values are read again.
 clock_ahead() {
     while read -r before _ </proc/uptime; do
         now=$(date +%s)
@@ -44,22 +44,22 @@ tick() {
         jump=$(($(clock_ahead) - ahead))
         ahead=$((ahead + jump))
         case $jump in
-        0 | 1 | 2 | -1 | -2) ;; # all are whole seconds
+        0 | 1 | 2 | -1 | -2) ;; # rounding error, because all values are whole seconds
         *) echo "clock $jump" ;;
         esac
         echo beat
     done
 }
 
-# Finds links that went up or down, a daemon that was not scheduled, and a token that was late.
+# Select the log lines for link changes, scheduling pauses and late tokens.
 read_log() {
     corosync_journal journalctl -q -f -n 0 -o cat 2>/dev/null |
         grep --line-buffered -o -E \
             'host: [0-9]+ link: [0-9]+ is (up|down)|not scheduled \(@[0-9]+\) for [0-9]+|Token has not been received in [0-9]+'
 }
 
-# corosync-quorumtool ends when the daemon ends or refuses it. corosync-cmapctl would go on and hold a connection, so it is
-# ended here.
+# corosync-quorumtool exits if the daemon exits or rejects it. corosync-cmapctl would keep running and hold a
+# connection, so it is killed here.
 follow_quorum() {
     stdbuf -oL corosync-cmapctl -t config.reload_in_progress <&9 2>/dev/null 9>&- &
     stdbuf -oL corosync-quorumtool -m -i 2>/dev/null 9>&-
@@ -67,7 +67,7 @@ follow_quorum() {
     echo ended
 }
 
-# Waits until the daemon takes connections. `follow_quorum` also ends while the daemon starts, or if /dev/shm is full.
+# Wait until the daemon accepts connections. `follow_quorum` also ends during daemon startup or if /dev/shm is full.
 await_daemon() {
     sleep 1
     until grep -q '@cmap' /proc/net/unix; do sleep 1; done
@@ -83,7 +83,7 @@ follow_daemon() {
     follow_quorum </dev/null >/proc/self/fd/8 8>&- &
 }
 
-# take_sample: the statistics of links and of totem, a line each. A quorum device is seen by the votes that members count.
+# Collect the link and totem statistics, one per line. Changes of a quorum device are detected by counting its votes.
 take_sample() {
     link='knet\.node[0-9]+\.link[0-9]+\.(enabled|connected|latency_ave|mtu|(up|down)_count|tx_ping_[a-z]+|rx_pong_packets)'
     statistics=$(
@@ -96,21 +96,21 @@ take_sample() {
     fi
 }
 
-tell() {
+send() {
     printf '%s\n' "$@" || end_all
 }
 
 watch_ring() {
-    hear <&7 >/proc/self/fd/8 8>&- 9>&- &
+    read_keepalives <&7 >/proc/self/fd/8 8>&- 9>&- &
     exec 7<&-
     tick </dev/null >/proc/self/fd/8 8>&- 9>&- &
     read_log </dev/null >/proc/self/fd/8 8>&- 9>&- &
     running= votes= refused=0 beats=0 silence=0
     follow_daemon
-    tell ready
+    send ready
     while read -r first second rest_of_line <&8; do
         case "$first $second" in
-        "heard ") silence=0 ;;
+        "keepalive ") silence=0 ;;
         "beat ")
             silence=$((silence + 1))
             [ "$silence" -lt "$lease" ] || end_all
@@ -118,47 +118,48 @@ watch_ring() {
             if [ "$beats" -ge "$rest" ] && [ -n "$running" ]; then
                 beats=0
                 take_sample
-                if [ -z "$statistics" ] || [ "$votes" != "$before" ]; then tell changed; else tell "$statistics"; fi
+                if [ -z "$statistics" ] || [ "$votes" != "$before" ]; then send changed; else send "$statistics"; fi
             fi
-            tell beat
+            send beat
             ;;
         "ended ")
             refused=$((refused + 1))
-            # It ends once with the daemon, and perhaps twice while the daemon starts. After that corotui asks by itself.
+            # The tool exits once with the daemon and up to twice during its startup. After more exits, corotui falls
+            # back to polling.
             [ "$refused" -le 3 ] || end_all
             running=
             await_daemon </dev/null >/proc/self/fd/8 8>&- 9>&- &
-            tell changed
+            send changed
             ;;
         "begun ")
             follow_daemon
-            tell changed
+            send changed
             ;;
-        "clock "*) tell "clock $second" ;;
-        "Token has") tell "late ${rest_of_line##* }" ;;
+        "clock "*) send "clock $second" ;;
+        "Token has") send "late ${rest_of_line##* }" ;;
         "host: "*)
-            # The new value is told without a report: while a ring forms, corosync's tools wait, and would delay this.
+            # Send the new value without a full report, because corosync's tools block while a membership forms.
             link=${rest_of_line#link: } state=0
             [ "${link##* }" = down ] || state=1
-            tell "stats.knet.node$second.link${link%% *}.connected $state" beat
+            send "stats.knet.node$second.link${link%% *}.connected $state" beat
             ;;
         "not scheduled")
             time=${rest_of_line#??}
-            tell "stats.schedmiss.0.timestamp ${time%%)*}" "stats.schedmiss.0.delay ${rest_of_line##* }" beat
+            send "stats.schedmiss.0.timestamp ${time%%)*}" "stats.schedmiss.0.delay ${rest_of_line##* }" beat
             ;;
         "Quorum is") end_all ;; # "… not configured - cannot monitor"
         "Nodeid "*)
             refused=0
-            tell changed
+            send changed
             ;;
-        "modify> "*) case $rest_of_line in *" 0") tell changed ;; esac ;;
+        "modify> "*) case $rest_of_line in *" 0") send changed ;; esac ;;
         esac
     done
 }
 
 for tool in stdbuf corosync-quorumtool corosync-cmapctl; do
     if ! command -v "$tool" >/dev/null 2>&1; then
-        echo "there is no $tool"
+        echo "$tool is not installed"
         exit 0
     fi
 done

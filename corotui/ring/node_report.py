@@ -1,4 +1,4 @@
-"""Parses the output of the ring script, and makes a node's view of the ring of it."""
+"""Parse the output of the ring script and convert it to a NodeView."""
 
 from __future__ import annotations
 
@@ -7,15 +7,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
+from corotui.cluster.limits import MAX_LINES
 from corotui.cluster.text import one_line
+from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.document import running_nodes
 from corotui.ring import tools
 from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
 
 NO_PROVIDER = "NoProvider"
-"""A flag that corosync does not have: no quorum provider is configured, so corosync decides no quorum."""
-_MAX_ERROR_LENGTH = 400  # characters of an answer that was not understood
+"""A flag added by corotui, not by corosync: no quorum provider is configured, so corosync does not compute quorum."""
+_MAX_ERROR_LENGTH = 400  # characters of unparsable output that are kept in an error
 
 _VERSION = re.compile(r"version '([^']{1,40})'")
 _STAT = re.compile(r"^stats\.knet\.node(\d{1,10})\.link(\d{1,2})\.(\w+)$")
@@ -49,11 +51,11 @@ class NodeReport:
     stats: Mapping[str, str]
     """The selected statistics."""
     status: tools.CfgtoolStatus | None
-    """Output of `corosync-cfgtool -s`; None if it did not run. It is not asked if the statistics have the links."""
+    """Output of `corosync-cfgtool -s`; None if it did not run. It is skipped if the statistics include the links."""
     quorum: tools.QuorumStatus | None
     """Output of `corosync-quorumtool -s`; None if it did not run."""
     left_out: tuple[str, ...] = ()
-    """Answers that were longer than a node's can be, a sentence for each."""
+    """One message for each output that exceeded a size limit."""
     late_token: tuple[float, float] | None = None
     """See NodeView."""
     clock_jump: tuple[float, float] | None = None
@@ -63,20 +65,32 @@ class NodeReport:
 
     @property
     def node_id(self) -> int | None:
-        """The node's own id as it reports it, None if it does not."""
-        told = (
+        """The node ID that the node reports; None if it reports none."""
+        reported = (
             self.quorum and self.quorum.node_id,
             tools.local_node_id(self.cmap),
             self.status and self.status.node_id,
         )
-        return next((node_id for node_id in told if isinstance(node_id, int)), None)
+        return next((node_id for node_id in reported if isinstance(node_id, int)), None)
 
 
 def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: float) -> NodeReport:
-    """Parses the sections. Never raises: what is not understood is left out, and stays in `sections`."""
+    """Parse the sections. Never raises; unparsable output is skipped and remains available in `sections`."""
     text = partial(text_of, sections)
     values = tools.parse_map(text("cmap")) if "cmap" in sections else tools.parse_objects(text("objects"))
     stats = tools.parse_map(text("stats"))
+    quorum = tools.parse_quorum(text("quorumtool"))
+    counts = [
+        ("corosync-quorumtool", "members", len(quorum.members) if quorum else 0, MAX_NODES),
+        ("corosync-cmapctl", "members", len(tools.member_ids(values)), MAX_NODES),
+        ("corosync-cmapctl -m stats", "links", len(knet_counters(stats)), MAX_NODES * MAX_LINKS),
+        *((f"section {name}", "lines", _count_lines(section.text), MAX_LINES) for name, section in sections.items()),
+    ]
+    exceeded = [
+        f"the output of {source} has {count:,} {unit}, which exceeds the limit of {limit:,}"
+        for source, unit, count, limit in counts
+        if count > limit
+    ]
     return NodeReport(
         node=node,
         taken_at=taken_at,
@@ -84,34 +98,38 @@ def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: flo
         cmap=values,
         stats=stats,
         status=tools.parse_links(text("cfgtool")),
-        quorum=tools.parse_quorum(text("quorumtool")),
-        left_out=describe_limits(sections)[1],
+        quorum=quorum,
+        left_out=(*describe_limits(sections)[1], *exceeded),
     )
 
 
+def _count_lines(text: str) -> int:
+    return text.removesuffix("\n").count("\n") + 1
+
+
 def knet_counters(stats: Mapping[str, str]) -> KnetCounters:
-    """knet's statistics; empty for other transports and older releases."""
+    """Return knet's link statistics; empty for other transports and older releases."""
     table: dict[tuple[int, int], dict[str, int]] = {}
     for key, value in stats.items():
         if match := _STAT.match(key):
             table.setdefault((int(match[1]), int(match[2])), {})[match[3]] = tools.parse_int(value) or 0
-    for each in table.values():
-        # knet counts a ping twice if it has to send it again (1.25). That happens after a ping to a node without
-        # corosync: the kernel reports that node's refusal when the next packet is sent, even to another node.
-        if retries := each.pop("tx_ping_retries", 0):
-            each["tx_ping_packets"] = max(0, each.get("tx_ping_packets", 0) - retries)
+    for counters in table.values():
+        # knet counts a ping twice if it has to retry the send (1.25). That happens after a ping to a node without
+        # corosync, because the kernel reports the refusal on the next send, even if that send is to another node.
+        if retries := counters.pop("tx_ping_retries", 0):
+            counters["tx_ping_packets"] = max(0, counters.get("tx_ping_packets", 0) - retries)
     return table
 
 
 def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
-    """Returns the view of a node that answered. `names`: node id -> name. The running nodelist names all other ids."""
-    asked = {name: each for name, each in report.sections.items() if name != "version"}
-    hung_tools = describe_limits(asked or report.sections)[0]  # `asked` is empty if the script ended too early
+    """Return the view of a node that responded. IDs that are not in `names` are looked up in the running nodelist."""
+    queries = {name: section for name, section in report.sections.items() if name != "version"}
+    hung_tools = describe_limits(queries or report.sections)[0]  # empty if the script ended early
     answers = bool(report.cmap) or report.quorum is not None or report.status is not None
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
     known = {**running_names, **names}
     if report.node_id is not None:
-        known[report.node_id] = report.node  # whatever its file says, this is the node that was queried
+        known[report.node_id] = report.node  # the name of the queried node overrides the name in its file
     quorum = report.quorum or tools.QuorumStatus()
     ids = tuple(member.node_id for member in quorum.members) or tools.member_ids(report.cmap)
     flags, quorate = _quorate(report, quorum, ids, known)
@@ -123,9 +141,9 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         error = _explain_missing_quorum(report, flags)
         reason = ErrorReason.OTHER if error else None
     else:
-        reason, error = _explain_silence(report)
+        reason, error = _explain_failure(report)
     refuses = reason in (ErrorReason.NO_ACCESS, ErrorReason.NO_SPACE)  # only a running daemon returns these
-    # 1.4 has ids that mean nothing to a reader, so its members are named by their addresses.
+    # Node IDs in 1.4 are not meaningful to users, so its members are shown by address.
     addresses = tools.member_addresses(report.cmap) if "objects" in report.sections else {}
     named = {**{member: addresses.get(member, str(member)) for member in ids}, **known}
     version = _VERSION.search(text_of(report.sections, "version"))
@@ -164,7 +182,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
 
 
 def _device(report: NodeReport, quorum: tools.QuorumStatus) -> DeviceView | None:
-    """The quorum device: what the running configuration says of it, and what votequorum counts."""
+    """Return the quorum device's state, from the running configuration and from votequorum."""
     if "quorum.device.model" not in report.cmap and quorum.device_votes is None:
         return None
     own = next((member for member in quorum.members if member.local), None)
@@ -182,7 +200,7 @@ def _device(report: NodeReport, quorum: tools.QuorumStatus) -> DeviceView | None
 def _quorate(
     report: NodeReport, quorum: tools.QuorumStatus, ids: tuple[int, ...], known: Mapping[int, str]
 ) -> tuple[tuple[str, ...], bool]:
-    """The flags of votequorum, and whether there is quorum. Without a quorum provider a majority of nodes counts."""
+    """Return the votequorum flags and the quorum state. Without a quorum provider, a majority of nodes is required."""
     provider = report.cmap.get("quorum.provider", quorum.provider)
     if not provider and report.cmap and not quorum.flags:
         return (*quorum.flags, NO_PROVIDER), 2 * len(ids) > max(len(known), _member_blocks(report), 1)
@@ -190,19 +208,19 @@ def _quorate(
 
 
 def _member_blocks(report: NodeReport) -> int:
-    """Number of nodes of a 1.4 ring without a nodelist. All nodes have the same key there, so lines are counted."""
+    """Return the node count of a 1.4 cluster without a nodelist. All nodes share one key, so lines are counted."""
     text = text_of(report.sections, "objects")
     return len(set(re.findall(r"^totem\.interface\.member\.memberaddr=(.+)$", text, re.MULTILINE)))
 
 
 def _links(report: NodeReport, named: Mapping[int, str], ids: tuple[int, ...]) -> tuple[LinkView, ...]:
-    """The links to all peers: for knet from its statistics.
+    """Return the links to all peers. For knet they come from its statistics.
 
-    Other transports have no state for each peer, so a link counts as connected if the peer is a member and the
-    redundant ring (2.x) is not marked as faulty. cfgtool prints "connected" there in any case (3.1.7). No links are
-    returned if the node's answer was cut because of its size: links that are up would seem to be down.
+    Other transports have no per-peer state, and cfgtool always prints "connected" for them (3.1.7). Their links count
+    as connected if the peer is a member and the redundant ring (2.x) is not marked as faulty. No links are returned if
+    the output exceeded a size limit, because working links would appear to be down.
 
-    A link that is in the running nodelist and not in knet is returned as neither enabled nor connected.
+    A link that is in the running nodelist but not in knet is returned as neither enabled nor connected.
     """
     if report.left_out:
         return ()
@@ -248,7 +266,7 @@ def _knet_link(link: int, peer: str, stats: Mapping[str, int]) -> LinkView:
 
 
 def _down_count(stats: Mapping[str, int], connected: bool) -> int | None:
-    """How often the link went down after it had been up.
+    """Return how often the link went down after it had been up.
 
     knet also counts the state before the first connection (corosync 3.1.7, kronosnet 1.25: down_count 1, up_count 1 on
     a new link).
@@ -258,21 +276,23 @@ def _down_count(stats: Mapping[str, int], connected: bool) -> int | None:
 
 
 def counter(report: NodeReport, name: str) -> int | None:
-    """A counter of totem, by the key that this release has for it; None where the node does not say."""
-    values = (tools.parse_int(each.get(prefix + name)) for prefix in _COUNTERS for each in (report.stats, report.cmap))
+    """Return a totem counter, whose key depends on the release; None if the node does not report it."""
+    values = (
+        tools.parse_int(source.get(prefix + name)) for prefix in _COUNTERS for source in (report.stats, report.cmap)
+    )
     return next((value for value in values if value is not None), None)
 
 
 def error_code(text: str) -> int | None:
-    """The error code (cs_error_t) in a tool's output, None without one: 2 library, 6 try again, 11 access, 15 space."""
+    """Return the cs_error_t code in a tool's output (2 library, 6 try again, 11 access, 15 space), or None."""
     if named := next((code for name, code in _ERROR_CODES.items() if name in text), None):
         return named
     match = re.search(r"(?:API error|library. Error) (\d{1,3})\b", text)
     return int(match[1]) if match else None
 
 
-def _explain_silence(report: NodeReport) -> tuple[ErrorReason, str]:
-    """Return why none of corosync's tools gave a result, as a reason and in words."""
+def _explain_failure(report: NodeReport) -> tuple[ErrorReason, str]:
+    """Return the reason and the message for a report in which no corosync tool returned a result."""
     answers = [report.sections.get(name, MISSING_SECTION) for name in ("cmap", "objects", "cfgtool", "quorumtool")]
     if all(section.exit_code in (127, None) and not section.text for section in answers):
         if report.sections.get("version", MISSING_SECTION).exit_code == 127:
@@ -284,7 +304,7 @@ def _explain_silence(report: NodeReport) -> tuple[ErrorReason, str]:
             continue
         reason = _REASONS.get(code)
         if reason is None:
-            return ErrorReason.OTHER, f"corosync's tools fail with error {code}"
+            return ErrorReason.OTHER, f"corosync's tools failed with error {code}"
         if reason is ErrorReason.BUSY and "objects" in report.sections:
             reason = ErrorReason.NOT_RUNNING  # 1.4 returns "try again" if no daemon runs
         return reason, ERROR_TEXTS[reason]

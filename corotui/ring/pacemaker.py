@@ -1,7 +1,7 @@
-"""Pacemaker, which runs above the ring: its nodes and resources, as `crm_mon` on one node tells them.
+"""The state of Pacemaker's nodes and resources, as reported by `crm_mon` on one node.
 
-One `crm_mon` costs 21 ms of CPU. Without a coordinator (DC) it shows every node as offline and every resource as
-stopped, even if they run. So such an answer says nothing of nodes and resources.
+One `crm_mon` call costs 21 ms of CPU. Without a designated controller (DC), it shows every node as offline and every
+resource as stopped, even if they are running. The node and resource states in such output are therefore ignored.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from corotui.ssh.shell import Shell
 
 MAINTENANCE_ON = "crm_attribute -n maintenance-mode -v true"
 MAINTENANCE_OFF = "crm_attribute -n maintenance-mode -D"
-"""Commands that put all of Pacemaker into maintenance mode, and end it."""
+"""Commands that enable and disable cluster-wide maintenance mode."""
 
 STATUS = "pacemaker_status() { limit 10 crm_mon --output-as=xml || limit 10 crm_mon -X -r; }\n"
 """A shell function that prints the state as XML. Releases before 2.0.3 need the option -X for that."""
 
-# Pacemaker's tools are asked only while its daemon runs as root: otherwise any user of the node could answer them. A
-# node keeps Pacemaker's last 100 configurations, and each says when and by whom it was written.
+# Pacemaker's tools are run only while its daemon is running as root. Otherwise any local user could impersonate the
+# daemon. A node keeps Pacemaker's last 100 configurations, each with its time and author.
 SCRIPT = FramedScript(
     STATUS
     + r"""
@@ -62,22 +62,22 @@ _ON = frozenset({"true", "on", "yes", "y", "1"})
 
 
 class Standing(StrEnum):
-    """What is known of Pacemaker as a whole."""
+    """The overall state of Pacemaker."""
 
-    KNOWN = "known"  # it has a coordinator, which knows the state of nodes and resources
-    STARTING = "starting"  # no coordinator: nothing is known of nodes and resources
-    STOPPED = "stopped"  # it has resources, and does not run on the node that was asked
-    UNUSED = "unused"  # it is installed and has no resource
+    KNOWN = "known"  # a DC has been elected, so node and resource states are known
+    STARTING = "starting"  # there is no DC, so node and resource states are unknown
+    STOPPED = "stopped"  # resources are configured, but Pacemaker is not running on the queried node
+    UNUSED = "unused"  # Pacemaker is installed but has no resources
 
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Who set something, and when."""
+    """The author and time of a setting."""
 
     since: float
-    """Unix seconds by the node's clock. The node may not remember further back."""
+    """Unix seconds by the node's clock. The setting may be older than the node's history."""
     by: str
-    """User, tool and node: "root with crm_standby on node1"; "" where the node does not know."""
+    """The user, tool and node, such as "root with crm_standby on node1"; empty if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,25 +85,25 @@ class PacemakerNode:
     """A node as Pacemaker sees it."""
 
     name: str
-    """Its name in Pacemaker."""
+    """The node name in Pacemaker."""
     node_id: int | None = None
-    """Its nodeid. corosync.conf may have another name for the same nodeid."""
+    """The node ID. corosync.conf may use a different name for the same ID."""
     online: bool = False
-    """Whether it is in Pacemaker's membership, and ready."""
+    """Whether the node is in Pacemaker's membership and ready."""
     pending: bool = False
-    """Whether it has still to join."""
+    """Whether the node is still joining."""
     unclean: bool = False
-    """Whether it was lost without a stop, and has to be fenced before its resources move."""
+    """Whether the node was lost without a clean shutdown and must be fenced before its resources move."""
     standby: bool = False
-    """Whether it may run no resource."""
+    """Whether the node is barred from running resources."""
     maintenance: bool = False
-    """Whether its resources are left alone."""
+    """Whether the node's resources are unmanaged."""
     is_remote: bool = False
-    """Whether it is in Pacemaker alone, and not in the ring."""
+    """Whether this is a Pacemaker Remote node, which is not a corosync member."""
 
     @property
     def state(self) -> str:
-        """The most important thing about the node, in one word."""
+        """The node's most significant state, as one word."""
         if self.unclean:
             return "unclean"
         if not self.online:
@@ -118,38 +118,38 @@ class Resource:
     """A resource. All instances of a clone together are one resource."""
 
     name: str
-    """Its id."""
+    """The resource ID."""
     agent: str = ""
-    """Its agent: "systemd:postgresql"."""
+    """The resource agent, such as "systemd:postgresql"."""
     nodes: tuple[str, ...] = ()
-    """Where it runs."""
+    """The nodes on which the resource is running."""
     promoted: tuple[str, ...] = ()
-    """Where it runs in the promoted role, such as the primary of a database."""
+    """The nodes on which the resource is promoted, such as the primary of a database."""
     is_off: bool = False
-    """Whether somebody switched it off."""
+    """Whether the resource is disabled."""
     failed: bool = False
-    """Whether it has failed and has not recovered."""
+    """Whether the resource has failed and has not recovered."""
     blocked: bool = False
-    """Whether Pacemaker leaves it alone until somebody cleans up."""
+    """Whether Pacemaker takes no action on the resource until it is cleaned up."""
     managed: bool = True
-    """Whether Pacemaker starts, stops and watches it."""
+    """Whether Pacemaker starts, stops and monitors the resource."""
     orphaned: bool = False
-    """Whether it runs though nobody has configured it any more."""
+    """Whether the resource is still running although it was removed from the configuration."""
     is_clone: bool = False
-    """Whether it may run on several nodes."""
+    """Whether the resource can run on several nodes."""
     changes: Mapping[str, float] = field(default_factory=dict, compare=False)
-    """When it was started or stopped last, by node: Unix seconds by this machine's clock."""
+    """The time of the last start or stop on each node, in Unix seconds by this machine's clock."""
     seconds: float = field(default=0.0, compare=False)
-    """How long its last stop and start took together, as far as Pacemaker knows."""
+    """The combined duration of the last stop and start, as recorded by Pacemaker."""
 
     @property
     def is_fence_device(self) -> bool:
-        """Whether it switches nodes off."""
+        """True if the resource is a fence device."""
         return self.agent.startswith("stonith:")
 
     @property
     def state(self) -> str:
-        """The most important thing about the resource, in one word."""
+        """The resource's most significant state, as one word."""
         if self.blocked:
             return "blocked"
         if self.failed:
@@ -160,100 +160,100 @@ class Resource:
 
     @property
     def is_missing(self) -> bool:
-        """Whether it should run, and does so nowhere."""
+        """True if the resource is enabled but stopped."""
         return not self.nodes and not self.is_off and not self.orphaned
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An action that failed on a node. It stays until somebody cleans up, also after a recovery."""
+    """A failed action. Pacemaker lists it until it is cleaned up, even after recovery."""
 
     resource: str
-    """The resource; the node that should be fenced for a fence action."""
+    """The resource ID, or the target node of a fence action."""
     node: str
-    """Where the action ran."""
+    """The node on which the action ran."""
     task: str
     """The action: start, monitor, reboot …"""
     reason: str
-    """Why it failed, as the agent said."""
+    """The failure reason that the agent reported."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pacemaker:
-    """Pacemaker as one node tells it."""
+    """The Pacemaker state as reported by one node."""
 
     standing: Standing
-    """What is known."""
+    """The overall state."""
     asked: str = ""
-    """Name of the node that was asked."""
+    """Name of the queried node."""
     taken_at: float = 0.0
-    """When the node was asked: Unix seconds by this machine's clock."""
+    """The time of the query, in Unix seconds by this machine's clock."""
     tool: str = ""
-    """Which tool manages resources there: pcs, crm, or "" for Pacemaker's own."""
+    """The management tool on that node: pcs, crm, or empty for Pacemaker's own tools."""
     quorate: bool = False
-    """Whether the coordinator's partition has quorum."""
+    """Whether the DC's partition has quorum."""
     maintenance: bool = False
-    """Whether the whole cluster is in maintenance mode: resources run on, and nobody watches them."""
+    """Whether the whole cluster is in maintenance mode, in which resources keep running unmanaged."""
     stops_all: bool = False
-    """Whether all resources are switched off together."""
+    """Whether `stop-all-resources` is set."""
     no_quorum_policy: str = "stop"
     """What Pacemaker does with resources when there is no quorum: stop, ignore, freeze …"""
     fences: bool = False
-    """Whether lost nodes are to be fenced."""
+    """Whether fencing is enabled."""
     nodes: tuple[PacemakerNode, ...] = ()
-    """Its nodes, remote ones among them."""
+    """All nodes, including remote nodes."""
     resources: tuple[Resource, ...] = ()
-    """Its resources, fence devices among them."""
+    """All resources, including fence devices."""
     failures: tuple[Failure, ...] = ()
-    """Actions of resources that failed."""
+    """Failed resource actions."""
     fence_failures: tuple[Failure, ...] = ()
-    """Attempts to fence a node that failed."""
+    """Failed fence actions."""
     bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Nodes on which a resource may not run, by resource."""
     origins: Mapping[str, Origin] = field(default_factory=dict)
-    """Who set "maintenance-mode", "standby NODE" and "maintenance NODE"."""
+    """The origin of each active setting, by key: "maintenance-mode", "standby NODE" or "maintenance NODE"."""
 
     @property
     def services(self) -> tuple[Resource, ...]:
         """The resources without fence devices."""
-        return tuple(each for each in self.resources if not each.is_fence_device)
+        return tuple(resource for resource in self.resources if not resource.is_fence_device)
 
     @property
     def members(self) -> tuple[PacemakerNode, ...]:
-        """The nodes that belong to the ring, too."""
+        """The nodes that are also corosync members."""
         return tuple(node for node in self.nodes if not node.is_remote)
 
     @property
     def is_whole(self) -> bool:
-        """Whether its state is known, it has quorum, and every node is ready."""
+        """True if the state is known, the cluster has quorum and every member is online."""
         return self.standing is Standing.KNOWN and self.quorate and all(node.online for node in self.members)
 
     @property
     def can_detach(self) -> bool:
-        """Whether its resources can run on unwatched, in maintenance mode, while corosync restarts.
+        """True if the resources can keep running unmanaged, in maintenance mode, while corosync restarts.
 
-        Pacemaker's manual rules that out with remote nodes. DLM (the agent controld) has its node fenced when it loses
-        corosync.
+        The Pacemaker manual rules this out with remote nodes. DLM (the controld agent) has its node fenced when it
+        loses its connection to corosync.
         """
         has_remote_nodes = any(node.is_remote for node in self.nodes)
-        has_dlm = any("controld" in each.agent for each in self.services)
+        has_dlm = any("controld" in resource.agent for resource in self.services)
         return self.is_whole and not self.maintenance and not has_remote_nodes and not has_dlm
 
     @property
     def missing(self) -> tuple[Resource, ...]:
-        """The resources that should run, and do so nowhere."""
-        return () if self.stops_all else tuple(each for each in self.services if each.is_missing)
+        """The resources that are enabled but stopped."""
+        return () if self.stops_all else tuple(resource for resource in self.services if resource.is_missing)
 
     @property
     def summary(self) -> str:
-        """The state in a few words: "3 of 3 online, 2 resources run"."""
+        """A short summary, such as "3 of 3 online, 3 resources running"."""
         match self.standing:
             case Standing.UNUSED:
-                return "installed, without resources"
+                return "installed, no resources"
             case Standing.STOPPED:
                 return "stopped"
             case Standing.STARTING:
-                return "no coordinator yet, so nothing is known of resources"
+                return "no DC elected yet, resource states unknown"
         online = sum(node.online for node in self.members)
         words = [f"{online} of {len(self.members)} online"]
         if self.maintenance:
@@ -261,16 +261,16 @@ class Pacemaker:
         words += [f"{node.name} in {node.state}" for node in self.members if node.state in ("standby", "maintenance")]
         words += [f"{node.name} unclean" for node in self.members if node.unclean]
         ready = {node.name for node in self.nodes if node.online}
-        running = [each.name for each in self.services if ready & set(each.nodes)]
+        running = [resource.name for resource in self.services if ready & set(resource.nodes)]
         if running:
             few = format_list(running) if len(running) < 3 else format_count(len(running), "resource")
-            words.append(f"{few} {'runs' if len(running) == 1 else 'run'}")
+            words.append(f"{few} running")
         if self.missing:
-            words.append(f"{format_list([each.name for each in self.missing], most=3)} stopped")
+            words.append(f"{format_list([resource.name for resource in self.missing], most=3)} stopped")
         return ", ".join(words)
 
     def to_json(self) -> dict[str, object]:
-        """The state as a JSON object."""
+        """Return the state as a JSON object."""
         return {
             "standing": self.standing.value,
             "summary": self.summary,
@@ -281,29 +281,29 @@ class Pacemaker:
             "nodes": [{"name": node.name, "state": node.state, "remote": node.is_remote} for node in self.nodes],
             "resources": [
                 {
-                    "name": each.name,
-                    "agent": each.agent,
-                    "state": each.state,
-                    "nodes": list(each.nodes),
-                    "promoted": list(each.promoted),
-                    "managed": each.managed,
+                    "name": resource.name,
+                    "agent": resource.agent,
+                    "state": resource.state,
+                    "nodes": list(resource.nodes),
+                    "promoted": list(resource.promoted),
+                    "managed": resource.managed,
                 }
-                for each in self.resources
+                for resource in self.resources
             ],
         }
 
 
 async def ask_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacemaker | None:
-    """Returns Pacemaker as this node tells it, None where it is not installed.
+    """Return the Pacemaker state from this node; None if Pacemaker is not installed.
 
-    Raises what `FramedScript.run` raises.
+    Raises the errors of `FramedScript.run`.
     """
     found = parse_pacemaker(await SCRIPT.run(shell, purpose=purpose), time.time())
     return found and replace(found, asked=shell.node)
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacemaker | None:
-    """Parses the answer of a node. Never raises: if the answer is not understood, Pacemaker counts as stopped."""
+    """Parse the output of the script. Never raises; if the output is unparsable, Pacemaker counts as stopped."""
     tools = lines_of(text_of(sections, "tools"))
     if "crm_mon" not in tools:
         return None
@@ -316,9 +316,9 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacema
 
 
 def parse_status(text: str, now: float) -> Pacemaker | None:
-    """Parses what `crm_mon` printed in XML at `now`; None where it reached no daemon, or printed something else."""
+    """Parse the XML that `crm_mon` printed at `now`; return None if it could not connect or the output is invalid."""
     try:
-        if "<!DOCTYPE" in text:  # no release writes one; entities could make it endless
+        if "<!DOCTYPE" in text:  # no release prints a DTD, and entities could expand without limit
             return None
         root = ET.fromstring(text)  # noqa: S314 - bounded, and without a document type
     except ET.ParseError:
@@ -341,21 +341,26 @@ def parse_status(text: str, now: float) -> Pacemaker | None:
         stops_all=_is(options, "stop-all-resources"),
         no_quorum_policy=_text(options, "no-quorum-policy") or "stop",
         fences=_is(options, "stonith-enabled") or _is(options, "fencing-enabled"),
-        nodes=tuple(_node(each) for each in root.iterfind("nodes/node")),
+        nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
         resources=tuple(_resources(root, now)),
         failures=tuple(
             Failure(
-                re.sub(r"_[a-z-]+_\d+$", "", _text(each, "op_key")),
-                _text(each, "node"),
-                _text(each, "task"),
-                _text(each, "exitreason") or _text(each, "exitstatus"),
+                re.sub(r"_[a-z-]+_\d+$", "", _text(element, "op_key")),
+                _text(element, "node"),
+                _text(element, "task"),
+                _text(element, "exitreason") or _text(element, "exitstatus"),
             )
-            for each in root.iterfind("failures/failure")
+            for element in root.iterfind("failures/failure")
         ),
         fence_failures=tuple(
-            Failure(_text(each, "target"), _text(each, "origin"), _text(each, "action"), _text(each, "exit-reason"))
-            for each in root.iterfind("fence_history/fence_event")
-            if each.get("status") == "failed"
+            Failure(
+                _text(element, "target"),
+                _text(element, "origin"),
+                _text(element, "action"),
+                _text(element, "exit-reason"),
+            )
+            for element in root.iterfind("fence_history/fence_event")
+            if element.get("status") == "failed"
         ),
         bans=bans,
     )
@@ -370,22 +375,22 @@ def _is(element: ET.Element, name: str) -> bool:
 
 
 def _node(element: ET.Element) -> PacemakerNode:
-    # Where fencing is on, a node without Pacemaker is "online", "pending" and in "standby" while its corosync runs.
-    waits = _is(element, "pending")
+    # With fencing enabled, a node that runs corosync but not Pacemaker is shown as "online", "pending" and "standby".
+    is_pending = _is(element, "pending")
     return PacemakerNode(
         _text(element, "name"),
         parse_int(element.get("id")),
-        online=_is(element, "online") and not waits,
-        pending=waits and _is(element, "expected_up"),
+        online=_is(element, "online") and not is_pending,
+        pending=is_pending and _is(element, "expected_up"),
         unclean=_is(element, "unclean"),
-        standby=not waits and (_is(element, "standby") or _is(element, "standby_onfail")),
+        standby=not is_pending and (_is(element, "standby") or _is(element, "standby_onfail")),
         maintenance=_is(element, "maintenance"),
         is_remote=element.get("type", "member") != "member",
     )
 
 
 def _time(text: str) -> float | None:
-    """A time by the node's clock: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
+    """Parse a time by the node's clock: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
     for form in ("%a %b %d %H:%M:%S %Y", "%Y-%m-%d %H:%M:%SZ"):
         with suppress(ValueError, OverflowError):
             return time.mktime(time.strptime(text, form))
@@ -393,23 +398,23 @@ def _time(text: str) -> float | None:
 
 
 def _changes(root: ET.Element, now: float) -> dict[str, dict[str, float]]:
-    """When each resource was started or stopped last, by resource and node."""
-    asked_at = root.find("summary/last_update")
+    """Return the time of the last start or stop, by resource and node."""
+    last_update = root.find("summary/last_update")
     changes: dict[str, dict[str, float]] = {}
-    answered = None if asked_at is None else _time(asked_at.get("time", ""))
+    node_time = None if last_update is None else _time(last_update.get("time", ""))
     for node in root.iterfind("node_history/node"):
         for resource in node.iterfind("resource_history"):
             for operation in resource.iterfind("operation_history"):
                 at = _time(operation.get("last-rc-change", ""))
-                if answered and at and operation.get("task") in ("start", "stop"):
+                if node_time and at and operation.get("task") in ("start", "stop"):
                     found = changes.setdefault(_text(resource, "id").partition(":")[0], {})
                     name = _text(node, "name")
-                    found[name] = max(found.get(name, 0.0), now - (answered - at))
+                    found[name] = max(found.get(name, 0.0), now - (node_time - at))
     return changes
 
 
 def _seconds(root: ET.Element) -> dict[str, float]:
-    """How long the last stop and the last start of each resource took together; the slowest node counts."""
+    """Return the combined duration of each resource's last stop and start, each measured on the slowest node."""
     longest: dict[str, dict[str, float]] = {}
     for resource in root.iterfind("node_history/node/resource_history"):
         for operation in resource.iterfind("operation_history"):
@@ -422,7 +427,7 @@ def _seconds(root: ET.Element) -> dict[str, float]:
 
 
 def _resources(root: ET.Element, now: float) -> Iterator[Resource]:
-    """Yields each resource once. The instances of a clone have one id, or "ID:NUMBER" if they are told apart."""
+    """Yield each resource once. The instances of a clone share one ID, or have "ID:NUMBER" if globally unique."""
     changes = _changes(root, now)
     seconds = _seconds(root)
     instances: dict[str, list[ET.Element]] = {}
@@ -430,33 +435,33 @@ def _resources(root: ET.Element, now: float) -> Iterator[Resource]:
     for element in root.iterfind("resources//resource"):
         instances.setdefault(_text(element, "id").partition(":")[0], []).append(element)
     for name, elements in list(instances.items())[:_MAX_RESOURCES]:
-        some = {key for each in elements for key, value in each.items() if value == "true"}
+        true_attributes = {key for instance in elements for key, value in instance.items() if value == "true"}
         yield Resource(
             name,
             _text(elements[0], "resource_agent"),
-            _places(elements, _RUNNING),
-            _places(elements, ("Promoted", "Master")),
+            _nodes_with_role(elements, _RUNNING),
+            _nodes_with_role(elements, ("Promoted", "Master")),
             is_off=elements[0].get("target_role") == "Stopped",
-            failed=any(_is(each, "failed") and not _is(each, "failure_ignored") for each in elements),
-            blocked="blocked" in some,
-            managed="managed" in some,
-            orphaned="orphaned" in some or "removed" in some,
+            failed=any(_is(instance, "failed") and not _is(instance, "failure_ignored") for instance in elements),
+            blocked="blocked" in true_attributes,
+            managed="managed" in true_attributes,
+            orphaned="orphaned" in true_attributes or "removed" in true_attributes,
             is_clone=elements[0] in clones,
             changes=changes.get(name, {}),
             seconds=seconds.get(name, 0.0),
         )
 
 
-def _places(instances: Sequence[ET.Element], roles: Collection[str]) -> tuple[str, ...]:
-    """The nodes on which a resource has one of these roles."""
-    nodes = (node for each in instances if each.get("role") in roles for node in each.iter("node"))
+def _nodes_with_role(instances: Sequence[ET.Element], roles: Collection[str]) -> tuple[str, ...]:
+    """Return the nodes on which a resource has one of these roles."""
+    nodes = (node for instance in instances if instance.get("role") in roles for node in instance.iter("node"))
     return tuple(dict.fromkeys(_text(node, "name") for node in nodes))
 
 
 def _origins(text: str) -> Iterator[tuple[str, Origin]]:
-    """Yields who made each setting of the current configuration, and when.
+    """Yield the origin of each setting in the current configuration.
 
-    That is the author of the oldest configuration from which on every later one has the setting.
+    The origin is the oldest configuration in the unbroken series of configurations that have the setting.
     """
     times: dict[str, float] = {}
     authors: dict[str, str] = {}
@@ -475,7 +480,7 @@ def _origins(text: str) -> Iterator[tuple[str, Origin]]:
             user = values.get("update-user", "")
             tool = values.get("update-client", "")
             origin = values.get("update-origin", "")
-            tool = f"with {tool}" if tool not in ("", user) else ""  # 3.0 names the user there
+            tool = f"with {tool}" if tool not in ("", user) else ""  # 3.0 records the user as the client
             authors[name] = " ".join(filter(None, (user, tool, origin and f"on {origin}")))
         elif "<node " in rest:
             node = values.get("uname", "")

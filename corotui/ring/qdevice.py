@@ -1,4 +1,4 @@
-"""The quorum device on the nodes: what corosync-qdevice, its service and its certificates say, and what is wrong."""
+"""Query and check the quorum device on the nodes: corosync-qdevice, its service and its certificates."""
 
 from __future__ import annotations
 
@@ -32,33 +32,33 @@ class Certificate:
     """A certificate in a node's database, as certutil prints it."""
 
     subject: str = ""
-    """Its common name. The cluster's certificate must have the name of the cluster."""
+    """The common name. For the cluster certificate, it must equal the cluster name."""
     issuer: str = ""
-    """The common name of the authority that signed it."""
+    """The common name of the CA that signed the certificate."""
     not_before: float = 0.0
-    """When it becomes valid, Unix seconds."""
+    """The start of the validity period, in Unix seconds."""
     not_after: float = 0.0
-    """When it expires, Unix seconds."""
+    """The end of the validity period, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class QdeviceStatus:
-    """What corosync-qdevice says of itself: `corosync-qdevice-tool -s -v`."""
+    """The output of `corosync-qdevice-tool -s -v`."""
 
     cluster_name: str = ""
-    """Name under which it announces the cluster to qnetd."""
+    """The cluster name that corosync-qdevice sends to qnetd."""
     host: str = ""
     """Host and port of qnetd."""
     algorithm: str = ""
-    """How votes are given, as printed: "LMS", "Fifty-Fifty split"."""
+    """The voting algorithm as printed: "LMS" or "Fifty-Fifty split"."""
     state: str = ""
-    """Its connection: "Connected", "Connecting", "Connect failed"."""
+    """The connection state: "Connected", "Connecting" or "Connect failed"."""
     tls: str = ""
     """Whether the connection is encrypted, as printed."""
     tls_setting: str = ""
-    """The setting of tls that it was started with, as printed: "Required"."""
+    """The tls setting that the daemon was started with, as printed, such as "Required"."""
     casts_vote: bool = False
-    """Whether it tells corosync to count its vote."""
+    """Whether the daemon is casting its vote."""
 
     @property
     def is_connected(self) -> bool:
@@ -79,31 +79,31 @@ class QdeviceReport:
     algorithm: str = ""
     """The configured algorithm: ffsplit, lms."""
     model: str = ""
-    """Kind of the device, "" if none is configured."""
+    """The device model; empty if no device is configured."""
     tls: str = "on"
     """The configured tls: on, off, required."""
     installed: bool = False
-    """Whether there is a service corosync-qdevice."""
+    """Whether the corosync-qdevice service exists."""
     active: str = ""
-    """State of the service: active, inactive, failed …; "" if the node did not tell."""
+    """The service state, such as active, inactive or failed; empty if unknown."""
     enabled: bool = False
-    """Whether the service starts with the machine."""
+    """Whether the service starts at boot."""
     status: QdeviceStatus | None = None
-    """What the daemon says, None if it does not answer."""
+    """The daemon's status; None if it does not respond."""
     certificate: Certificate | None = None
-    """The cluster's certificate, None if the node has none or did not tell."""
+    """The cluster certificate; None if it is missing or could not be read."""
     tells_certificates: bool = False
-    """Whether the node told which certificates it has. It does not if certutil hangs or is missing, or without root."""
+    """Whether the certificates could be listed. This requires root and a working certutil."""
     ca: Certificate | None = None
-    """The certificate of qnetd's authority, None if the node has none or did not tell."""
+    """The qnetd CA certificate; None if it is missing or could not be read."""
     clock: float | None = None
-    """The node's clock, Unix seconds; validity of certificates is judged by it."""
+    """The node's current time in Unix seconds, against which the certificates are validated."""
     unreachable: str = ""
-    """Why qnetd's port cannot be reached from the node, "" if it can or was not tried."""
+    """Why the qnetd port is unreachable from the node; empty if it is reachable or was not tested."""
     log: tuple[str, ...] = ()
     """The last lines of corosync-qdevice's log, oldest first."""
     error: str = ""
-    """Why the node did not answer."""
+    """Why the node did not respond."""
 
     @property
     def configured(self) -> bool:
@@ -117,7 +117,7 @@ class QdeviceReport:
 
     @property
     def unread(self) -> tuple[str, ...]:
-        """The settings that the service still uses although corosync.conf has others by now, a phrase each."""
+        """A description of each setting whose running value differs from corosync.conf."""
         if self.status is None or not self.configured:
             return ()
         pairs = (
@@ -125,10 +125,12 @@ class QdeviceReport:
             (self.status.algorithm, _PRINTED.get(self.algorithm, "")),
             (self.status.tls_setting, _PRINTED.get(self.tls, "")),
         )
-        return tuple(f"{used}, not {written}" for used, written in pairs if used and written and used != written)
+        return tuple(
+            f"using {used} instead of {written}" for used, written in pairs if used and written and used != written
+        )
 
     def to_json(self) -> dict[str, object]:
-        """The report as a JSON object."""
+        """Return the report as a JSON object."""
         status = self.status
         return {
             "node": self.node,
@@ -156,8 +158,8 @@ class QdeviceReport:
 
 
 QDEVICE_SECTIONS = r"""
-# corosync-qdevice-tool connects to a socket below /run/corosync-qdevice, where only root can write: no guard is needed.
-# Nor can another user read the certificates, so that only root is told of them.
+# The socket of corosync-qdevice-tool is in /run/corosync-qdevice, which only root can write to, so no guard is needed.
+# Only root can read the certificates, so they are not reported for other users.
 device_setting() { printf '%s\n' "$device_map" | sed -n "s/^quorum\.device\.net\.$1 (str) = //p" | head -n 1; }
 device_unit() {
     [ -d /run/systemd/system ] || return 127
@@ -169,7 +171,7 @@ device_log() {
     [ -d /run/systemd/system ] || return 127
     limit 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service | tail -n 20
 }
-# bash is what every distribution of corosync has for a TCP connection; without it nothing is said.
+# Every distribution that ships corosync has bash, which can open a TCP connection. Without bash the test is skipped.
 device_reach() {
     command -v bash >/dev/null 2>&1 || return 127
     timeout 3 bash -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2" 2>&1 && return
@@ -193,7 +195,7 @@ fi
 """
 
 SCRIPT = FramedScript(QDEVICE_SECTIONS, name="qdevice")
-"""Asks one node about its quorum device, and whether the package is there if it has none. Changes nothing."""
+"""A read-only script that queries a node's quorum device, or only the package if no device is configured."""
 
 
 _FIELD = re.compile(r"^\s{0,12}([A-Z][A-Za-z -]{1,40}?)\s*:\s*(.*?)\s*$")
@@ -202,7 +204,7 @@ _TIME = "%a %b %d %H:%M:%S %Y"  # certutil prints GMT
 
 
 def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceReport:
-    """Returns what the sections of QDEVICE_SECTIONS say."""
+    """Parse the output of QDEVICE_SECTIONS."""
     text = partial(text_of, sections)
     keys = tools.parse_map(text("device-keys"))
     unit = daemons.service(text("device-unit"))
@@ -225,19 +227,19 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         tells_certificates=bool(certificate.text.strip()) and not certificate.timed_out,
         ca=parse_certificate(text("device-ca")),
         clock=parse_int(text("device-clock").strip()),
-        unreachable=_last_words(reach.text) if failed else "",
+        unreachable=_connection_error(reach.text) if failed else "",
         log=tuple(line for line in bounded_lines(text("device-log"), 20) if line.strip()),
     )
 
 
 def _fields(text: str) -> dict[str, str]:
-    """The lines "NAME: VALUE", the first of each name."""
+    """Parse "NAME: VALUE" lines, keeping the first value for each name."""
     matches = [match for line in bounded_lines(text, 2_000) if (match := _FIELD.match(line))]
     return {match[1]: match[2] for match in reversed(matches)}
 
 
 def parse_status(text: str) -> QdeviceStatus | None:
-    """Parses the output of `corosync-qdevice-tool -s -v`; None for any other text."""
+    """Parse the output of `corosync-qdevice-tool -s -v`; None for any other text."""
     fields = _fields(text)
     if "Model" not in fields:
         return None
@@ -254,7 +256,7 @@ def parse_status(text: str) -> QdeviceStatus | None:
 
 
 def parse_certificate(text: str) -> Certificate | None:
-    """Parses the first lines that `certutil -L -n NICKNAME` prints of a certificate; None for any other text."""
+    """Parse the first lines that `certutil -L -n NICKNAME` prints of a certificate; None for any other text."""
     fields = _fields(text)
     begin = _time(fields.get("Not Before", ""))
     end = _time(fields.get("Not After", ""))
@@ -272,8 +274,8 @@ def _time(text: str) -> float | None:
         return None
 
 
-def _last_words(text: str) -> str:
-    """What bash or `timeout` says of a connection, without the names of shell and socket."""
+def _connection_error(text: str) -> str:
+    """Return the connection error from bash or `timeout`, without the shell and socket prefixes."""
     lines = [line for line in bounded_lines(text, 20) if line.strip()]
     return lines[-1].rsplit(": ", 1)[-1].strip() if lines else "no connection"
 
@@ -282,16 +284,16 @@ _CERTUTIL = "certutil -L -d /etc/corosync/qdevice/net/nssdb -n"
 CLUSTER_CERTIFICATE = f"{_CERTUTIL} 'Cluster Cert'"
 _AUTHORITY = f"{_CERTUTIL} 'QNet CA'"
 _TOOL = "corosync-qdevice-tool -s"
-_SOON = 30 * 24 * 3600.0  # seconds before a certificate expires at which that is said
+_EXPIRY_WARNING = 30 * 24 * 3600.0  # seconds before a certificate expires at which the warning starts
 
 
 def find_qdevice_faults(
     reports: Sequence[QdeviceReport], cluster_name: str, members: Collection[str]
 ) -> tuple[Finding, ...]:
-    """Returns what is wrong with the quorum device; empty if no node has one.
+    """Return the findings for the quorum device; empty if no node has a device.
 
-    `cluster_name`: totem.cluster_name, under which qnetd knows the cluster. `members`: names of the nodes in the ring.
-    A node outside of the ring gets no vote, which is right: the device exists for that.
+    `cluster_name` is totem.cluster_name, by which qnetd identifies the cluster. `members` lists the current members. It
+    is not an error if a non-member gets no vote, because that is the purpose of the device.
     """
     findings: list[Finding] = []
     unreachable: list[QdeviceReport] = []
@@ -318,22 +320,22 @@ def find_qdevice_faults(
 
 
 def _not_running(report: QdeviceReport) -> Finding:
-    what = "is not installed" if not report.installed else f"does not run ({report.active})"
+    what = "is not installed" if not report.installed else f"is not running ({report.active})"
     start = Remedy(
         title="start corosync-qdevice",
         node=report.node,
         commands=("systemctl reset-failed corosync-qdevice 2>/dev/null; systemctl start corosync-qdevice",),
         risk=Risk.NONE,
-        consequence="the device casts its vote there again",
+        consequence="the device votes on this node again",
         verify="systemctl --quiet is-active corosync-qdevice",
     )
-    manual = Remedy(title="install corosync-qdevice", node=report.node, manual="`corotui qdevice add` installs it.")
+    manual = Remedy(title="install corosync-qdevice", node=report.node, manual="Run `corotui qdevice add`.")
     return Finding(
         Severity.ERROR,
         "qdevice-not-running",
-        f"corosync-qdevice {what} on {report.node}, and corosync.conf has a quorum device.",
+        f"corosync.conf has a quorum device, but corosync-qdevice {what} on {report.node}.",
         node=report.node,
-        why="corosync on this node counts no vote of the device, so it may lose quorum before the other nodes do.",
+        why="This node does not receive the device's vote, so it may lose quorum before the other nodes do.",
         evidence=(
             Evidence(f"ActiveState={report.active}", report.node, "systemctl show corosync-qdevice"),
             *_log(report),
@@ -343,15 +345,15 @@ def _not_running(report: QdeviceReport) -> Finding:
 
 
 def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
-    """Faults of the node's certificates, which qnetd checks when a node connects."""
+    """Yield findings for the node's certificates, which qnetd checks when the node connects."""
     if report.tls in ("off", "no", "0"):
         return
     node = report.node
     certificate = report.certificate
     renew = Remedy(
-        title="make the certificates anew",
+        title="recreate the certificates",
         node=node,
-        manual=f"`corotui qdevice add {report.host}` makes them; the device stays in corosync.conf.",
+        manual=f"Run `corotui qdevice add {report.host}`. The device stays in corosync.conf.",
     )
     if certificate is None:
         if report.votes or not report.tells_certificates:
@@ -359,39 +361,42 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "qdevice-certificate-missing",
-            f"{node} has no certificate of the cluster for the quorum device.",
+            f"{node} has no cluster certificate for the quorum device.",
             node=node,
-            why="Without it corosync-qdevice does not start, or qnetd refuses it.",
+            why="Without the certificate, corosync-qdevice fails to start or qnetd rejects its connection.",
             evidence=(Evidence("no certificate named Cluster Cert", node, CLUSTER_CERTIFICATE), *_log(report)),
             remedies=(renew,),
         )
         return
-    yield from _validity(report, "the cluster", certificate, CLUSTER_CERTIFICATE, renew)
-    yield from _validity(report, "qnetd's authority", report.ca, _AUTHORITY, _new_authority(report))
+    yield from _validity(report, "cluster", certificate, CLUSTER_CERTIFICATE, renew)
+    yield from _validity(report, "qnetd CA", report.ca, _AUTHORITY, _new_authority(report))
     if cluster_name and certificate.subject != cluster_name:
         yield Finding(
             Severity.ERROR,
             "qdevice-cluster-name",
-            f"The certificate on {node} is for the cluster {certificate.subject}, and the cluster is {cluster_name}.",
+            f"The certificate on {node} is for cluster {certificate.subject}, but this cluster is {cluster_name}.",
             node=node,
-            why="qnetd takes a node only if its certificate names the cluster that it speaks for.",
+            why="qnetd accepts a node only if the name in its certificate matches its cluster name.",
             evidence=(Evidence(f'Subject: "CN={certificate.subject}"', node, CLUSTER_CERTIFICATE), *_state(report)),
             remedies=(renew,),
         )
 
 
 def _new_authority(report: QdeviceReport) -> Remedy:
-    """A new authority for qnetd. `qdevice add` makes one only where there is none, so the old one has to go first."""
+    """Return the remedy that replaces qnetd's CA. `qdevice add` keeps an existing CA, so it must be removed first."""
     return Remedy(
-        title="make the certificates of the qnetd host anew",
+        title="recreate the certificates on the qnetd host",
         privileged=False,
-        manual=f"On {report.host}: `systemctl stop corosync-qnetd`, and move /etc/corosync/qnetd/nssdb away. Then run "
-        f"`corotui qdevice add {report.host}` for every cluster that uses it; until then it casts no vote there.",
+        manual=(
+            f"On {report.host}, run `systemctl stop corosync-qnetd` and rename /etc/corosync/qnetd/nssdb. Then run "
+            f"`corotui qdevice add {report.host}` for every cluster that uses this host. Until then, those clusters "
+            "get no vote from the device."
+        ),
     )
 
 
 def _validity(
-    report: QdeviceReport, which: str, certificate: Certificate | None, source: str, renew: Remedy
+    report: QdeviceReport, owner: str, certificate: Certificate | None, source: str, renew: Remedy
 ) -> Iterator[Finding]:
     if certificate is None or report.clock is None:
         return
@@ -399,7 +404,7 @@ def _validity(
     now = report.clock
     evidence = (
         Evidence(
-            f"valid from {day(certificate.not_before)} to {day(certificate.not_after)}, and the node's clock says "
+            f"valid from {day(certificate.not_before)} to {day(certificate.not_after)}; the date on the node is "
             f"{day(now)}",
             node,
             source,
@@ -411,23 +416,26 @@ def _validity(
     if now > certificate.not_after:
         code = "expired"
         what = f"expired on {day(certificate.not_after)}"
-        why = "qnetd refuses the node as soon as it has to connect again."
+        why = "qnetd will reject the node the next time it connects."
     elif now < certificate.not_before:
         code = "early"
         what = f"is not valid before {day(certificate.not_before)}"
-        why = "Its clock was ahead when it was signed, or the node's clock is behind; qnetd refuses the node."
-        remedies = (Remedy("set the clock", node, manual="Set the clocks of node and qnetd host."), renew)
-    elif certificate.not_after - now < _SOON:
+        why = "The signing host's clock was ahead, or this node's clock is behind. qnetd rejects the node."
+        remedies = (
+            Remedy("set the clock", node, manual=("Correct the clocks on the node and on the qnetd host.")),
+            renew,
+        )
+    elif certificate.not_after - now < _EXPIRY_WARNING:
         code = "expires"
         what = f"expires on {day(certificate.not_after)}"
-        why = "From then on qnetd refuses the node when it connects."
+        why = "After that date, qnetd will reject the node when it connects."
         severity = Severity.WARNING
     else:
         return
     yield Finding(
         severity,
         f"qdevice-certificate-{code}",
-        f"The certificate of {which} on {node} {what}.",
+        f"The {owner} certificate on {node} {what}.",
         node=node,
         why=why,
         evidence=evidence,
@@ -440,15 +448,17 @@ def _unread(reports: Sequence[QdeviceReport]) -> Finding:
     return Finding(
         Severity.WARNING,
         "qdevice-settings-unread",
-        f"corosync-qdevice runs with other settings than corosync.conf has, on {joined([r.node for r in reports])}.",
+        f"The running corosync-qdevice settings differ from corosync.conf on {joined([r.node for r in reports])}.",
         node=first.node if len(reports) == 1 else None,
-        why="It reads them only when it starts. The vote that counts now comes by the old ones; whether the new ones "
-        "give one shows at its next start.",
+        why=(
+            "corosync-qdevice reads its settings only at startup. The current vote relies on the old settings, and "
+            "the new settings remain untested until the next restart."
+        ),
         evidence=tuple(Evidence(text, report.node, _TOOL) for report in reports for text in report.unread),
         remedies=(
             Remedy(
-                title="start it with the new settings",
-                manual=f"`corotui qdevice add {first.host}` does that, and goes back if the device does not vote then.",
+                title="restart corosync-qdevice with the new settings",
+                manual=f"Run `corotui qdevice add {first.host}`. It rolls back if the device does not vote afterwards.",
             ),
         ),
     )
@@ -458,15 +468,19 @@ def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
     first = reports[0]
     names = joined([report.node for report in reports])
     everywhere = len(reports) == count
+    if everywhere:
+        why = (
+            "corosync-qnetd is not running, a firewall is blocking the port, or the host is down. "
+            "The device cannot vote until qnetd is reachable."
+        )
+    else:
+        why = "Other nodes can reach qnetd. Check the network path from these nodes and the firewall on the qnetd host."
     return Finding(
         Severity.ERROR,
         "qnetd-unreachable",
         f"qnetd on {first.host}, TCP port {first.port}, cannot be reached from {names}.",
         node=None if everywhere or len(reports) > 1 else first.node,
-        why="corosync-qnetd does not run there, its firewall drops the port, or the host is off. Until it answers, the "
-        "device casts no vote."
-        if everywhere
-        else "Other nodes reach it: look at the way from these nodes, and at the firewall of the host.",
+        why=why,
         evidence=tuple(
             Evidence(
                 f"{report.unreachable}; state: {report.status.state if report.status else '?'}", report.node, _TOOL
@@ -477,7 +491,7 @@ def _unreachable(reports: Sequence[QdeviceReport], count: int) -> Finding:
             Remedy(
                 title="start corosync-qnetd and open its port",
                 privileged=False,
-                manual=f"On {first.host}: `systemctl start corosync-qnetd`, and let TCP port {first.port} in.",
+                manual=f"On {first.host}, run `systemctl start corosync-qnetd` and allow TCP port {first.port}.",
             ),
         ),
     )
@@ -487,24 +501,28 @@ def _not_connected(report: QdeviceReport) -> Finding:
     return Finding(
         Severity.ERROR,
         "qdevice-not-connected",
-        f"corosync-qdevice on {report.node} is not connected to qnetd on {report.host}, although its port answers.",
+        f"corosync-qdevice on {report.node} is not connected to qnetd on {report.host}, although the port is open.",
         node=report.node,
-        why="qnetd refuses the connection. Its own log says why: `journalctl -u corosync-qnetd` on that host.",
+        why="qnetd is rejecting the connection. Run `journalctl -u corosync-qnetd` on that host to see the reason.",
         evidence=(*_state(report), *_log(report)),
         certain=False,
     )
 
 
 def _no_vote(report: QdeviceReport, *, inside: bool) -> Finding:
+    if inside:
+        why = (
+            "qnetd is voting for another partition, or for none. "
+            "Check that all nodes can reach each other and use the same algorithm."
+        )
+    else:
+        why = "qnetd is voting for another partition, because this node is isolated from the other nodes."
     return Finding(
         Severity.ERROR if inside else Severity.INFO,
         "qdevice-vote-not-cast",
-        f"qnetd on {report.host} gives {report.node} no vote, although it is connected.",
+        f"{report.node} is connected to qnetd on {report.host} but does not receive its vote.",
         node=report.node,
-        why="It votes for another part of the ring, or for none: look whether all nodes see each other and have the "
-        "same algorithm."
-        if inside
-        else "It votes for another part of the ring, since this node is cut off from the others.",
+        why=why,
         evidence=_state(report),
         certain=not inside,
     )
@@ -513,7 +531,7 @@ def _no_vote(report: QdeviceReport, *, inside: bool) -> Finding:
 def _state(report: QdeviceReport) -> tuple[Evidence, ...]:
     if report.status is None:
         return ()
-    vote = "casts its vote" if report.status.casts_vote else "casts no vote"
+    vote = "voting" if report.status.casts_vote else "not voting"
     return (Evidence(f"state: {report.status.state}, {vote}", report.node, _TOOL),)
 
 
@@ -522,7 +540,7 @@ def _log(report: QdeviceReport) -> tuple[Evidence, ...]:
 
 
 def day(seconds: float) -> str:
-    """Returns a day as ISO 8601 writes it, in UTC."""
+    """Return the UTC date in ISO 8601 format."""
     try:
         return time.strftime("%Y-%m-%d", time.gmtime(seconds))
     except (ValueError, OverflowError, OSError):

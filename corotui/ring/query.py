@@ -1,4 +1,4 @@
-"""Asks all nodes for their view of the ring at once, one round trip each."""
+"""Query all nodes in parallel for their view of the cluster, with one round trip per node."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript
 from corotui.ssh.shell import Shell
 
-# With -i corosync-quorumtool prints addresses of members instead of names. Nothing needs those names, and a resolver
-# would be asked for each, even a dead one: a ring of 16 costs 35 ms of CPU instead of 51 (3.1.7). All releases since
+# With -i, corosync-quorumtool prints addresses instead of names. The names are not needed, and each would need a
+# lookup, even if the resolver is down. With 16 nodes this takes 35 ms of CPU instead of 51 (3.1.7). All releases since
 # 1.4.0 have the option.
 #
-# The script sends only the statistics that somebody reads: the whole map has 40 lines for each link and peer. Each of
-# corosync's tools costs a node 20 ms of CPU. So corosync-cfgtool is asked only if the statistics have no links of knet.
+# The script sends only the statistics that corotui uses, because the full map has 40 lines per link and peer. Each
+# corosync tool costs the node 20 ms of CPU, so corosync-cfgtool runs only if the statistics have no knet links.
 SCRIPT = FramedScript(
     r"""
 section version limit 2 corosync -v
@@ -55,7 +55,7 @@ async def query_ring(
     *,
     purpose: Purpose = Purpose.WORK,
 ) -> Ring:
-    """Returns the ring as all nodes of `shells` see it now. A node that fails has a view with its error."""
+    """Return the current cluster state from all nodes in `shells`. The view of a failed node contains its error."""
     results = await on_nodes(shells, lambda shell: fetch_report(shell, purpose))
     reports = [
         unreachable_view(node, result) if isinstance(result, CorotuiError) else result
@@ -65,24 +65,24 @@ async def query_ring(
 
 
 async def fetch_report(shell: Shell, purpose: Purpose = Purpose.WORK) -> NodeReport:
-    """Returns the report of one node.
+    """Return the report of one node.
 
-    Raises what `Shell.run` raises (NodeUnreachableError, CommandTimeoutError, AuthenticationError), and WorkError where
-    the node's sh did not run the script.
+    Raises the errors of `Shell.run` (NodeUnreachableError, CommandTimeoutError, AuthenticationError), and WorkError if
+    the node's shell did not run the script.
     """
     sections = await SCRIPT.run(shell, purpose=purpose)
     return parse_report(shell.node, sections, time.time())
 
 
 async def fetch_map(shell: Shell) -> NodeReport:
-    """Returns a report with only the daemon's map, for about half the node's CPU time. Raises like `fetch_report`."""
+    """Like `fetch_report`, but fetch only the configuration map, which takes about half the CPU time on the node."""
     return parse_report(shell.node, await _MAP_SCRIPT.run(shell), time.time())
 
 
 def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, str]) -> list[NodeView]:
-    """Returns views with the names of members. `names`: node id -> name, for nodes that do not report their id.
+    """Return views with member names. `names` maps node IDs to names for nodes that do not report their own ID.
 
-    If two nodes report the same id, it belongs to the node that `names` has for it.
+    If two nodes report the same ID, `names` decides which node it belongs to.
     """
     claims: dict[int, list[str]] = {}
     for item in reports:
@@ -95,16 +95,16 @@ def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, st
 
 
 def unreachable_view(name: str, error: CorotuiError) -> NodeView:
-    """Returns the view of a node that could not be reached."""
+    """Return the view of a node that could not be reached."""
     return NodeView(name, reachable=False, taken_at=time.time(), error=error.what, error_reason=ErrorReason.UNREACHABLE)
 
 
 async def query_pacemaker(
     ring: Ring, shell: Callable[[str], Awaitable[Shell]], purpose: Purpose = Purpose.WORK
 ) -> Pacemaker | None:
-    """Returns the state of Pacemaker as one node tells it, if possible a member of the ring; None without an answer.
+    """Return the Pacemaker state from one node, preferably a cluster member; None if no node responds.
 
-    If Pacemaker does not run on that node, the next one is asked.
+    If Pacemaker is not running on that node, the next node is queried.
     """
     views = [view for view in ring.nodes if view.has_pacemaker and view.answers]
     found: Pacemaker | None = None

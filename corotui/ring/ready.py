@@ -1,8 +1,7 @@
-"""Whether corosync 3.2 takes a ring as it is, and the file that makes it ready.
+"""Check whether a cluster is compatible with corosync 3.2, and convert its configuration if it is not.
 
-As it is built by default, 3.2 has neither udp nor udpu, and always encrypts. It accepts a file that names no cipher,
-and encrypts all the same: the upgraded node is then alone, and the other nodes log nothing. So such a file is not
-ready.
+A default build of 3.2 supports neither udp nor udpu, and always encrypts. It accepts a file without a cipher but
+encrypts anyway, so the upgraded node is isolated and the other nodes log nothing. Such a file is therefore not ready.
 """
 
 from __future__ import annotations
@@ -21,11 +20,11 @@ from corotui.conf.version import Version, version_or_none
 from corotui.ring.model import Ring
 
 CRYPTO = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
-"""The options that encrypt a ring, with the values that a ring gets."""
+"""The options that enable encryption, with the values that corotui sets."""
 
 
 class Need(StrEnum):
-    """What a ring lacks for corosync 3.2, the smallest need first."""
+    """The change that a cluster needs before it can run corosync 3.2, from least to most disruptive."""
 
     NOTHING = ""
     ENCRYPTION = "encryption"
@@ -34,17 +33,17 @@ class Need(StrEnum):
 
     @property
     def words(self) -> str:
-        """The need and its price in a few words."""
+        """A short description of the change and its impact."""
         return {
             Need.NOTHING: "ready for corosync 3.2",
-            Need.ENCRYPTION: "needs encryption for corosync 3.2: no stop",
-            Need.KNET: "needs knet for corosync 3.2: seconds without quorum",
-            Need.COROSYNC_3: "needs corosync 3 before 3.2: all nodes stop",
+            Need.ENCRYPTION: "needs encryption for corosync 3.2 (no downtime)",
+            Need.KNET: "needs knet for corosync 3.2 (brief loss of quorum)",
+            Need.COROSYNC_3: "needs corosync 3 before 3.2 (all nodes stop)",
         }[self]
 
 
 def find_need(values: Mapping[str, str], release: Version = DEFAULT_RELEASE) -> Need:
-    """Returns what a ring of corosync 3 lacks if it runs with these values of the map."""
+    """Return the change that a corosync 3 cluster with these cmap values needs."""
     cmap = Cmap(values)
     if effective_transport(cmap, release) != "knet":
         return Need.KNET
@@ -52,7 +51,7 @@ def find_need(values: Mapping[str, str], release: Version = DEFAULT_RELEASE) -> 
 
 
 def ring_need(ring: Ring) -> Need | None:
-    """Returns what a ring lacks, by the values that its daemons run with; None if no daemon tells them."""
+    """Return the change that a cluster needs, based on its running configuration; None if no daemon reports one."""
     needs = []
     for node in ring.nodes:
         release = version_or_none(node.corosync_version)
@@ -64,10 +63,10 @@ def ring_need(ring: Ring) -> Need | None:
 
 
 def make_ready(document: Document, names: Mapping[str, str] | None = None) -> Document:
-    """Returns the file with the transport knet, and with a cipher and a hash. Everything else stays as it is.
+    """Return the configuration with the knet transport, a cipher and a hash. All other settings are unchanged.
 
-    `names`: address -> name of its machine. knet needs names where nodes have several links, and Pacemaker takes them.
-    Raises UsageError for a file that cannot be converted.
+    `names` maps addresses to host names. knet requires node names if nodes have several links, and Pacemaker uses those
+    names. Raises UsageError if the file cannot be converted.
     """
     if find_need(_values(document)) is Need.KNET:
         nodes = conf_nodes(document)

@@ -1,4 +1,4 @@
-"""What is wrong with Pacemaker and its resources above a ring, and what changed there. Pure."""
+"""Findings and events for Pacemaker and its resources. No I/O."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from dataclasses import replace
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_list, format_moment
+from corotui.cluster.phrasing import format_count, format_list, format_moment
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.model import Ring, RingEvent
 from corotui.ring.pacemaker import MAINTENANCE_OFF, Failure, Origin, Pacemaker, PacemakerNode, Resource, Standing
 
 STOPPED = "pacemaker-stopped"
-"""Code of the finding that Pacemaker does not run where corosync does."""
+"""Finding code for a node on which corosync is running but Pacemaker is not."""
 
 _COMMANDS: Mapping[str, Mapping[str, str]] = {
     "end maintenance": {
@@ -29,41 +29,43 @@ _COMMANDS: Mapping[str, Mapping[str, str]] = {
     },
     "end standby": {"pcs": "pcs node unstandby", "crm": "crm node online", "": "crm_standby -D -N"},
     "clean up": {"pcs": "pcs resource cleanup", "crm": "crm resource cleanup", "": "crm_resource -C -r"},
-    "switch all on": {
+    "enable all resources": {
         "pcs": "pcs property set stop-all-resources=false",
         "crm": "crm configure property stop-all-resources=false",
         "": "crm_attribute -n stop-all-resources -D",
     },
 }
-"""Purpose -> the command for it by the tool that the operators use, pcs or crm; "" for Pacemaker's own tools."""
+"""The command for each purpose, by management tool: pcs, crm, or "" for Pacemaker's own tools."""
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
-    """Returns the ring with the state of Pacemaker, which runs above it, and with what is wrong there."""
+    """Return the cluster state with the Pacemaker state and its findings added."""
     if state is None:
         return ring
     found = pacemaker_findings(state, ring)
-    gravest = found[0].severity if found else Severity.OK  # they are in order
-    above = Severity.OK if gravest is Severity.INFO else gravest
+    highest = found[0].severity if found else Severity.OK  # the findings are sorted by severity
+    above = Severity.OK if highest is Severity.INFO else highest
     return replace(ring, pacemaker=state, above=above, findings=by_severity([*ring.findings, *found]))
 
 
 def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
-    """Returns what is wrong with Pacemaker. While it has no coordinator, nothing is known."""
+    """Return the findings for Pacemaker. There are none until a DC is elected, because the state is unknown."""
     if state.standing is Standing.STARTING:
         return ()
     if state.standing is Standing.UNUSED:
-        what = "Pacemaker is installed and has no resource."
-        return (Finding(Severity.INFO, "pacemaker-unused", what, why="It costs nothing, and does nothing yet."),)
+        what = "Pacemaker is installed but has no resources."
+        return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed."),)
     if state.standing is Standing.STOPPED:
         nodes = [view.name for view in ring.nodes if view.has_pacemaker and view.answers]
-        return (_stopped(Severity.ERROR, nodes, "No resource is started, moved or watched."),)
+        if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
+            return ()
+        return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
     findings = [*_cluster(state), *_nodes(state, ring), *_resources(state)]
     return by_severity(findings)
 
 
-def _by_command(title: str, kind: str, state: Pacemaker, *names: str) -> Remedy:
-    """A remedy by the tool that the operators of this cluster use, on the node that was asked."""
+def _command_remedy(title: str, kind: str, state: Pacemaker, *names: str) -> Remedy:
+    """Return a remedy that runs the cluster's own management tool on the queried node."""
     line = _COMMANDS[kind][state.tool]
     if names:
         line = f"{line} {command(*names)}"
@@ -71,7 +73,7 @@ def _by_command(title: str, kind: str, state: Pacemaker, *names: str) -> Remedy:
 
 
 def _origin(state: Pacemaker, setting: str) -> tuple[Evidence, ...]:
-    """When and by whom a setting was made; empty if the node does not know."""
+    """Return evidence of when and by whom a setting was made; empty if unknown."""
     origin = state.origins.get(setting)
     if origin is None:
         return ()
@@ -83,7 +85,7 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
     return Finding(
         severity,
         STOPPED,
-        f"Pacemaker does not run on {format_list(nodes, most=3)}, where corosync runs.",
+        f"Pacemaker is not running on {format_list(nodes, most=3)}, although corosync is running.",
         node=nodes[0] if len(nodes) == 1 else None,
         why=why,
         remedies=tuple(
@@ -94,30 +96,35 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
 
 
 def _renamed(stopped: Finding, name: str) -> Finding:
-    """The finding for a node that Pacemaker calls `name`. It lets nobody in who was renamed while it ran."""
-    by_hand = "Give the node its earlier name back in corosync.conf, or restart Pacemaker on all nodes at once."
+    """Return the finding for a node that Pacemaker knows as `name`. A running Pacemaker rejects renamed nodes."""
+    manual = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
     return replace(
         stopped,
-        what=f"Pacemaker takes no part on {stopped.node}, which it calls {name}.",
-        why=f"{stopped.why} It is stopped, or the node's name was changed in corosync.conf while it ran.",
-        remedies=(*stopped.remedies, Remedy("restore the name", manual=by_hand)),
+        what=f"{stopped.node} is offline in Pacemaker, which knows it as {name}.",
+        why=(
+            f"{stopped.why} Either Pacemaker is stopped on the node, or the node was renamed in corosync.conf while "
+            "Pacemaker was running."
+        ),
+        remedies=(*stopped.remedies, Remedy("restore the name", manual=manual)),
     )
 
 
 def _cluster(state: Pacemaker) -> Iterator[Finding]:
     if state.maintenance:
-        remedy = _by_command("end maintenance mode", "end maintenance", state)
+        remedy = _command_remedy("end maintenance mode", "end maintenance", state)
         if missing := [node.name for node in state.members if not node.online]:
-            back = (
-                f"Bring {format_list(missing, most=3)} back first: a node that is missing when the mode ends is fenced."
-            )
-            remedy = Remedy(remedy.title, manual=back)
+            names = format_list(missing, most=3)
+            manual = f"Bring {names} back online first. A node that is offline when maintenance mode ends is fenced."
+            remedy = Remedy(remedy.title, manual=manual)
         yield Finding(
             Severity.WARNING,
             "pacemaker-maintenance",
             "The whole cluster is in maintenance mode.",
-            why="Resources run on, and nobody restarts or moves one that fails. A change by corotui ends the mode by "
-            "itself; `corotui recover` does so after an interruption.",
+            why=(
+                "Resources keep running but are unmanaged, so failed resources are not restarted or moved. If "
+                "corotui enabled maintenance mode for a change, it disables the mode afterwards. After an "
+                "interrupted change, run `corotui recover`."
+            ),
             evidence=_origin(state, "maintenance-mode"),
             remedies=(remedy,),
         )
@@ -125,23 +132,23 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "resources-off",
-            "All resources are switched off together.",
+            "All resources are disabled.",
             why="`stop-all-resources` is set.",
-            remedies=(_by_command("switch resources on", "switch all on", state),),
+            remedies=(_command_remedy("enable the resources", "enable all resources", state),),
         )
     if len(state.members) == 2 and not state.fences:
         yield Finding(
             Severity.INFO,
             "fencing-off",
-            "Two nodes, and neither can switch the other off: fencing is off.",
-            why="If they lose each other, both run every resource, and both write to shared data.",
+            "Fencing is disabled in this two-node cluster.",
+            why="If the nodes lose contact, both will run every resource and write to shared data.",
         )
     if len(state.members) > 2 and state.no_quorum_policy == "ignore":
         yield Finding(
             Severity.INFO,
             "quorum-policy",
-            "Pacemaker ignores a lost quorum (`no-quorum-policy` is ignore).",
-            why="Each part of a split ring starts every resource.",
+            "Pacemaker ignores loss of quorum (`no-quorum-policy` is ignore).",
+            why="If the cluster splits, every partition will start every resource.",
         )
 
 
@@ -156,15 +163,19 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
             yield Finding(
                 Severity.INFO,
                 "pacemaker-remembers",
-                f"Pacemaker still lists {node.name}, which is no node of this ring.",
+                f"Pacemaker still lists {node.name}, which is not a node of this cluster.",
                 node=state.asked,
-                why="It was taken out of corosync.conf alone, and stays offline for ever.",
+                why="The node was removed from corosync.conf but not from Pacemaker, so it stays offline permanently.",
                 remedies=(
-                    Remedy(f"forget {node.name}", state.asked, (command("crm_node", "-R", node.name, "--force"),)),
+                    Remedy(
+                        f"remove {node.name} from Pacemaker",
+                        state.asked,
+                        (command("crm_node", "-R", node.name, "--force"),),
+                    ),
                 ),
             )
         elif view is not None and view.answers and view.name in ring.members and node.state == "offline":
-            stopped = _stopped(Severity.WARNING, [view.name], "No resource can run there.")
+            stopped = _stopped(Severity.WARNING, [view.name], "Resources cannot run on this node.")
             yield stopped if node.name == view.name else _renamed(stopped, node.name)
         elif node.standby:
             yield Finding(
@@ -172,9 +183,9 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 "node-standby",
                 f"{node.name} is in standby.",
                 node=node.name,
-                why="No resource may run there, so that fewer nodes can take over.",
+                why="Resources cannot run on this node, so fewer nodes are available for failover.",
                 evidence=_origin(state, f"standby {node.name}"),
-                remedies=(_by_command(f"end the standby of {node.name}", "end standby", state, node.name),),
+                remedies=(_command_remedy(f"take {node.name} out of standby", "end standby", state, node.name),),
             )
         elif node.maintenance:
             yield Finding(
@@ -182,36 +193,37 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 "node-maintenance",
                 f"{node.name} is in maintenance mode.",
                 node=node.name,
-                why="Nobody restarts or moves a resource there that fails.",
+                why="Failed resources on this node are not restarted or moved.",
                 evidence=_origin(state, f"maintenance {node.name}"),
                 remedies=(
-                    _by_command(f"end the maintenance of {node.name}", "end node maintenance", state, node.name),
+                    _command_remedy(f"end maintenance mode on {node.name}", "end node maintenance", state, node.name),
                 ),
             )
 
 
 def _unclean(state: Pacemaker, node: PacemakerNode) -> Finding:
-    kept = [each.name for each in state.services if node.name in each.nodes]
-    tries = [each for each in state.fence_failures if each.resource == node.name]
-    if not any(each.is_fence_device for each in state.resources):
-        reason = "There is no fence device."
-    elif tries:
-        reason = f"Fencing failed {len(tries)} times{f': {tries[0].reason}' if tries[0].reason else ''}."
+    held = [resource.name for resource in state.services if node.name in resource.nodes]
+    attempts = [failure for failure in state.fence_failures if failure.resource == node.name]
+    if not any(resource.is_fence_device for resource in state.resources):
+        why = "No fence device is configured."
+    elif attempts:
+        reason = f": {attempts[0].reason}" if attempts[0].reason else ""
+        why = f"Fencing failed {format_count(len(attempts), 'time')}{reason}."
     else:
-        reason = "It has to be fenced first."
-    verb = "waits" if len(kept) == 1 else "wait"
-    held = f"{format_list(kept, most=3)} {verb} for that. " if kept else ""
+        why = "Fencing has not completed yet."
+    if held:
+        why = f"Recovery of {format_list(held, most=3)} is waiting for fencing. {why}"
     return Finding(
         Severity.ERROR,
         "node-unclean",
-        f"{node.name} was lost without a stop, and nothing of it moves before it is fenced.",
+        f"{node.name} was lost without a clean shutdown. Its resources cannot move until it is fenced.",
         node=node.name,
-        why=f"{held}{reason}",
-        evidence=tuple(_failure_evidence(each) for each in tries[:1]),
+        why=why,
+        evidence=tuple(_failure_evidence(failure) for failure in attempts[:1]),
         remedies=(
             Remedy(
-                f"confirm that {node.name} is off",
-                manual=f"Make sure that {node.name} is switched off, then run "
+                f"confirm that {node.name} is powered off",
+                manual=f"Make sure that {node.name} is powered off, then run "
                 f"`{command('stonith_admin', '--confirm', node.name)}` on {state.asked}.",
             ),
         ),
@@ -219,63 +231,65 @@ def _unclean(state: Pacemaker, node: PacemakerNode) -> Finding:
 
 
 def _resources(state: Pacemaker) -> Iterator[Finding]:
-    wanted = [each for each in state.services if not each.is_off and not each.orphaned]
-    none_runs = bool(wanted) and len(state.missing) == len(wanted)
+    enabled = [resource for resource in state.services if not resource.is_off and not resource.orphaned]
+    all_stopped = bool(enabled) and len(state.missing) == len(enabled)
     for resource in state.services[:MAX_LISTED]:
-        failures = [each for each in state.failures if each.resource == resource.name]
+        failures = [failure for failure in state.failures if failure.resource == resource.name]
         if resource in state.missing or resource.failed or resource.blocked:
-            yield _broken(state, resource, failures, Severity.ERROR if none_runs else Severity.WARNING)
+            yield _resource_fault(state, resource, failures, Severity.ERROR if all_stopped else Severity.WARNING)
         elif len(resource.nodes) > 1 and not resource.is_clone:
-            what = f"{resource.name} runs on {format_list(resource.nodes)} at the same time."
-            yield Finding(Severity.ERROR, "resource-twice", what, why="Both may write to the same data.")
+            what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
+            yield Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
         elif failures:
-            where = format_list([*dict.fromkeys(each.node for each in failures)])
+            where = format_list([*dict.fromkeys(failure.node for failure in failures)])
             yield Finding(
                 Severity.INFO,
                 "resource-failed-once",
-                f"{resource.name} failed on {where} and runs again.",
-                evidence=tuple(_failure_evidence(each) for each in failures[:3]),
-                remedies=(_by_command("forget the failure", "clean up", state, resource.name),),
+                f"{resource.name} failed on {where} but is running again.",
+                evidence=tuple(_failure_evidence(failure) for failure in failures[:3]),
+                remedies=(_command_remedy("clear the failure", "clean up", state, resource.name),),
             )
 
 
-def _broken(state: Pacemaker, resource: Resource, failures: list[Failure], severity: Severity) -> Finding:
+def _resource_fault(state: Pacemaker, resource: Resource, failures: list[Failure], severity: Severity) -> Finding:
     banned = state.bans.get(resource.name, ())
     if resource.blocked:
         what = f"{resource.name} is blocked."
-        why = "Pacemaker leaves it alone until somebody cleans up."
+        why = "Pacemaker takes no action on the resource until it is cleaned up."
     elif resource.nodes:
         what = f"{resource.name} has failed on {format_list(resource.nodes)}."
-        why = "Pacemaker tries to recover it."
+        why = "Pacemaker is trying to recover the resource."
     elif not state.quorate and state.no_quorum_policy != "ignore":
-        what = f"{resource.name} does not run."
-        why = "The ring has no quorum, and Pacemaker starts nothing without it."
+        what = f"{resource.name} is stopped."
+        why = "Pacemaker does not start resources while the cluster has no quorum."
     elif len(banned) >= sum(node.state == "online" for node in state.nodes) > 0:
-        what = f"{resource.name} does not run."
-        why = f"It is banned from {format_list(banned)}."
-    elif state.fences and not failures and not any(each.is_fence_device for each in state.resources):
-        what = f"{resource.name} does not run."
-        why = "Fencing is on and there is no fence device: Pacemaker starts nothing before there is one."
+        what = f"{resource.name} is stopped."
+        why = f"The resource is banned from {format_list(banned)}."
+    elif state.fences and not failures and not any(other.is_fence_device for other in state.resources):
+        what = f"{resource.name} is stopped."
+        why = "Fencing is enabled, so Pacemaker does not start resources until a fence device is configured."
     else:
-        what = f"{resource.name} should run, and does so nowhere."
+        what = f"{resource.name} is stopped."
         why = failures[0].reason if failures else ""
     return Finding(
         severity,
         "resource-failed" if failures or resource.failed or resource.blocked else "resource-stopped",
         what,
         why=why,
-        evidence=tuple(_failure_evidence(each) for each in failures[:3]),
-        remedies=(_try_again(state, resource, failures),) if failures else (),
+        evidence=tuple(_failure_evidence(failure) for failure in failures[:3]),
+        remedies=(_retry_remedy(state, resource, failures),) if failures else (),
     )
 
 
-def _try_again(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Remedy:
-    """Another try helps only where not every node has failed: else the reason is the resource's own."""
-    again = _by_command(f"try {resource.name} again", "clean up", state, resource.name)
-    if {node.name for node in state.nodes if node.state == "online"} - {each.node for each in failures}:
-        return again
-    manual = f"It fails on every node. Correct the reason, then run `{'; '.join(again.commands)}` on {state.asked}."
-    return Remedy(f"correct {resource.name}", manual=manual)
+def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Remedy:
+    """Return a retry, or a manual fix if the resource failed on every node, because a retry would fail again."""
+    retry = _command_remedy(f"retry {resource.name}", "clean up", state, resource.name)
+    if {node.name for node in state.nodes if node.state == "online"} - {failure.node for failure in failures}:
+        return retry
+    manual = (
+        f"The resource failed on every node. Fix the cause, then run `{'; '.join(retry.commands)}` on {state.asked}."
+    )
+    return Remedy(f"fix {resource.name}", manual=manual)
 
 
 def _failure_evidence(failure: Failure) -> Evidence:
@@ -283,20 +297,20 @@ def _failure_evidence(failure: Failure) -> Evidence:
 
 
 class ResourceTracker:
-    """Compares the resources with the last answer, and tells what changed."""
+    """Compares each Pacemaker state with the previous state, and reports the changes."""
 
     def __init__(self) -> None:
         self._before: Pacemaker | None = None
 
     def update(self, state: Pacemaker | None, lost_at: float | None) -> list[RingEvent]:
-        """Returns the changes since the last answer. `lost_at`: when the ring last lost a member."""
+        """Return the events since the previous state. `lost_at` is when the cluster last lost a member."""
         if state is None or state.standing is not Standing.KNOWN or state == self._before:
             return []
         before = self._before
         self._before = state
         if before is None:
             return []
-        # In maintenance mode a resource runs on unseen while Pacemaker restarts on its node.
+        # In maintenance mode, a resource keeps running but is not reported while Pacemaker restarts on its node.
         old = {resource.name: resource for resource in before.services if resource.managed}
         events = [
             event

@@ -1,4 +1,4 @@
-"""Parses what corosync's own tools print, in all releases since 1.4: the configuration map, quorum, links. Pure."""
+"""Parse the output of corosync's tools (configuration map, quorum, links) for all releases since 1.4. No I/O."""
 
 from __future__ import annotations
 
@@ -15,23 +15,22 @@ _OBJECT = re.compile(rf"^([A-Za-z0-9_.\-]{{1,{MAX_CMAP_KEY}}})=(.*)$")
 
 
 def parse_map(text: str) -> dict[str, str]:
-    """Parses lines "KEY (TYPE) = VALUE" (tools/corosync-cmapctl.c, 2.4, 3.1); other lines, also binary values, are left
-    out."""
+    """Parse "KEY (TYPE) = VALUE" lines (tools/corosync-cmapctl.c, 2.4, 3.1). Skip binary values and other lines."""
     return {match[1]: match[2] for line in bounded_lines(text) if (match := _CMAP.match(line))}
 
 
 def parse_objects(text: str) -> dict[str, str]:
-    """Parses lines "PARENT.CHILD.KEY=VALUE" (tools/corosync-objctl.c, 1.4)."""
+    """Parse lines "PARENT.CHILD.KEY=VALUE" (tools/corosync-objctl.c, 1.4)."""
     return {match[1]: match[2] for line in bounded_lines(text) if (match := _OBJECT.match(line))}
 
 
 def parse_int(text: str | None) -> int | None:
-    """Parses a decimal integer of at most 20 digits, as 64 bits need; None for any other text."""
+    """Parse a decimal integer of at most 20 digits, which is enough for 64 bits; return None for any other text."""
     return int(text) if text and _INTEGER.fullmatch(text) else None
 
 
 def local_node_id(values: Mapping[str, str]) -> int | None:
-    """The id of the node itself: from votequorum, else from the nodelist entry that corosync took for its own."""
+    """Return the local node ID, from votequorum or else from the nodelist entry that corosync selected."""
     node_id = parse_int(values.get("runtime.votequorum.this_node_id"))
     if node_id is not None:
         return node_id
@@ -45,13 +44,13 @@ _RING_0 = re.compile(r"\br\(0\) ip\(([0-9A-Fa-f.:]{2,45})\)")
 
 
 def member_addresses(values: Mapping[str, str]) -> dict[int, str]:
-    """Node id -> address on ring 0, of every node that totem knows."""
+    """Return the ring 0 address of every node that totem knows, by node ID."""
     found = ((_MEMBER_IP.match(key), _RING_0.search(value)) for key, value in values.items())
     return {int(member[1]): address[1] for member, address in found if member and address}
 
 
 def member_ids(values: Mapping[str, str]) -> tuple[int, ...]:
-    """Node ids of all members that the map names, ascending. Nodes that left stay in it with another status."""
+    """Return the sorted node IDs of the current members. Former members stay in the map with a different status."""
     return tuple(
         sorted(
             int(match[1]) for key, value in values.items() if value == "joined" and (match := _MEMBER_STATUS.match(key))
@@ -87,7 +86,7 @@ _MILLISECONDS = re.compile(r"\d{1,9}(?:\.\d{1,9})?$")
 
 
 def last_pause(stats: Mapping[str, str]) -> tuple[int, float] | None:
-    """When corosync's main process last did not run in time, and for how many seconds (since 3.1); None if never."""
+    """Return the time and the length in seconds of corosync's last scheduling pause (since 3.1), or None."""
     pauses = [
         (when, float(stats[delay]) / 1000)
         for key, value in stats.items()
@@ -103,30 +102,32 @@ class QuorumMember:
     """A line of the membership table."""
 
     node_id: int
-    """nodeid of the member."""
+    """The member's node ID."""
     votes: int | None
-    """None where no provider counts votes."""
+    """The member's votes; None without a quorum provider that counts votes."""
     local: bool = False
-    """Whether it is the node that printed the table."""
+    """Whether this member is the node that printed the table."""
     device: str = ""
-    """Its quorum device as printed: NR (none is registered there), or A|NA (alive), V|NV (votes), MW|NMW (master wins)
-    joined by commas; "" where the table has no such column."""
+    """The Qdevice column as printed; empty if the table has no such column.
+
+    The value is NR (not registered), or A|NA (alive), V|NV (voting) and MW|NMW (master wins) joined by commas.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class QuorumStatus:
-    """The output of `corosync-quorumtool -s`; None and "" stand for what is not printed."""
+    """The output of `corosync-quorumtool -s`. Values that are not printed are None or empty."""
 
     quorate: bool | None = None
     """Whether the partition has quorum."""
     provider: str = ""
-    """The quorum provider, "" without one. 1.4 then always prints quorate."""
+    """The quorum provider; empty if there is none, in which case 1.4 always reports quorum."""
     node_id: int | None = None
-    """Node id of the node that printed it."""
+    """The ID of the local node."""
     ring_id: str = ""
-    """As printed: "1.9" (hexadecimal, 3.x), "1/9" (2.4), "9" (1.4). The 0 of a 1.4 without a provider is left out."""
+    """The ring ID: "1.9" (3.x, hexadecimal), "1/9" (2.4) or "9" (1.4). Empty for 1.4 without a provider."""
     votes: int | None = None
-    """Votes of the node itself."""
+    """Votes of the local node."""
     expected_votes: int | None = None
     """Expected votes."""
     total_votes: int | None = None
@@ -142,14 +143,14 @@ class QuorumStatus:
 
 
 RING_ID = re.compile(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
-"""The ring id of 3.x, hexadecimal: a node id, and the number of the ring."""
+"""The ring ID format of 3.x: a node ID and a sequence number, both hexadecimal."""
 _FIELD = re.compile(r"^([A-Z][A-Za-z ]*):[ \t]*(.*)$")
 _MEMBER = re.compile(r"\s*(\d{1,10})\s+(\d{1,10})(?:\s+([A-Z]+,[A-Z]+,[A-Z]+|NR))?(?!\S)")
 _MEMBER_WITHOUT_VOTES = re.compile(r"\s*(\d{1,10})(?!\S)")
 
 
 def parse_quorum(text: str) -> QuorumStatus | None:
-    """Parses the output of `corosync-quorumtool -s`; None for any other text."""
+    """Parse the output of `corosync-quorumtool -s`; None for any other text."""
     fields: dict[str, str] = {}
     members: list[QuorumMember] = []
     heading: list[str] | None = None
@@ -190,8 +191,9 @@ def _member(line: str, *, with_votes: bool) -> QuorumMember | None:
     match = (_MEMBER if with_votes else _MEMBER_WITHOUT_VOTES).match(line)
     if match is None:
         return None
-    votes, device = (int(match[2]), match[3] or "") if with_votes else (None, "")
-    return QuorumMember(int(match[1]), votes, line.rstrip().endswith("(local)"), device)
+    votes = int(match[2]) if with_votes else None
+    device = match[3] if with_votes else None
+    return QuorumMember(int(match[1]), votes, line.rstrip().endswith("(local)"), device or "")
 
 
 def _first_number(text: str) -> int | None:
@@ -200,12 +202,12 @@ def _first_number(text: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class CfgtoolStatus:
-    """The output of `corosync-cfgtool -s`. A running daemon with neither links nor rings could not bind."""
+    """The output of `corosync-cfgtool -s`. If a running daemon has no links or rings, it failed to bind."""
 
     node_id: int | None = None
-    """nodeid of this node; None if it is not printed."""
+    """The ID of the local node; None if it is not printed."""
     transport: str = ""
-    """knet, udp or udpu; "" where it is not printed (1.x, 2.x)."""
+    """knet, udp or udpu; empty if it is not printed (1.x, 2.x)."""
     links: Mapping[int, Mapping[int, str]] = field(default_factory=dict)
     """Link number -> node id of the peer -> "connected", "disconnected", "localhost" or any other text (3.x)."""
     faulty: Mapping[int, bool] = field(default_factory=dict)
@@ -223,7 +225,7 @@ _NOT_RELOADED = re.compile(
 
 
 def parse_links(text: str) -> CfgtoolStatus | None:
-    """Parses the output of `corosync-cfgtool -s`; None for any other text."""
+    """Parse the output of `corosync-cfgtool -s`; None for any other text."""
     head: re.Match[str] | None = None
     links: dict[int, dict[int, str]] = {}
     faulty: dict[int, bool] = {}
@@ -252,16 +254,16 @@ def parse_links(text: str) -> CfgtoolStatus | None:
 
 
 def reload_error(output: str) -> str:
-    """Returns why a daemon did not apply its configuration, from the output of `corosync-cfgtool -R`; "" if it did.
+    """Return the error in the output of `corosync-cfgtool -R`; empty if the reload succeeded.
 
-    The exit code does not tell: since 3.1.9 it is 0 even if the daemon is busy, or refuses the file.
+    The exit code is unreliable: since 3.1.9 it is 0 even if the daemon is busy or rejects the file.
     """
     match = _NOT_RELOADED.search(output)
     return match[1] if match else ""
 
 
 def _state(text: str) -> str:
-    """The state of a link in the words of 3.0.4 and later."""
+    """Return a link state in the format of 3.0.4 and later."""
     flags = _FLAGS.match(text)
     if flags is None:
         return text

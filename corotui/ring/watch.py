@@ -1,4 +1,4 @@
-"""Watches the ring: every node says what changes there; the last answer of each is kept, and changes are reported."""
+"""Monitor the cluster: keep the last report that each node pushed, and derive events from the changes."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from corotui.ring.stream import pushed_reports
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import wait_for_event
 
-_FIRST_ANSWERS = 3.0  # seconds that the first Ring waits until half of the nodes have answered
+_FIRST_ANSWERS = 3.0  # seconds that the first Ring waits for half of the nodes to respond
 _LAST_ANSWERS = 1.0  # seconds that it then waits for the other half
-_LONGEST_PAUSE = 15.0  # seconds between attempts on a node that cannot be reached
-_POLLED = 300.0  # seconds until a node that could not tell changes by itself may try again: it may only have been busy
+_MAX_RETRY_DELAY = 15.0  # maximum seconds between connection attempts to an unreachable node
+_POLLING_PERIOD = 300.0  # seconds of polling before push is retried; the node may only have been busy
 _PAUSE_AFTER_REFUSAL = 60.0  # seconds: repeated refused logins lock accounts
-_PACEMAKER_INTERVAL = 10.0  # seconds between two questions to Pacemaker
-_SETTLED = 3.0  # seconds after which Pacemaker has mostly dealt with a change of the ring
+_PACEMAKER_INTERVAL = 10.0  # seconds between two Pacemaker queries
+_SETTLED = 3.0  # seconds that Pacemaker usually needs to react to a membership change
 
 
 async def watch(
@@ -38,15 +38,17 @@ async def watch(
     interval: float = 1.0,
     changes: ChangeTracker | None = None,
 ) -> AsyncGenerator[Ring | RingEvent, None]:
-    """Yields a Ring whenever nodes have answered, followed by the changes since the Ring before; it never ends.
+    """Yield a Ring whenever nodes report, followed by the events since the previous Ring. Never ends.
 
-    Each node tells its changes by itself. A node that cannot do that is polled every `interval` seconds, a slow node
-    less often; a lost node is tried again with growing pauses. While nothing changes a Ring comes every `interval`
-    seconds. A node that does not answer keeps its last view, with `reachable` False. Close the generator (`aclosing`)
-    to end its tasks. `changes`: the tracker of an earlier watch, so that no change is lost between the two watches.
+    Nodes push their changes. A node that cannot push is polled every `interval` seconds, or less often if it is slow. A
+    lost node is retried with increasing delays, and keeps its last view with `reachable` set to False. While nothing
+    changes, a Ring is yielded every `interval` seconds.
+
+    Close the generator (`aclosing`) to end its tasks. Pass the tracker of a previous watch as `changes`, so that no
+    event is lost between the two watches.
     """
     if not expected.nodes:
-        raise ValueError("a ring without nodes cannot be watched")
+        raise ValueError("cannot watch a cluster that has no nodes")
     state = _WatchState(expected.nodes)
     pollers = [asyncio.create_task(_follow(connections, name, state, interval)) for name in expected.nodes]
     for poller in pollers:
@@ -81,19 +83,19 @@ class _WatchState:
         self._changed = asyncio.Event()
         self._poller_ended = False
         self.ring: Ring | None = None
-        """The last ring, without Pacemaker."""
+        """The last cluster state, without Pacemaker."""
         self.members_changed = asyncio.Event()
-        """Set when the members or the quorum of that ring differ from those of the ring before."""
+        """Set when the membership or the quorum state changes."""
         self.pacemaker: Pacemaker | None = None
         """The last state of Pacemaker, None if there is none."""
 
     def poller_ended(self, poller: asyncio.Task[None]) -> None:
-        """Stops all waiting: a poller ends only by a defect or when the watch is closed."""
+        """Wake all waiters. A poller ends only because of a bug or when the watch is closed."""
         self._poller_ended = True
         self._changed.set()
 
     def record(self, name: str, answer: NodeReport | CorotuiError) -> None:
-        """Takes the report of a node, or its error."""
+        """Store a node's report or error."""
         if isinstance(answer, NodeReport):
             self._reports[name] = answer
             if answer.node_id is not None:
@@ -104,12 +106,12 @@ class _WatchState:
         self._changed.set()
 
     async def wait_for_first_answers(self) -> None:
-        """Waits until every node has answered or failed, and only a moment more once half of them have answered."""
-        await self._wait_until(lambda: self._all_heard or 2 * len(self._reports) >= len(self._order), _FIRST_ANSWERS)
-        await self._wait_until(lambda: self._all_heard, _LAST_ANSWERS)
+        """Wait until every node has responded or failed, but only briefly once half of the nodes have responded."""
+        await self._wait_until(lambda: self._all_reported or 2 * len(self._reports) >= len(self._order), _FIRST_ANSWERS)
+        await self._wait_until(lambda: self._all_reported, _LAST_ANSWERS)
 
     @property
-    def _all_heard(self) -> bool:
+    def _all_reported(self) -> bool:
         return len(self._reports.keys() | self._errors.keys()) == len(self._order)
 
     async def _wait_until(self, reached: Callable[[], bool], limit: float) -> None:
@@ -121,16 +123,16 @@ class _WatchState:
         self._changed.clear()
 
     async def wait_for_change(self, limit: float) -> None:
-        """Waits for an answer, but at most `limit` seconds: missing answers must show, too.
+        """Wait for a report, but at most `limit` seconds, so that missing reports are also noticed.
 
-        After an answer it waits a moment more, so that the answers of several nodes to one change come together.
+        After a report, wait briefly for other nodes to report the same change.
         """
         if await wait_for_event(self._changed, limit):
             await asyncio.sleep(min(0.03, limit / 4))
         self._changed.clear()
 
     def merged(self, expected: ExpectedRing) -> Ring:
-        """The ring as all nodes see it now, with the state of Pacemaker."""
+        """Return the current cluster state, including Pacemaker."""
         before = self.ring
         self.ring = merge_views(self.views(expected.names), expected)
         if before is None or (before.members, before.quorate) != (self.ring.members, self.ring.quorate):
@@ -138,9 +140,9 @@ class _WatchState:
         return with_pacemaker(self.ring, self.pacemaker)
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
-        """The views of all nodes. A node without a current answer has an error. `names`: node id -> name."""
-        silent = [_unreachable(NodeView(name, False, 0.0), "it has not answered yet") for name in self._order]
-        views = named_views([self._reports.get(view.name, view) for view in silent], {**self._ids, **names})
+        """Return the views of all nodes. A node without a current report has an error. `names` maps IDs to names."""
+        placeholders = [_unreachable(NodeView(name, False, 0.0), "no response yet") for name in self._order]
+        views = named_views([self._reports.get(view.name, view) for view in placeholders], {**self._ids, **names})
         errors = self._errors
         return [_unreachable(view, errors[view.name].what) if view.name in errors else view for view in views]
 
@@ -150,7 +152,7 @@ def _unreachable(view: NodeView, error: str) -> NodeView:
 
 
 async def _follow(connections: Connections, name: str, state: _WatchState, interval: float) -> None:
-    """Records the reports of a node, and its errors, for ever."""
+    """Record a node's reports and errors until cancelled."""
     pause = interval
     while True:
         try:
@@ -164,11 +166,11 @@ async def _follow(connections: Connections, name: str, state: _WatchState, inter
         except CorotuiError as error:
             state.record(name, error)
             await asyncio.sleep(pause)
-            pause = min(pause * 2, _LONGEST_PAUSE)
+            pause = min(pause * 2, _MAX_RETRY_DELAY)
 
 
 async def _follow_pacemaker(connections: Connections, state: _WatchState) -> None:
-    """Asks one node for the state of Pacemaker, for ever: at intervals, and once a change of the ring has settled."""
+    """Query Pacemaker on one node periodically and shortly after each membership change, until cancelled."""
     while True:
         if await wait_for_event(state.members_changed, _PACEMAKER_INTERVAL) and state.pacemaker is not None:
             await asyncio.sleep(_SETTLED)
@@ -178,14 +180,14 @@ async def _follow_pacemaker(connections: Connections, state: _WatchState) -> Non
 
 
 async def _reports(connections: Connections, name: str, interval: float) -> AsyncGenerator[NodeReport, None]:
-    """Yields the reports that a node sends by itself. If it cannot, the node is polled for some minutes instead."""
+    """Yield the reports that a node pushes. If it cannot push, poll the node for a few minutes instead."""
     shell = await connections.shell(name)
     first = await fetch_report(shell, Purpose.POLL)
-    yield first  # so that this report does not wait until the node has begun to send
+    yield first  # do not delay this report until the node starts pushing
     async with aclosing(pushed_reports(shell, first)) as reports:
         async for report in reports:
             yield report
-    end = time.monotonic() + _POLLED
+    end = time.monotonic() + _POLLING_PERIOD
     while time.monotonic() < end:
         began = time.monotonic()
         yield await fetch_report(await connections.shell(name), Purpose.POLL)

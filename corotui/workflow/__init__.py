@@ -1,4 +1,4 @@
-"""The six steps from bare machines to a ring, without a terminal; console and command line drive them.
+"""The six steps from bare machines to a running cluster, shared by the console and the command line.
 
 Import from the modules: `workflow.Workflow`, `next_action.main_action`, `state.WorkflowState`.
 """

@@ -1,4 +1,4 @@
-"""Corosync from release archives: plan, build, install, remove."""
+"""Plan, build, install and remove corosync packages from release archives."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.state import ProgressKind
 
 T = TypeVar("T")
-_BUILT_IS_KEPT = "What was built so far is kept for the next time."
+_BUILT_IS_KEPT = "Completed builds are kept and will be reused."
 
 
 @dataclass
 class Builds(Operations):
-    """Builds packages from release archives, and installs or removes them."""
+    """Build packages from release archives, and installs or removes them."""
 
     directory: Directory
     shells: NodeShells
     nodes: Nodes
 
     async def plan(self, options: BuildOptions) -> BuildPlan:
-        """Returns what would be built on which node. Changes nothing."""
+        """Return the plan of what to build on which node, without changing anything."""
         async with self.store.busy("planning the build"):
             shells, facts = await self._all_nodes()
             releases = select_releases(
@@ -40,7 +40,7 @@ class Builds(Operations):
             return await make_build_plan(shells.ok, facts, releases, options)
 
     async def build(self, options: BuildOptions) -> BuildResult:
-        """Builds packages once for all nodes of a kind."""
+        """Build the packages once for each platform among the nodes."""
         async with self.store.busy("building corosync"):
             shells, facts = await self._all_nodes()
             with self.directory.lock("build", self.store.report):
@@ -48,14 +48,14 @@ class Builds(Operations):
                 return await self._run_until_stop("Building", work)
 
     async def install(self, options: BuildOptions) -> None:
-        """Builds what is not built yet and installs it on all nodes."""
+        """Build any missing packages and install them on all nodes."""
         async with self.store.busy("installing corosync"):
             await self._all_nodes()
             async with self.shells.locked("install"):
                 await self.install_on(self.state.node_names, options)
 
     async def install_on(self, names: Sequence[str], options: BuildOptions | None = None) -> None:
-        """Builds and installs as part of another operation with its locks; by default what cluster.toml says."""
+        """Build and install within another operation that holds the locks. Options default to those in cluster.toml."""
         facts = {name: self.state.facts[name] for name in names}
         shells = await self.shells.open()
         work = install(self.state.cluster, shells, facts, self.directory, self.store.report, options=options)
@@ -63,13 +63,13 @@ class Builds(Operations):
         await self.nodes.refresh_facts()
 
     async def remove(self) -> tuple[str, ...]:
-        """Removes what corotui installed, on all nodes. Returns the names of the nodes that were changed."""
+        """Remove the packages that corotui installed on all nodes. Return the names of the changed nodes."""
         async with self.store.busy("removing corosync"):
             shells, facts = await self._all_nodes()
             async with self.shells.locked("remove packages"):
                 work = remove(shells.ok, facts, self.directory, self.store.report)
                 removed = await self._run_until_stop(
-                    "Removing", work, stopped="The next `build --remove` removes the rest."
+                    "Removing", work, stopped="Run `corotui build --remove` again to remove the remaining packages."
                 )
             await self.nodes.refresh_facts()
         return removed
@@ -77,18 +77,18 @@ class Builds(Operations):
     async def _run_until_stop(
         self, title: str, work: Coroutine[object, object, T], *, stopped: str = _BUILT_IS_KEPT
     ) -> T:
-        """Runs work that cleans up when it is cancelled, and shows its progress. A stop request cancels it.
+        """Run work that cleans up on cancellation, and show its progress. A stop request cancels the work.
 
-        Raises WorkError if it was stopped; `stopped` is a sentence on what the stopped work leaves behind.
+        Raises WorkError if the work was stopped. `stopped` describes the state that it leaves behind.
         """
         error = WorkError(f"{title} was stopped.", changed=stopped)
         with self.store.progress(ProgressKind.INSTALL, title):
             return await cancel_on_stop(work, self.store.stop_request, stopped=error)
 
     async def _all_nodes(self) -> tuple[Shells, Mapping[str, NodeFacts]]:
-        """Returns the shells and the facts of all nodes. Facts from an earlier session are gathered again first.
+        """Return the shells and facts of all nodes. Facts from an earlier session are refreshed first.
 
-        Raises the error of a node that does not answer (several: an ExceptionGroup).
+        Raises the error of an unreachable node, or an ExceptionGroup for several nodes.
         """
         shells = await self.shells.open()
         if not self.store.unreached_nodes and any(not node.live for node in self.state.nodes):

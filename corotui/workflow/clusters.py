@@ -1,4 +1,4 @@
-"""What concerns other clusters than the open one: an overview of all of them, and a directory for a running cluster."""
+"""Operations outside the open cluster: an overview of all clusters, and adoption of a running cluster."""
 
 from __future__ import annotations
 
@@ -34,24 +34,24 @@ from corotui.workflow.workflow import Workflow
 
 @dataclass(frozen=True, slots=True)
 class ClusterOverview:
-    """A cluster as a line of a list."""
+    """One row of the cluster list."""
 
     directory: Path
-    """Its cluster directory."""
+    """The cluster directory."""
     name: str
-    """Its name; that of the directory where cluster.toml cannot be read."""
+    """The cluster name, or the directory name if cluster.toml is unreadable."""
     at: float
-    """Unix seconds of the answer."""
+    """The time of the query, in Unix seconds."""
     ring: Ring | None = None
-    """The ring; None if the nodes could not be asked, or there are none."""
+    """The cluster state; None if the query failed or the cluster has no nodes."""
     error: CorotuiError | None = None
-    """Why there is no ring."""
+    """Why the query failed."""
     on_disk: tuple[str, ...] = ()
-    """What the nodes have on disk or on offer that concerns corosync 3.2, a sentence each; only for `ready`."""
+    """Notes on the nodes' keys and available packages for an upgrade to corosync 3.2. Used only by `ready`."""
 
     @property
     def severity(self) -> Severity:
-        """ERROR without quorum or without an answer, WARNING for all else that is wrong."""
+        """ERROR if the query failed, quorum is lost or Pacemaker has an error; WARNING for any other problem."""
         if self.error is not None:
             return Severity.ERROR
         if self.ring is None:
@@ -62,12 +62,12 @@ class ClusterOverview:
 
     @property
     def need(self) -> Need | None:
-        """What the ring lacks for corosync 3.2; None where no daemon says what it runs with."""
+        """The change that the cluster needs for corosync 3.2; None if no daemon reports its configuration."""
         return ring_need(self.ring) if self.ring is not None else None
 
     @property
     def summary(self) -> str:
-        """Its state in a few words."""
+        """A short description of the cluster state."""
         if self.error is not None:
             return str(self.error)
         if self.ring is None:
@@ -75,16 +75,19 @@ class ClusterOverview:
         if not self.ring.is_heard:
             return "no node could be reached"
         if not any(node.running for node in self.ring.nodes if node.reachable):
-            return "corosync does not run"
-        state = (
-            "healthy" if self.ring.healthy else "quorate, not healthy" if self.ring.quorate else self.ring.quorum_words
-        )
-        above = f"; Pacemaker: {self.ring.pacemaker.summary}" if self.ring.pacemaker else ""
+            return "corosync is not running"
+        if self.ring.healthy:
+            state = "healthy"
+        elif self.ring.quorate:
+            state = "quorate, not healthy"
+        else:
+            state = self.ring.quorum_words
+        pacemaker = f"; Pacemaker: {self.ring.pacemaker.summary}" if self.ring.pacemaker else ""
         ready = f"; {self.need.words}" if self.need is not None else ""
-        return f"{state}, {self.ring.member_count} nodes{above}{ready}"
+        return f"{state}, {self.ring.member_count} nodes{pacemaker}{ready}"
 
     def to_json(self) -> dict[str, object]:
-        """The overview as a JSON object."""
+        """Return the overview as a JSON object."""
         return {
             "directory": str(self.directory),
             "cluster": self.name,
@@ -97,39 +100,39 @@ class ClusterOverview:
         }
 
 
-_AT_ONCE = 8  # clusters; each may have dozens of nodes
+_MAX_CONCURRENT = 8  # clusters that are queried in parallel; each may have dozens of nodes
 
 
 async def survey(
     directories: Sequence[Path], prompter: Prompter, *, on_disk: bool = False
 ) -> AsyncGenerator[ClusterOverview, None]:
-    """Yields each cluster once its nodes have answered, the fastest first. `on_disk`: also asks for that."""
-    free = asyncio.Semaphore(_AT_ONCE)
+    """Yield the overview of each cluster as soon as its nodes respond. `on_disk` also collects upgrade notes."""
+    slots = asyncio.Semaphore(_MAX_CONCURRENT)
 
-    async def look(directory: Path) -> ClusterOverview:
-        async with free:
-            return await _look(directory, prompter, on_disk=on_disk)
+    async def limited_query(directory: Path) -> ClusterOverview:
+        async with slots:
+            return await _query_overview(directory, prompter, on_disk=on_disk)
 
-    tasks = [asyncio.create_task(look(directory)) for directory in directories]
+    tasks = [asyncio.create_task(limited_query(directory)) for directory in directories]
     try:
-        for answered in asyncio.as_completed(tasks):
-            yield await answered
+        for task_result in asyncio.as_completed(tasks):
+            yield await task_result
     finally:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def _look(path: Path, prompter: Prompter, *, on_disk: bool) -> ClusterOverview:
-    """Returns the overview of one cluster. If it cannot be asked, the overview has the error: the others still show."""
+async def _query_overview(path: Path, prompter: Prompter, *, on_disk: bool) -> ClusterOverview:
+    """Return the overview of one cluster. It stores any error, so that other clusters are still shown."""
     name = path.name
     try:
         workflow = Workflow(Directory.open(path), prompter=prompter)
         try:
-            workflow.load(judge=False)
+            workflow.load(evaluate=False)
             name = workflow.state.cluster.name
             ring = await workflow.ring.query() if workflow.state.nodes else None
-            said = await _ask_for_next(workflow) if on_disk and ring is not None else ()
+            notes = await _upgrade_notes(workflow) if on_disk and ring is not None else ()
         finally:
             await workflow.close()
     except (CorotuiError, ExceptionGroup) as error:
@@ -137,49 +140,52 @@ async def _look(path: Path, prompter: Prompter, *, on_disk: bool) -> ClusterOver
         if not known:
             raise
         return ClusterOverview(path, name, time.time(), error=known[0])
-    return ClusterOverview(path, name, time.time(), ring, on_disk=said)
+    return ClusterOverview(path, name, time.time(), ring, on_disk=notes)
 
 
-async def _ask_for_next(workflow: Workflow) -> tuple[str, ...]:
-    """Returns what the nodes have that concerns an upgrade to corosync 3.2: keys that differ, and packages of it."""
+async def _upgrade_notes(workflow: Workflow) -> tuple[str, ...]:
+    """Return notes for an upgrade to corosync 3.2: mismatched keys, and the packages that are available."""
     await workflow.nodes.refresh_facts()
     facts = workflow.state.facts
     keys: dict[str, list[str]] = {}
-    for name, each in facts.items():
-        keys.setdefault(each.corosync.authkey.sha256[:8] if each.corosync.authkey else "none", []).append(name)
+    for name, node_facts in facts.items():
+        authkey = node_facts.corosync.authkey
+        keys.setdefault(authkey.sha256[:8] if authkey else "none", []).append(name)
     offers = await on_nodes(await workflow.shells.open(list(facts)), lambda shell: ask_offer(facts[shell.node], shell))
-    said: dict[str, list[str]] = {}
+    nodes_by_note: dict[str, list[str]] = {}
     for name, offer in offers.by_node.items():
         if isinstance(offer, RefusedError):
-            said.setdefault(f"{offer.what}. {offer.next_step}", []).append(name)
+            nodes_by_note.setdefault(f"{offer.what}. {offer.next_step}", []).append(name)
         elif offer and isinstance(offer, str):
-            said.setdefault(f"corosync {offer} is on offer and takes this ring.", []).append(name)
-    differ = f"The nodes have different keys: {by_name(keys)}. `corotui apply` gives all of them the same one."
-    return (*((differ,) if len(keys) > 1 else ()), *(f"{', '.join(names)}: {text}" for text, names in said.items()))
+            nodes_by_note.setdefault(f"corosync {offer} is available and accepts this configuration.", []).append(name)
+    notes = [f"{', '.join(names)}: {text}" for text, names in nodes_by_note.items()]
+    if len(keys) > 1:
+        notes.insert(0, f"The nodes have different keys: {by_name(keys)}. Run `corotui apply` to distribute one key.")
+    return tuple(notes)
 
 
 def new_directory_path(target: Path) -> Path:
-    """The absolute path of a new cluster directory. Raises RefusedError if `target` cannot become one."""
+    """Return the absolute path for a new cluster directory. Raises RefusedError if `target` is unsuitable."""
     if target.exists() and (not target.is_dir() or any(target.iterdir())):
-        raise RefusedError(f"{target} exists already and is not empty.", next_step="Name another directory.")
+        raise RefusedError(f"{target} already exists and is not empty.", next_step="Choose another directory.")
     path = target.absolute()
     if not path.parent.is_dir():
         raise RefusedError(f"{path.parent} is not a directory.")
     return path
 
 
-async def adopt(target: Path, asked: Node, prompter: Prompter, *, report: EventSink = ignore_event) -> Cluster:
-    """Makes the directory `target`: corosync.conf as `asked` has it, and the nodes of its nodelist. Changes no node.
+async def adopt(target: Path, seed: Node, prompter: Prompter, *, report: EventSink = ignore_event) -> Cluster:
+    """Create the cluster directory `target` from the corosync.conf on the node `seed`. No node is changed.
 
-    `target` does not exist yet, or is empty. `prompter` is asked about host keys and passwords, `report` gets
-    each command that runs. A relative path of a key file starts in the working directory.
+    `target` must be empty or not exist. `prompter` handles host key and password prompts, and `report` receives each
+    command that runs. A relative key file path is resolved against the working directory.
     """
     target = new_directory_path(target)
-    asked = with_absolute_key(asked)
+    seed = with_absolute_key(seed)
     with TemporaryDirectory() as folder:  # a failed adoption leaves no incomplete cluster directory
         known_hosts = Path(folder, "known_hosts")
-        facts = await _ask(asked, known_hosts, prompter, report)
-        name, nodes, conf = _adopted(asked, facts, fallback_name=target.name)
+        facts = await _gather_facts(seed, known_hosts, prompter, report)
+        name, nodes, conf = _adopted(seed, facts, fallback_name=target.name)
         directory = Directory.create(target, name, nodes)
         directory.write_conf(conf)
         if keys := read_optional(known_hosts):
@@ -188,44 +194,48 @@ async def adopt(target: Path, asked: Node, prompter: Prompter, *, report: EventS
     return Cluster(name, tuple(nodes))
 
 
-async def _ask(node: Node, known_hosts: Path, prompter: Prompter, report: EventSink) -> NodeFacts:
-    """Returns the facts of a node that is in no cluster directory yet."""
+async def _gather_facts(node: Node, known_hosts: Path, prompter: Prompter, report: EventSink) -> NodeFacts:
+    """Return the facts of a node that is not in a cluster directory yet."""
     cluster = Cluster(node.name, (node,))
     async with Connections(cluster, known_hosts=known_hosts, prompter=prompter, report=report) as connections:
         return await gather_facts(await connections.shell(node.name))
 
 
-def _adopted(asked: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, list[Node], bytes]:
-    """Returns the cluster's name, its nodes and its corosync.conf, as the node `asked` has them.
+def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, list[Node], bytes]:
+    """Return the cluster name, the nodes and the corosync.conf from the facts of `seed`.
 
-    Raises WorkError if the node's corosync.conf is missing, was not read whole, or has no nodelist.
+    Raises WorkError if the node's corosync.conf is missing, truncated or has no nodelist.
     """
-    conf = whole_conf(asked.name, facts)
+    conf = whole_conf(seed.name, facts)
     if conf is None:
-        raise WorkError(f"It has no {CONF_PATH} to adopt.", node=asked.name, next_step="Use `corotui new` instead.")
+        raise WorkError(
+            f"{CONF_PATH} does not exist, so there is no cluster to adopt.",
+            node=seed.name,
+            next_step="Use `corotui new` instead.",
+        )
     document = parse(conf)
     listed = conf_nodes(document)
     if not listed:
         raise WorkError(
-            "Its corosync.conf has no nodelist, so the other nodes are not known.",
-            node=asked.name,
-            next_step="Name the nodes: corotui new DIR NAME=HOST …",
+            "corosync.conf has no nodelist, so the other nodes are unknown.",
+            node=seed.name,
+            next_step="List the nodes with `corotui new DIR NAME=HOST …`.",
         )
     own = {str(address.ip) for _, address in facts.addresses()} | {facts.hostname, facts.fqdn}
-    own.discard("")  # an asked node without a full name is not each entry of the nodelist without a name
-    # sshd may listen in one network only: that of the address by which the operator has come.
-    link = next((link for node in listed for link, address in node.addresses.items() if address == asked.host), 0)
+    own.discard("")  # an empty FQDN must not match the nodelist entries that have no name
+    # sshd may listen on only one network, so prefer the link of the address that the operator used.
+    link = next((link for node in listed for link, address in node.addresses.items() if address == seed.host), 0)
     nodes = []
     for node in listed:
         first = next(iter(node.addresses.values()), "")
         name = _usable_name(node.name or first, f"node{node.nodeid or node.position + 1}")
-        # The operator may reach the asked node by another address than that of the ring, such as a public name.
-        is_asked = bool(own & {node.name, *node.addresses.values()})
-        host = asked.host if is_asked else node.addresses.get(link, first or name)
-        nodes.append(replace(asked, name=name, host=host))
+        # The operator may reach the seed node by an address that corosync does not use, such as a public name.
+        is_seed = bool(own & {node.name, *node.addresses.values()})
+        host = seed.host if is_seed else node.addresses.get(link, first or name)
+        nodes.append(replace(seed, name=name, host=host))
     return _usable_name(cluster_name(document) or "", fallback_name), nodes, conf
 
 
 def _usable_name(*names: str) -> str:
-    """The first of these names that cluster.toml allows. corosync takes more names, such as those with blanks."""
+    """Return the first name that is valid in cluster.toml. corosync allows more, such as names with spaces."""
     return next((name for name in names if not name_fault(name)), "cluster")

@@ -1,4 +1,4 @@
-"""What is wrong with the ring and why, now or at a past moment; and a report with all the evidence."""
+"""Diagnose current or past cluster faults, and create a report with all the evidence."""
 
 from __future__ import annotations
 
@@ -31,36 +31,37 @@ from corotui.workflow.state import WorkflowState
 
 _VERIFY_LIMIT = 30.0  # seconds
 _VERIFY_INTERVAL = 2.0  # seconds between two diagnoses after a fix
-_PATIENCE = 15.0
-"""Seconds for which a change that failed waits for the doctor before it is undone."""
+_BRIEF_TIMEOUT = 15.0
+"""Seconds for which a failed change waits for the diagnosis before it is rolled back."""
 _MAX_CHANGES = 50
-"""The most rollouts that a report names, and the most configurations."""
+"""The maximum number of rollouts, and of configurations, in a report."""
 _MAX_EVENTS = 500
-"""The most changes of the ring that a report names."""
-_SECONDS_OF_RING = 7 * 86400
-"""How far back the changes of the ring in a report go."""
+"""The maximum number of cluster events in a report."""
+_EVENT_PERIOD = 7 * 86400
+"""The maximum age of the cluster events in a report, in seconds."""
 
 
 @dataclass
 class Doctor(Operations):
-    """Asks the doctor, and keeps the findings in `state.doctor`."""
+    """Runs the diagnosis and stores its findings in `state.doctor`."""
 
     directory: Directory
     shells: NodeShells
     local: LocalState
 
     async def diagnose(self, at: float | None = None) -> None:
-        """Gathers evidence on all nodes, and puts the doctor's findings into `state.doctor`, likely causes first.
+        """Gather evidence on all nodes and store the findings in `state.doctor`, most likely cause first.
 
-        While a node hangs, the state already has what the other nodes show. A recent probe between the nodes counts as
-        evidence, too. `at`: a past moment that is explained instead of the present, in Unix seconds.
+        If a node hangs, the state shows the findings from the other nodes in the meantime. A recent network probe is
+        also used as evidence. With `at` (Unix seconds), diagnose that past time instead of the present.
         """
         if at is not None:
             await self._explain_past(at)
             return
 
         def show(found: Examination) -> None:
-            probe, findings = self.state.probe, found.findings
+            probe = self.state.probe
+            findings = found.findings
             if probe is not None:
                 findings = with_probe(findings, probe.findings, time.monotonic() - probe.at)
             missed = missed_change_findings(self.directory)
@@ -69,31 +70,32 @@ class Doctor(Operations):
         def show_early(found: Examination) -> None:
             show(found)
             if found.findings:
-                self.store.report(Note(text=f"So far: {found.findings[0].what}"))
+                self.store.report(Note(text=f"Preliminary result: {found.findings[0].what}"))
 
-        async with self.store.busy("asking the doctor"):
+        async with self.store.busy("diagnosing the cluster"):
             self.local.refresh_if_changed()
             shells = await self.shells.opening()
             state = self.state
             show(await examine(shells, cluster=state.cluster, conf=state.conf, early=show_early))
 
     async def _explain_past(self, at: float) -> None:
-        """Puts into `state.doctor` what went wrong around `at`, from the ring's history and the nodes' logs."""
-        async with self.store.busy("asking the nodes for their logs"):
-            since, until = at - BEFORE, at + AFTER
+        """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""
+        async with self.store.busy("reading the nodes' logs"):
+            since = at - BEFORE
+            until = at + AFTER
             events = await asyncio.to_thread(latest_events, self.directory, since)
             shells = await self.shells.opening()
             logs = await past_logs(shells, since, until)
             names = names_from_conf(self.state.conf, self.state.cluster.nodes)
-            if not names:  # the logs name nodes by id, and there is no corosync.conf that says whose ids these are
+            if not names:  # the logs use node IDs, and there is no corosync.conf to map them to names
                 views = (await ring_query.query_ring(shells, self.expected_ring)).nodes
                 names = {view.node_id: view.name for view in views if view.node_id is not None}
             findings = judge_past(at, [event for event in events if event.at <= until], logs, names)
             self.store.update(doctor=findings)
 
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:
-        """Diagnoses again until these findings are gone, for at most 30 s: a ring needs some seconds to form."""
-        async with self.store.busy("waiting until the fix takes effect"):
+        """Repeat the diagnosis until these findings are gone, for at most 30 s. A membership takes seconds to form."""
+        async with self.store.busy("waiting for the fix to take effect"):
             fixed_nodes = {(finding.code, finding.node) for finding in fixed}
             fixed_codes = {code for code, node in fixed_nodes if node is None}
             deadline = time.monotonic() + _VERIFY_LIMIT
@@ -111,17 +113,17 @@ class Doctor(Operations):
                 await asyncio.sleep(_VERIFY_INTERVAL)
 
     async def examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
-        """Returns what the doctor finds within _PATIENCE seconds, even if some nodes have not answered by then."""
+        """Return the findings that are available within _BRIEF_TIMEOUT, even if some nodes have not responded."""
         found: list[Examination] = []
         with suppress(TimeoutError):
-            async with asyncio.timeout(_PATIENCE):
+            async with asyncio.timeout(_BRIEF_TIMEOUT):
                 cluster = self.state.cluster
                 found.append(await examine(shells, cluster=cluster, conf=conf, early=found.append))
         return found[-1].findings if found else ()
 
 
 def make_bundle(state: WorkflowState, directory: Directory, now: float) -> Bundle:
-    """The report after a diagnosis, whose evidence is in the state. `now`: Unix seconds."""
+    """Return the report for the diagnosis whose evidence is in `state`. `now` is in Unix seconds."""
     return Bundle(
         cluster=state.cluster,
         nodes=state.evidence,
@@ -133,8 +135,8 @@ def make_bundle(state: WorkflowState, directory: Directory, now: float) -> Bundl
 
 
 def _past_changes(directory: Directory, now: float) -> Iterator[PastChange]:
-    """Yields recent changes of the ring, rollouts with the steps that failed, and what each corosync.conf changed."""
-    for event in latest_events(directory, now - _SECONDS_OF_RING)[-_MAX_EVENTS:]:
+    """Yield recent cluster events, rollouts with their failed steps, and the changes in each corosync.conf."""
+    for event in latest_events(directory, now - _EVENT_PERIOD)[-_MAX_EVENTS:]:
         yield PastChange(event.at, event.text, (event.detail,) if event.detail else ())
     with Journal(directory) as journal:
         for run in journal.runs(_MAX_CHANGES):

@@ -1,6 +1,6 @@
-"""Keeps the directory's cluster.toml and corosync.conf from before a rollout, as long as it may be undone.
+"""Back up the directory's cluster.toml and corosync.conf for as long as a rollout can be rolled back.
 
-They may hold the key of the ring, so they are in a file of mode 0600, not in state.db.
+The files may contain the cluster key, so the backup is a file with mode 0600 and is not stored in state.db.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 
 Files = tuple[bytes, bytes | None]
-"""cluster.toml and corosync.conf, None for no such file."""
+"""The contents of cluster.toml and corosync.conf; the second is None if that file does not exist."""
 
 
 def read_files(directory: Directory) -> Files:
-    """Returns both files as they are now."""
+    """Return the current contents of both files."""
     return read_file(directory.cluster_toml), directory.read_conf()
 
 
 def replace_files(directory: Directory, files: Files) -> None:
-    """Writes both files, which are about to be rolled out, and keeps the earlier ones until `settle`.
+    """Write both files before a rollout, and keep a backup of the previous files until `settle`.
 
-    Does nothing while a rollout is open: then no other rollout can begin.
+    Does nothing while a rollout is unfinished, because no other rollout can start then.
     """
     with Journal(directory) as journal:
         if journal.unfinished_run() is not None:
@@ -38,39 +38,40 @@ def replace_files(directory: Directory, files: Files) -> None:
 
 
 def settle(directory: Directory) -> str:
-    """Gives the directory its earlier files back, unless the nodes have got the new ones. Returns a sentence if it did.
+    """Restore the previous files unless the new files were rolled out. Return a message for the user, if any.
 
-    Does nothing while a rollout is open or begins: `recover` calls this again. If somebody has changed the files since,
-    they stay.
+    Does nothing while a rollout is unfinished or starting; `recover` calls this function again. Files that were edited
+    in the meantime are not restored.
     """
     data = read_optional(_path(directory))
     if data is None or directory.is_locked:
         return ""
-    now, saved = read_files(directory), json.loads(data)
+    now = read_files(directory)
+    saved = json.loads(data)
     with Journal(directory) as journal:
         if journal.unfinished_run() is not None:
             return ""
         is_rolled_out = GenerationStore(directory, journal).is_newest(now[1])
     cluster_toml, conf = saved["files"]
     earlier = cluster_toml.encode("latin-1"), None if conf is None else conf.encode("latin-1")
-    said = ""
+    message = ""
     if now != earlier and not is_rolled_out:
         digests = zip(_digests(now), _digests(earlier), saved["written"], strict=True)
         is_untouched = all(present in (old, written) for present, old, written in digests)
         if is_untouched:
             _write(directory, earlier)
-            said = "The directory's cluster.toml and corosync.conf are what they were when the change began."
+            message = "Restored the directory's cluster.toml and corosync.conf to their state before the change."
         else:
-            said = (
-                "The directory's cluster.toml or corosync.conf was changed since, so both stay as they are: "
-                "`corotui plan` shows what they would change."
+            message = (
+                "The directory's cluster.toml and corosync.conf were not restored, because at least one of them "
+                "was edited after the change began. Run `corotui plan` to see how they differ from the nodes."
             )
     _path(directory).unlink()
-    return said
+    return message
 
 
 def _write(directory: Directory, files: Files) -> None:
-    """Writes both files, corosync.conf first: if cluster.toml alone named a new node, the next plan would refuse it."""
+    """Write both files, corosync.conf first: a plan would refuse a new node that is listed only in cluster.toml."""
     directory.put_conf(files[1])
     write_atomic(directory.cluster_toml, files[0])
 

@@ -1,4 +1,4 @@
-"""The directory's files and the operator's choices. Each is saved at once; only `pull` needs a network."""
+"""Edit the directory's files and the operator's choices. Changes are saved immediately; only `pull` uses SSH."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from corotui.workflow.saved_session import SavedSession
 
 @dataclass
 class Edit(Operations):
-    """Changes nodes and installation in cluster.toml, the choice of links and key, and corosync.conf."""
+    """Edits the nodes and installation settings in cluster.toml, the choice of links and key, and corosync.conf."""
 
     directory: Directory
     saved: SavedSession
@@ -32,34 +32,34 @@ class Edit(Operations):
     nodes: Nodes
 
     def add_node(self, node: Node) -> None:
-        """Writes a node into cluster.toml."""
+        """Add a node to cluster.toml."""
         self.directory.add_node(node)
         self.local.refresh()
 
     def remove_node(self, name: str) -> None:
-        """Removes a node from cluster.toml and deletes its facts."""
+        """Remove a node from cluster.toml and delete its facts."""
         self.directory.write_cluster(self.directory.read_cluster().with_replaced(name))
         self.saved.delete_facts(name)
         self.local.refresh()
 
     def replace_node(self, name: str, node: Node) -> None:
-        """Replaces a node of cluster.toml at the same position, and deletes its facts."""
+        """Replace a node in cluster.toml, keeping its position, and delete its facts."""
         self.directory.write_cluster(self.directory.read_cluster().with_replaced(name, node))
-        # Another host may answer under this name, so its old facts do not count any more.
+        # The name may now refer to a different host, so the old facts are no longer valid.
         self.saved.delete_facts(name)
         self.store.update(nodes=tuple(status for status in self.state.nodes if status.name != name))
         self.local.refresh()
 
     def set_install(self, install: Install) -> None:
-        """Writes [install] of cluster.toml."""
+        """Write the [install] table of cluster.toml."""
         self.directory.write_cluster(replace(self.directory.read_cluster(), install=install))
         self.local.refresh()
 
     def choose_links(self, networks: Sequence[IpNetwork]) -> None:
-        """Chooses links by their networks, link 0 first. Without any, corosync.conf or the recommendation counts.
+        """Choose the links by network, link 0 first. An empty choice selects the configured or recommended links.
 
-        A network that was not proposed may be chosen if every node has an address in it. Raises UsageError for a
-        network that is not usable, unless corosync.conf has it.
+        A network that was not proposed can be chosen if every node has an address in it. Raises UsageError for an
+        unusable network, unless it is already in corosync.conf.
         """
         facts = self.state.facts
         proposals = {proposal.network: proposal for proposal in self.state.links}
@@ -85,51 +85,51 @@ class Edit(Operations):
             self.store.update(plan_options=options, plan=None)
 
     def propose_conf(self, *, anew: bool = False) -> bytes:
-        """Makes `state.proposed_conf` and returns it: corosync.conf with the selected links, or a new one.
+        """Set and return `state.proposed_conf`: the existing corosync.conf with the selected links, or a new file.
 
-        `anew`: a new file even if there is one. Raises UsageError where no link reaches every node, RefusedError where
-        the links cannot be changed in the file.
+        `anew` generates a new file even if one exists. Raises UsageError if no link reaches every node, and
+        RefusedError if the links cannot be changed in the existing file.
         """
         conf = proposed_conf(self.state, from_scratch=anew)
         self.store.update(proposed_conf=conf)
         return conf
 
     def save_conf(self, conf: bytes, begun_with: Collection[bytes | None] = ()) -> None:
-        """Writes the directory's corosync.conf; keeps the earlier file for `undo_conf`.
+        """Write the directory's corosync.conf, and keep the previous file for `undo_conf`.
 
-        `begun_with`: what the file held when the operator began to edit it, None for no file. If somebody else has
-        changed the file since, `state.conf` becomes its present content and RefusedError is raised. If `begun_with` is
-        empty, the file is replaced whatever it holds.
+        `begun_with` has the contents that the edit was based on (None for no file). If another process has changed the
+        file since then, `state.conf` is reloaded and RefusedError is raised. If `begun_with` is empty, the file is
+        overwritten unconditionally.
         """
         before = self.directory.read_conf()
         if begun_with and before not in (*begun_with, conf) and self.state.member_edit is None:
             self.store.update(conf=before, plan=None)
             self.local.evaluate()
             raise RefusedError(
-                "Somebody else has changed corosync.conf since you began to edit it",
-                changed="Your text is not saved.",
-                next_step="Save again to replace the other one. `u` then brings that back.",
+                "corosync.conf was changed by someone else while you were editing it",
+                changed="Your changes were not saved.",
+                next_step="Save again to overwrite the other version. You can then press `u` to restore it.",
             )
         if before != conf:
             self.saved.push_conf(before)
         self.write_conf(conf)
 
     def ready_conf(self) -> bytes:
-        """Returns the directory's corosync.conf as corosync 3.2 takes it, too.
+        """Return the directory's corosync.conf, converted so that it also works with corosync 3.2.
 
-        Raises RefusedError if there is none, and UsageError if it cannot be converted.
+        Raises RefusedError if there is no file, and UsageError if it cannot be converted.
         """
         if self.state.conf is None:
-            step = "`corotui pull` takes that of the nodes."
+            step = "Run `corotui pull` to copy the file from the nodes."
             raise RefusedError("The directory has no corosync.conf.", next_step=step)
         machines = self.state.facts.values()
         names = {str(address.ip): machine.hostname for machine in machines for _, address in machine.addresses()}
         return make_ready(parse(self.state.conf), names).data
 
     def undo_conf(self) -> bool:
-        """Forgets a proposal to replace corosync.conf; without one, puts the file before the last `save_conf` back.
+        """Discard the proposed corosync.conf, or else restore the file from before the last `save_conf`.
 
-        Returns False where there is neither.
+        Return False if there is nothing to undo.
         """
         if self.state.conf is not None and self.state.proposed_conf not in (None, self.state.conf):
             self.store.update(proposed_conf=None)
@@ -140,20 +140,20 @@ class Edit(Operations):
         return was_kept
 
     def write_conf(self, conf: bytes | None) -> None:
-        """Writes the directory's corosync.conf, None for no such file; keeps nothing for `undo_conf`."""
-        selected = self.state.selected_links.values() if conf is None else ()  # a file has its links itself
+        """Write the directory's corosync.conf, or delete it if `conf` is None. No copy is kept for `undo_conf`."""
+        selected = self.state.selected_links.values() if conf is None else ()  # an existing file defines its own links
         self.directory.put_conf(conf)
         self.store.update(conf=conf, plan=None, chosen_links=tuple(link.network for link in selected))
         self.local.evaluate()
 
     async def pull(self, source: str = "") -> None:
-        """Writes the nodes' corosync.conf into the directory, byte for byte; `undo_conf` brings the earlier file back.
+        """Copy the nodes' corosync.conf into the directory, byte for byte. `undo_conf` restores the previous file.
 
-        `source`: the node whose file it is. "": the file that all nodes share; RefusedError is raised if their files
-        differ. Raises UsageError for an unknown node.
+        `source` selects the node to copy from. Without it, all nodes must have the same file, or RefusedError is
+        raised. Raises UsageError for an unknown node.
         """
         if self.state.member_edit is not None:
-            raise RefusedError("A change of the members is proposed.", next_step="Roll it out or forget it first.")
+            raise RefusedError("A membership change is pending.", next_step="Roll it out or discard it first.")
         names = (self.local.node(source).name,) if source else self.state.node_names
         async with self.store.busy("reading corosync.conf on the nodes"):
             await self.nodes.refresh_facts(names)
@@ -167,25 +167,25 @@ class Edit(Operations):
             if not files:
                 raise WorkError(f"There is no {CONF_PATH} on {format_list(names)}.", changed="")
             if len(files) > 1:
-                whose = ", ".join(f"that of {format_list(names)}" for names in files.values())
+                groups = "; ".join(f"one on {format_list(names)}" for names in files.values())
                 raise RefusedError(
-                    f"The nodes have {len(files)} different corosync.conf: {whose}.",
-                    next_step="Say whose it shall be: `corotui pull --from NODE`.",
+                    f"The nodes have {len(files)} different versions of corosync.conf: {groups}.",
+                    next_step="Choose one with `corotui pull --from NODE`.",
                 )
             self.save_conf(next(iter(files)))
 
 
 def whole_conf(node: str, facts: NodeFacts) -> bytes | None:
-    """Returns the corosync.conf of a node, None if it has none. Raises WorkError for one that was not read whole."""
+    """Return a node's corosync.conf, or None if it has none. Raises WorkError if the file was truncated."""
     corosync = facts.corosync
     if corosync.conf is None or corosync.conf_file is None:
         return None
     text = corosync.conf.encode("latin-1")
     if len(text) != corosync.conf_file.size:
-        # The facts hold the beginning of a file that is larger than any real one.
+        # The facts contain only the beginning of an oversized file.
         raise WorkError(
-            f"Its {CONF_PATH} has {corosync.conf_file.size:,} bytes, of which {len(text):,} were read.",
+            f"{CONF_PATH} is too large: only {len(text):,} of its {corosync.conf_file.size:,} bytes were read.",
             node=node,
-            next_step="Look at the file there; a corosync.conf of the largest ring is smaller.",
+            next_step="Check the file on the node. Even the largest cluster does not need a file of this size.",
         )
     return text

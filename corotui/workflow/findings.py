@@ -1,4 +1,4 @@
-"""Derives possible links from what is known of the nodes, and findings, by the step that deals with them. Pure."""
+"""Derive the possible links and the findings for each step from the facts of the nodes. No I/O."""
 
 from __future__ import annotations
 
@@ -24,9 +24,12 @@ from corotui.workflow.link_selection import chosen_link_findings, links_of_conf
 from corotui.workflow.state import StateChanges, Step, WorkflowState
 
 
-def judge(state: WorkflowState) -> StateChanges:
-    """Returns links and findings, derived from facts, files, the operator's choices and the last probe."""
-    facts, conf, install, probe = state.facts, state.conf, state.cluster.install, state.probe
+def evaluate_state(state: WorkflowState) -> StateChanges:
+    """Return the links and findings, derived from the facts, the files, the operator's choices and the last probe."""
+    facts = state.facts
+    conf = state.conf
+    install = state.cluster.install
+    probe = state.probe
     if not facts and conf is None:
         return {"links": (), "chosen_links": (), "conf_links": {}, "findings_by_step": {}}
     links = propose_links(facts, state.chosen_links) if facts else ()
@@ -56,13 +59,15 @@ def collect_findings(
     latency_ms: float | None = None,
     is_complete: bool = True,
 ) -> dict[Step, tuple[Finding, ...]]:
-    """Returns all findings by step, the most severe first.
+    """Return all findings by step, most severe first.
 
-    `probe_findings` are those of the last UDP probe and of chosen links; `latency_ms` is the longest round trip that
-    the probe saw. `is_complete`: whether `facts` has all nodes of the cluster.
+    `probe_findings` come from the last UDP probe and from the chosen links. `latency_ms` is the longest round-trip time
+    in that probe. `is_complete` is True if `facts` covers every node of the cluster.
     """
-    document, release = parse(conf or b""), release_for(facts, install)
-    used, ip_version = ring_addresses(document), effective_ip_version(document.cmap(release), release)
+    document = parse(conf or b"")
+    release = release_for(facts, install)
+    used = ring_addresses(document)
+    ip_version = effective_ip_version(document.cmap(release), release)
     names_and_links = network.findings(facts, used, is_complete=is_complete, ip_version=ip_version) if facts else ()
     ports = ring_ports(summarise(conf, release)) if conf is not None else ()
     node_findings = prerequisites.findings(facts, install, ports or (BASE_PORT,)) if facts else ()
@@ -74,16 +79,16 @@ def collect_findings(
 
 
 def with_refusals(plan: Plan, facts: Mapping[str, NodeFacts], install: Install, *, is_complete: bool) -> Plan:
-    """Returns the plan with further refusals: for errors that `check` finds, and that no earlier step can mend.
+    """Return the plan with a refusal for each code of error that `check` finds and that no earlier step can fix.
 
-    There is one refusal for each code. The plan itself judges addresses that a node lacks: a reload may not need them.
+    Addresses that a node lacks are left to the planner, because a reload may not need them.
     """
-    said = {refusal.what for refusal in plan.refusals}
+    refused = {refusal.what for refusal in plan.refusals}
     by_step = collect_findings(facts, install, plan.conf, is_complete=is_complete)
     by_code: dict[str, dict[str, None]] = {}
     for finding in (*by_step[Step.CONFIGURATION], *by_step[Step.NETWORK]):
         text = f"{finding.place}: {finding.what}" if finding.place.startswith("corosync.conf:") else finding.what
-        if finding.severity is Severity.ERROR and finding.code != "conf-address-elsewhere" and text not in said:
+        if finding.severity is Severity.ERROR and finding.code != "conf-address-elsewhere" and text not in refused:
             by_code.setdefault(finding.code, {})[text] = None
     flags = " ".join(f"--allow-finding {code}" for code in by_code)
     next_step = f"Run `corotui check` for the fix, or use {flags} to proceed."
@@ -95,15 +100,17 @@ def with_refusals(plan: Plan, facts: Mapping[str, NodeFacts], install: Install, 
 def conf_findings(
     conf: bytes | None, facts: Mapping[str, NodeFacts], install: Install, latency_ms: float | None = None
 ) -> tuple[Finding, ...]:
-    """Returns what is wrong in corosync.conf for the release that the nodes have or get, in the order of its lines."""
+    """Return the findings for corosync.conf in line order, for the release that the nodes have or will get."""
     if conf is None:
         return ()
     release = release_for(facts, install)
     document = parse(conf)
     in_file = [node.name for node in conf_nodes(document) if node.name]
     known_alike = set(alike_sentences(facts, "Names of nodes"))  # `network.findings` reports these
-    alike = [each for each in alike_sentences([*facts, *in_file], "Names of nodes") if each not in known_alike]
+    alike = [
+        sentence for sentence in alike_sentences([*facts, *in_file], "Names of nodes") if sentence not in known_alike
+    ]
     return (
-        *(Finding(Severity.WARNING, NAMES_ALIKE, each, place="corosync.conf", why=ALIKE_WHY) for each in alike),
+        *(Finding(Severity.WARNING, NAMES_ALIKE, sentence, place="corosync.conf", why=ALIKE_WHY) for sentence in alike),
         *conf_diagnostics(document, release, facts, latency_ms),
     )

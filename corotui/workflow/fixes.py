@@ -91,7 +91,7 @@ class Fixes(Operations):
         async with self.store.busy("planning the installation"):
             observed = directory_digests(self.directory)
             self.local.refresh_if_changed()
-            await self.store.judged()
+            await self.store.evaluated()
             return installation_plan(self.state, observed)
 
     async def plan(self, findings: Sequence[Finding]) -> FixPlan:

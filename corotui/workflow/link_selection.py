@@ -1,4 +1,4 @@
-"""The links of the ring: which are selected, and the corosync.conf that is made from them. Pure."""
+"""Select the cluster's links and generate the corosync.conf for them. No I/O."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ from corotui.workflow.state import WorkflowState
 def links_of_conf(
     conf: bytes | None, facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal], release: Version
 ) -> dict[int, LinkProposal]:
-    """Returns the links of a corosync.conf by their number, with the addresses that it gives the nodes."""
+    """Return the links in a corosync.conf by link number, with the configured node addresses."""
     links = {}
     for path in configured_paths(summarise(conf, release), facts, proposals) if conf is not None else ():
         network = _network_of(path.ends)
         known = next((link for link in proposals if link.network == network), None)
         if known is None or {end.address for end in known.endpoints} != {end.address for end in path.ends}:
-            gone = [f"{end.node} has no address {end.address}" for end in path.ends if not end.interface]
+            gone = [f"{end.node} does not have the address {end.address}" for end in path.ends if not end.interface]
             missing = tuple(facts.keys() - {end.node for end in path.ends})
             known = LinkProposal(network, path.ends, missing, usable=not gone, reason="; ".join(gone))
         links[path.link] = known
@@ -39,23 +39,25 @@ def links_of_conf(
 
 
 def _network_of(ends: Sequence[Endpoint]) -> IpNetwork:
-    """The widest of the networks in which the nodes have their addresses, widened until it contains all of them."""
+    """Return the widest network of the nodes' addresses, extended until it contains all the addresses."""
     networks = [ip_network((end.address, end.prefix), strict=False) for end in ends if end.prefix is not None]
-    widest = min(networks, key=lambda each: each.prefixlen, default=ip_network(ends[0].address))
+    widest = min(networks, key=lambda network: network.prefixlen, default=ip_network(ends[0].address))
     return widened(widest, [end.address for end in ends])
 
 
 def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpNetwork]) -> tuple[Finding, ...]:
-    """Errors for chosen links that are not usable any more, such as after a node lost its address."""
+    """Return errors for chosen links that are no longer usable, for example because a node lost its address."""
     return tuple(
         Finding(
             Severity.ERROR,
             "link-unusable",
-            f"{link.network} was chosen as a link and is not usable: {link.reason}.",
+            f"{link.network} was chosen as a link but is not usable: {link.reason}.",
             place=str(link.network),
-            why="corosync would start with it and the link would stay down.",
+            why="corosync would start, but this link would stay down.",
             evidence=tuple(Evidence(f"{end.interface} {end.address} {end.state}", end.node) for end in link.endpoints),
-            remedies=(Remedy("choose other links", manual="Or give every node an address in it again."),),
+            remedies=(
+                Remedy("choose other links", manual="Alternatively, give every node an address in this network."),
+            ),
         )
         for link in proposals
         if link.network in chosen and not link.usable
@@ -63,27 +65,29 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
 
 
 def judge_typed_link(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
-    """Judges what the operator types for a further link: a network ("10.0.0.0/24"), or an address in a known one.
+    """Validate the operator's input for an additional link: a network ("10.0.0.0/24") or an address in a known one.
 
-    Returns the network and what to say of it. Raises UsageError if it cannot be a link.
+    Return the network and a message about it. Raises UsageError if it cannot be used as a link.
     """
     network = _typed_network(state.known_links, text)
     if network is None:
-        what = f"{text} is no network. Write it as 10.0.0.0/24." if text else "The link needs a network."
+        what = f"{text} is not a network. Use the form 10.0.0.0/24." if text else "Enter the network of the link."
         raise UsageError(what, changed="")
-    link, selected = judge_network(state.facts, network), state.selected_links
+    link = judge_network(state.facts, network)
+    selected = state.selected_links
     for number, used in selected.items():
         if used.network == network:
-            raise UsageError(f"{network} is link {number} already.", changed="")
+            raise UsageError(f"{network} is already link {number}.", changed="")
     if not link.usable:
-        raise UsageError(f"{network} cannot be a link: {link.reason}.", changed="")
+        raise UsageError(f"{network} cannot be used as a link: {link.reason}.", changed="")
     beside = "; ".join(dict.fromkeys(why for used in selected.values() if (why := why_not_beside(link, used))))
     notes = "; ".join(filter(None, (beside, *link.notes)))
-    return network, f"{network} reaches every node{f', but: {notes}' if notes else ''}."
+    message = f"{network} reaches every node."
+    return network, f"{message} Note: {notes}." if notes else message
 
 
 def _typed_network(proposals: Sequence[LinkProposal], text: str) -> IpNetwork | None:
-    """The network that the text names; an address stands for the smallest known network that has it."""
+    """Parse a network. A plain address selects the smallest known network that contains it."""
     try:
         if "/" in text:
             return ip_network(text, strict=False)
@@ -95,13 +99,13 @@ def _typed_network(proposals: Sequence[LinkProposal], text: str) -> IpNetwork | 
 
 
 def conf_from_links(cluster: Cluster, links: Sequence[LinkProposal], facts: Mapping[str, NodeFacts]) -> bytes:
-    """Returns the corosync.conf of these links; nodes are numbered from 1 in the order of cluster.toml.
+    """Return a new corosync.conf for these links. Nodes are numbered from 1 in the order of cluster.toml.
 
-    Raises UsageError where there is no link, or a node has no address on one.
+    Raises UsageError if there are no links, or if a node has no address on one of them.
     """
     if not links:
         raise UsageError(
-            "There is no link that every node has.",
+            "No network is shared by all nodes.",
             next_step="Give the nodes addresses in one subnet, then connect to them again.",
         )
     addresses = [link.addresses() for link in links]
@@ -119,26 +123,30 @@ def conf_from_links(cluster: Cluster, links: Sequence[LinkProposal], facts: Mapp
         link = links[networks.index("")]
         raise UsageError(
             f"No single bindnetaddr makes corosync {release} bind to these addresses of {link.network} on every node.",
-            next_step="Choose another link, or a newer corosync: it takes the addresses themselves.",
+            next_step="Choose another link, or use a newer corosync, which is configured with explicit addresses.",
         )
     in_cloud = any(node_facts.cloud is not None for node_facts in facts.values())
     return generate_conf(RingSpec(cluster.name, nodes, release=release, networks=networks, cloud=in_cloud))
 
 
 def conf_with_links(state: WorkflowState) -> bytes:
-    """Returns corosync.conf with the selected links. Nothing but the links changes in the file.
+    """Return corosync.conf with the selected links, leaving the rest of the file unchanged.
 
-    Raises RefusedError where that is not possible: the file has no nodelist or names a node that is not known, or
-    corosync would refuse the new file.
+    Raises RefusedError if the file has no nodelist or lists an unknown node, or if corosync would reject the result.
     """
-    wanted, present, conf = state.selected_links, state.conf_links, state.conf or b""
+    wanted = state.selected_links
+    present = state.conf_links
+    conf = state.conf or b""
     if wanted == present:
         return conf
     document = parse(conf)
     nodes = conf_nodes(document)
     if {link for node in nodes for link in node.addresses} != set(present) or not nodes:
-        raise _unchanged("its nodelist does not say which addresses the nodes have" if nodes else "it has no nodelist")
-    addresses, unames = [], []
+        raise _cannot_change_links(
+            "its nodelist does not specify the node addresses" if nodes else "it has no nodelist"
+        )
+    addresses = []
+    unames = []
     for node in nodes:
         known = node_of(pacemaker_name(node), node.addresses, state.facts)
         own = {}
@@ -146,31 +154,34 @@ def conf_with_links(state: WorkflowState) -> bytes:
             if present.get(number) == link:
                 own.update({number: node.addresses[number]} if number in node.addresses else {})
             elif known not in link.addresses():
-                raise _unchanged(f"it names {node.label}, of which no address in {link.network} is known")
+                raise _cannot_change_links(f"{node.label} has no known address in {link.network}")
             else:
                 own[number] = link.addresses()[known]
         addresses.append(own)
         unames.append(state.facts[known].hostname if known else "")
     edited = edit.set_links(document, addresses).document
     # Pacemaker names a node without a `name` by its first address, which may change here. Several links need names.
-    names, names_then = (list(map(pacemaker_name, each, unames)) for each in (nodes, conf_nodes(edited)))
+    names = list(map(pacemaker_name, nodes, unames))
+    new_names = list(map(pacemaker_name, conf_nodes(edited), unames))
     gets_several_links = len(present) <= 1 < len(wanted)
-    if names != names_then or gets_several_links:
+    if names != new_names or gets_several_links:
         edited = edit.name_nodes(edited, names).document
     release = release_for(state.facts, state.cluster.install)
     before = {item.code for item in refusals(document, release)}
     refused = next((item for item in refusals(edited, release) if item.code not in before), None)
     if refused is not None:
-        raise _unchanged(f"corosync {release} would refuse the new one: {refused.message.rstrip('.')}")
+        raise _cannot_change_links(f"corosync {release} would reject the result ({refused.message.rstrip('.')})")
     return edited.data
 
 
-def _unchanged(why: str) -> RefusedError:
-    """Returns the error for links that cannot be changed in the file."""
+def _cannot_change_links(why: str) -> RefusedError:
+    """Return the error for links that cannot be changed in the file."""
     return RefusedError(
-        f"The links cannot be changed in this corosync.conf: {why}.",
-        next_step="`corotui conf convert` makes a file for corosync 3 of it. `W` in Configuration makes a new one from "
-        "the links, and shows what goes.",
+        f"The links in this corosync.conf cannot be changed because {why}.",
+        next_step=(
+            "Run `corotui conf convert` to convert the file for corosync 3, or press `W` on the Configuration "
+            "screen to generate a new file from the links and see which settings would be lost."
+        ),
     )
 
 

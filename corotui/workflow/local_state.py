@@ -100,9 +100,9 @@ class LocalState:
 
     def _derive(self, state: WorkflowState) -> StateChanges:
         # Imported here because the console's first screen does not need the checks.
-        from corotui.workflow.findings import judge
+        from corotui.workflow.findings import evaluate_state
 
-        return {**judge(state), **self.read_journal()}
+        return {**evaluate_state(state), **self.read_journal()}
 
 
 def _inputs(state: WorkflowState) -> object:

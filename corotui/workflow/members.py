@@ -1,5 +1,7 @@
-"""Nodes that join, leave or miss a change. A change of the members is proposed for cluster.toml and corosync.conf at
-once, and both files are written when it is rolled out."""
+"""Add, remove, rename and skip nodes.
+
+A membership change is proposed for cluster.toml and corosync.conf together. Both files are written at rollout.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,7 @@ _MAX_NODEID = 65535
 
 @dataclass
 class Members(Operations):
-    """Proposes changes of the members, and keeps what a directory knows of present and former members."""
+    """Proposes membership changes, and maintains the directory's records of current and former members."""
 
     directory: Directory
     local: LocalState
@@ -48,23 +50,24 @@ class Members(Operations):
     edit: Edit
 
     def go_without(self, names: Sequence[str]) -> None:
-        """Leaves these nodes out of later operations. Raises UsageError for an unknown name, or if none is left."""
+        """Skip these nodes in later operations. Raises UsageError for an unknown name, or if no node would remain."""
         left_out = {self.local.node(name) for name in names}
         if left_out and left_out == set(self.directory.read_cluster().nodes):
-            raise UsageError("No node is left.", changed="")
+            raise UsageError("At least one node must remain; you cannot skip all of them.", changed="")
         self.local.refresh(without=tuple(dict.fromkeys(names)), plan=None)
 
     def propose_removal(self, name: str, *, dead: bool = False) -> None:
-        """Proposes both files without a node, which is dead for ever if `dead`. Raises UsageError for an unknown name.
+        """Propose both files without a node. `dead` marks it as permanently down. Raises UsageError if it is unknown.
 
-        If dead nodes are proposed for removal already, a further dead node joins them: one rollout removes them all, as
-        none of them could answer while the others are removed.
+        A dead node is added to a pending removal of other dead nodes. They must be removed in one rollout, because none
+        of them could take part in the removal of the others.
         """
         edit = self.state.member_edit
-        has_only_dead = edit is not None and all(each.state is MemberState.DEAD for each in edit.removed)
+        has_only_dead = edit is not None and all(record.state is MemberState.DEAD for record in edit.removed)
         if edit is None or not (dead and has_only_dead):
-            edit = self._first_edit("Removal of")
-        node, cluster = self.local.node(name), parse_cluster(edit.cluster_toml, str(self.directory.cluster_toml))
+            edit = self._empty_edit("Removal of")
+        node = self.local.node(name)
+        cluster = parse_cluster(edit.cluster_toml, str(self.directory.cluster_toml))
         document = parse(edit.conf or b"")
         listed = listed_node(document, node)
         toml = self.directory.text_of(cluster.with_replaced(name), edit.cluster_toml)
@@ -74,17 +77,26 @@ class Members(Operations):
         self._propose(edit, None if listed is None else remove_listed_node(document, listed))
 
     def _removed(self, node: Node, listed: ConfNode | None, *, dead: bool) -> Iterator[MemberRecord]:
-        """Yields the record of a node that is taken out, if it was a member. `listed`: its entry in the nodelist."""
-        known = next((each for each in MemberRegistry(self.directory).records() if each.node.name == node.name), None)
+        """Yield the record of a removed node, if it was a member. `listed` is its entry in the nodelist."""
+        known = next(
+            (record for record in MemberRegistry(self.directory).records() if record.node.name == node.name), None
+        )
         was_member = known is not None and known.state is MemberState.MEMBER
-        state = MemberState.DEAD if dead else MemberState.MEMBER if was_member else MemberState.LISTED
+        if dead:
+            state = MemberState.DEAD
+        elif was_member:
+            state = MemberState.MEMBER
+        else:
+            state = MemberState.LISTED
         if dead or was_member or listed is not None:
-            nodeid = listed.nodeid if listed is not None else known.nodeid if known is not None else None
+            source = listed if listed is not None else known
+            nodeid = source.nodeid if source is not None else None
             yield MemberRecord(node, nodeid, state, time.time())
 
     def propose_rename(self, name: str, new_name: str) -> None:
-        """Proposes both files with a new name for a node. Raises UsageError for an unknown `name`, or a taken one."""
-        node, edit = self.local.node(name), self._first_edit(f"Renaming of {name} to {new_name}")
+        """Propose both files with a renamed node. Raises UsageError if `name` is unknown or `new_name` is in use."""
+        node = self.local.node(name)
+        edit = self._empty_edit(f"Renaming of {name} to {new_name}")
         cluster = self.directory.read_cluster().with_replaced(name, replace(node, name=new_name))
         document = parse(edit.conf or b"")
         listed = listed_node(document, node)
@@ -96,18 +108,19 @@ class Members(Operations):
     async def propose_addition(
         self, node: Node, addresses: Sequence[str] = (), *, replaced: str = "", dead: bool = False
     ) -> None:
-        """Proposes both files with one more node. Connects to it, since its addresses are read from its facts.
+        """Propose both files with an additional node. Connects to the node to read its addresses.
 
-        `addresses`: its address on each link, link 0 first; empty: those in the networks of the links. `replaced`: the
-        node that leaves for it, which is dead for ever if `dead`. Raises UsageError for a node that cannot be added.
+        `addresses` has one address per link, link 0 first; by default they are selected by the links' networks.
+        `replaced` is the node to replace, and `dead` marks that node as permanently down. Raises UsageError if the node
+        cannot be added.
         """
-        async with self.store.busy(f"asking {node.name} for its addresses"):
+        async with self.store.busy(f"reading the addresses of {node.name}"):
             old = self.local.node(replaced) if replaced else None
-            edit = self._first_edit(f"Replacement of {replaced} by {node.name}" if old else f"Addition of {node.name}")
+            edit = self._empty_edit(f"Replacement of {replaced} by {node.name}" if old else f"Addition of {node.name}")
             if edit.conf is None:
                 raise UsageError(
                     "There is no corosync.conf yet.",
-                    next_step="Add the node to cluster.toml; `corotui apply` proposes one.",
+                    next_step="Add the node to cluster.toml, then run `corotui apply` to generate corosync.conf.",
                 )
             cluster = self.directory.read_cluster()
             node = with_ssh_defaults(node, cluster.ssh)
@@ -122,7 +135,10 @@ class Members(Operations):
                 nodeid = free_nodeid(document, node, MemberRegistry(self.directory).records())
                 own = addresses or self._link_addresses(node.name)
                 if host := device_host(document.data):
-                    later = f"`corotui qdevice add {host}` then sets the quorum device up on {node.name}, too."
+                    later = (
+                        f"After the node has joined, run `corotui qdevice add {host}` to set up the quorum device on "
+                        f"{node.name}."
+                    )
                     edit = replace(edit, notes=(later,), next_step=later)
                 self._propose(edit, add_listed_node(document, node.name, nodeid, own, listed))
             except BaseException:
@@ -130,87 +146,93 @@ class Members(Operations):
                 raise
 
     async def propose_links(self, link: str, *, remove: bool) -> None:
-        """Proposes corosync.conf with one link more, or one less if `remove`.
+        """Propose corosync.conf with a link added, or removed if `remove` is set.
 
-        `link`: its network, or its number in corosync.conf. Raises UsageError if it cannot be added or removed.
+        `link` is a network, or a link number in corosync.conf. Raises UsageError if it cannot be added or removed.
         """
-        async with self.store.busy("asking the nodes for their networks"):
+        async with self.store.busy("reading the nodes' networks"):
             await self.nodes.refresh_facts()
-        present = {number: each.network for number, each in self.state.conf_links.items()}
+        present = {number: proposal.network for number, proposal in self.state.conf_links.items()}
         try:
             network = present[int(link)] if link.isdecimal() else ip_network(link, strict=False)
         except (KeyError, ValueError) as error:
-            raise UsageError(f"{link} is no link.", next_step="Write its network, as in 10.0.0.0/24.") from error
-        links = [each for each in present.values() if each != network]
+            raise UsageError(
+                f"{link} is not a network or the number of an existing link.",
+                next_step="Specify a network such as 10.0.0.0/24.",
+            ) from error
+        links = [other for other in present.values() if other != network]
         is_present = len(links) < len(present)
         if is_present != remove:
-            raise UsageError(f"{network} is {'no' if remove else 'a'} link of corosync.conf.", changed="")
+            raise UsageError(f"{network} is {'not' if remove else 'already'} a link in corosync.conf.", changed="")
         if not links:
-            raise UsageError("A ring keeps at least one link.", changed="")
-        edit = self._first_edit(f"{'Removal' if remove else 'Addition'} of link {network}")
+            raise UsageError("The last link of a cluster cannot be removed.", changed="")
+        edit = self._empty_edit(f"{'Removal' if remove else 'Addition'} of link {network}")
         self.edit.choose_links(links if remove else [*links, network])
         conf = self.edit.propose_conf()
-        self.edit.choose_links(())  # the choice is in the proposed corosync.conf
+        self.edit.choose_links(())  # the proposed corosync.conf now contains the choice
         self.store.update(proposed_conf=None)
         self._propose(replace(edit, conf=conf))
 
     def _link_addresses(self, name: str) -> tuple[str, ...]:
-        """Returns a new node's address in the network of each link. Raises UsageError where it has none."""
+        """Return a new node's address in the network of each link. Raises UsageError if it lacks one."""
         if name not in self.state.facts:
             raise self.store.unreached_nodes[name]
         addresses = []
         for number, link in self.state.conf_links.items():
-            own = [each for _, each in self.state.facts[name].addresses() if each.network == link.network]
+            own = [address for _, address in self.state.facts[name].addresses() if address.network == link.network]
             if not own:
                 raise UsageError(
                     f"{name} has no address in {link.network}, the network of link {number}.",
                     changed="",
-                    next_step="Give it one, or say its addresses on each link, link 0 first, with --address.",
+                    next_step="Give the node an address in that network, or use --address for each link, link 0 first.",
                 )
-            addresses.append(str(min(own, key=lambda each: each.secondary).ip))
+            addresses.append(str(min(own, key=lambda address: address.secondary).ip))
         return tuple(addresses)
 
-    def _first_edit(self, title: str) -> MemberEdit:
-        """Returns an edit that leaves both files as they are."""
+    def _empty_edit(self, title: str) -> MemberEdit:
+        """Return an edit that changes neither file."""
         before = read_files(self.directory)
         return MemberEdit(title, *before, before)
 
     def _propose(self, edit: MemberEdit, conf: EditResult | None = None) -> None:
         after = parse(edit.conf or b"") if conf is None else conf.document
-        # By the file before all edits: one node after another may be taken out, which sets and removes two_node.
+        # Compare with the original file, because successive removals can set two_node and then remove it again.
         adapted = adapted_to_nodes(parse(edit.before[1] or b""), after)
         edit = replace(edit, conf=edit.conf and after.data, notes=(*adapted, *edit.notes))
         self.local.refresh(member_edit=edit, plan=None)
 
     def drop_proposal(self) -> None:
-        """Forgets the proposed change of the members, if any. No file was written for it."""
+        """Discard the proposed membership change, if any. A proposal has not written any files."""
         if self.state.member_edit is not None:
             self.local.refresh(member_edit=None, plan=None)
 
     def request(self) -> MemberRequest:
-        """Returns the former, dead and absent nodes, which a plan does not configure but has to know."""
-        registry, edit = MemberRegistry(self.directory), self.state.member_edit
+        """Return the former, dead and skipped nodes. A plan does not configure them but must take them into account."""
+        registry = MemberRegistry(self.directory)
+        edit = self.state.member_edit
         left_out = (node for node in self.directory.read_cluster().nodes if node.name in self.state.without)
         nodes = (*self.state.cluster.nodes, *left_out)
-        records = {each.node.name: each for each in (*registry.records(), *(edit.removed if edit is not None else ()))}
+        removed = edit.removed if edit is not None else ()
+        records = {record.node.name: record for record in (*registry.records(), *removed)}
         others = [
             record
             for record in records.values()
             if all(record.node.name != node.name and not is_same_host(record.node, node) for node in nodes)
         ]
-        former = tuple(each for each in others if each.state in (MemberState.MEMBER, MemberState.LISTED))
-        dead = tuple(each for each in others if each.state is MemberState.DEAD)
+        former = tuple(record for record in others if record.state in (MemberState.MEMBER, MemberState.LISTED))
+        dead = tuple(record for record in others if record.state is MemberState.DEAD)
         return MemberRequest(former, dead, self.state.without, registry.debts())
 
     async def record(self, plan: Plan, *, is_done: bool = False) -> None:
-        """Keeps what a plan showed: which nodes are members, which have left, and which have caught up.
+        """Record what a plan revealed: which nodes are members, which have left, and which are up to date again.
 
-        `is_done`: the plan was carried out.
+        `is_done` is True if the plan was executed.
         """
-        nodes, is_edited = self.state.cluster.nodes, self.state.member_edit is not None
+        nodes = self.state.cluster.nodes
+        is_edited = self.state.member_edit is not None
         gone = (*plan.members.gone, *(plan.members.leaving_names if is_done else ()))
 
-        def keep() -> tuple[Debt, ...]:
+        def save() -> tuple[Debt, ...]:
             registry = MemberRegistry(self.directory)
             if not is_edited:
                 foreign = {refusal.node for refusal in plan.refusals if refusal.code == "running-cluster"}
@@ -223,42 +245,43 @@ class Members(Operations):
             registry.settle(gone)
             return registry.debts()
 
-        # In a thread: state.db on a busy disk takes up to a second.
-        self.store.update(debts=await asyncio.to_thread(keep))
+        # Use a thread, because writing state.db can take up to a second on a busy disk.
+        self.store.update(debts=await asyncio.to_thread(save))
 
 
 def with_absolute_key(node: Node) -> Node:
-    """The node with an absolute path of its key file. The operator means a path from the working directory, and
-    cluster.toml is elsewhere."""
+    """Return the node with its key path resolved against the working directory, not the cluster directory."""
     key = resolve_key(node.ssh.key or "", str(Path("cluster.toml").absolute()))
     return replace(node, ssh=replace(node.ssh, key=key))
 
 
 def with_ssh_defaults(node: Node, defaults: Ssh) -> Node:
-    """Returns a new node with the defaults of [ssh] in cluster.toml for all that the operator did not say."""
+    """Return a new node with its unset SSH options taken from [ssh] in cluster.toml."""
     ssh = replace(defaults, **{key: value for key, value in asdict(node.ssh).items() if value})
     return replace(node, ssh=replace(ssh, sudo=ssh.sudo and ssh.user != "root"))
 
 
 def listed_node(document: Document, node: Node) -> ConfNode | None:
-    """Returns the entry of a node of cluster.toml in the nodelist, found by name or else by address; None for none."""
+    """Return the nodelist entry for a node of cluster.toml, matched by name or else by address; otherwise None."""
     listed = conf_nodes(document)
-    by_name = next((each for each in listed if each.name == node.name), None)
-    return by_name or next((each for each in listed if not each.name and node.host in each.addresses.values()), None)
+    by_name = next((entry for entry in listed if entry.name == node.name), None)
+    return by_name or next(
+        (entry for entry in listed if not entry.name and node.host in entry.addresses.values()), None
+    )
 
 
 def is_ring_up(data: bytes | None, facts: Mapping[str, NodeFacts]) -> bool:
-    """Whether there is a nodelist, and corosync runs on one of its nodes: a new node joins a ring then."""
+    """True if corosync is running on a node in the nodelist, so that a new node would join a running cluster."""
     names = [node.name for node in conf_nodes(parse(data))] if data is not None else []
     return any(name in facts and facts[name].corosync.running for name in names)
 
 
 def free_nodeid(document: Document, node: Node, records: Collection[MemberRecord]) -> int:
-    """Returns the number of a new node: the one that it had earlier if that is free, else one that no node ever had.
+    """Return the ID for a new node: its previous ID if that is free, or else an ID that was never used.
 
-    The number of a node that left is not given to another node: old counters and files still name it.
+    The ID of a former node is not reused for another node, because old counters and files still refer to it.
     """
-    taken = {each.nodeid or 0 for each in conf_nodes(document)}
+    taken = {entry.nodeid or 0 for entry in conf_nodes(document)}
     for record in records:
         if record.node.name == node.name and record.nodeid is not None and record.nodeid not in taken:
             return record.nodeid

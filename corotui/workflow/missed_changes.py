@@ -18,10 +18,11 @@ def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
         Finding(
             Severity.WARNING,
             "not-up-to-date",
-            f"{missed.node} misses generation {missed.generation} of corosync.conf, which went on without it.",
+            f"{missed.node} was skipped in a rollout and does not have generation {missed.generation} of "
+            "corosync.conf.",
             node=missed.node,
-            why="Its old file does not fit into the ring; `corotui apply` brings it up to date once it answers.",
-            evidence=(Evidence(f"without it since {format_age(now - missed.since)} ago", None, "state.db"),),
+            why="The node's corosync.conf does not match the cluster. Run `corotui apply` when the node is reachable.",
+            evidence=(Evidence(f"skipped {format_age(now - missed.since)} ago", None, "state.db"),),
         )
         for missed in MemberRegistry(directory).debts()
         if missed.node in names

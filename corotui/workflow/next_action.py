@@ -1,4 +1,4 @@
-"""Derives from the state what Enter does at each step, and carries that out."""
+"""Determine and run the action of the Enter key at each step."""
 
 from __future__ import annotations
 
@@ -35,52 +35,55 @@ class Action:
     """The main action of a step."""
 
     label: str
-    """What happens, and on how many nodes."""
+    """The text that describes the action and how many nodes it affects."""
     kind: ActionKind
-    """What it does."""
     reason: str = ""
-    """Why it cannot be done now, "" where it can."""
+    """Why the action is unavailable; empty if it is available."""
 
 
-_FOLLOWING = dict(pairwise(Step))
-_GO_ON = Action("Go on", ActionKind.NEXT)
+_NEXT_STEP = dict(pairwise(Step))
+_CONTINUE = Action("Continue", ActionKind.NEXT)
 
 
 def main_action(state: WorkflowState) -> Action:
-    """Returns what Enter does at the step of the state."""
+    """Return the action of the Enter key at the current step."""
     if state.busy:
-        return Action(state.busy, ActionKind.NONE, reason=f"Wait until this has ended: {state.busy}.")
+        return Action(state.busy, ActionKind.NONE, reason=f"Wait for the current operation to finish ({state.busy}).")
     return _ACTION_BY_STEP[state.step](state)
 
 
 def _nodes(state: WorkflowState) -> Action:
     if not state.nodes:
-        return Action("Connect", ActionKind.DISCOVER, reason="There is no node yet. Add one.")
+        return Action("Connect", ActionKind.DISCOVER, reason="Add a node first.")
     if all(node.live for node in state.nodes):
-        return _GO_ON
+        return _CONTINUE
     return Action(f"Connect to {format_count(len(state.nodes), 'node')}", ActionKind.DISCOVER)
 
 
 def _software(state: WorkflowState) -> Action:
     errors = fixable_errors(state)
-    if not errors or _nodes(state) is not _GO_ON:
+    if not errors or _nodes(state) is not _CONTINUE:
         return _install(state)
     nodes = {node for node, _ in remedy_commands(errors)}
     return Action(f"Fix {format_count(len(errors), 'error')} on {format_count(len(nodes), 'node')}", ActionKind.FIX)
 
 
 def _install(state: WorkflowState) -> Action:
-    if (connect := _nodes(state)) is not _GO_ON:
+    if (connect := _nodes(state)) is not _CONTINUE:
         return connect
-    missing, awaited = state.nodes_without_corosync, state.awaited
+    missing = state.nodes_without_corosync
+    awaited = state.awaited
     if not awaited:
-        return _GO_ON
+        return _CONTINUE
     method = state.cluster.install.method
     if missing and method is InstallMethod.PRESENT:
         return Action(
             "Install",
             ActionKind.INSTALL,
-            reason=f"corosync is not on {', '.join(missing)}, and cluster.toml says it is present.",
+            reason=(
+                f"corosync is not installed on {', '.join(missing)}, but the install method in cluster.toml is "
+                "`present`."
+            ),
         )
     count = len(set().union(*awaited.values()))
     return Action(f"Install {' and '.join(awaited)} on {format_count(count, 'node')}", ActionKind.INSTALL)
@@ -89,11 +92,11 @@ def _install(state: WorkflowState) -> Action:
 def _network(state: WorkflowState) -> Action:
     links = state.selected_links
     if state.conf is not None and links == state.conf_links:
-        return _GO_ON
+        return _CONTINUE
     if not state.links:
-        return Action("Use links", ActionKind.USE_LINKS, reason="No subnet is known yet. Connect to the nodes first.")
+        return Action("Use links", ActionKind.USE_LINKS, reason="No subnets are known yet. Connect to the nodes first.")
     if not links:
-        return Action("Use links", ActionKind.USE_LINKS, reason="No subnet reaches every node with one address each.")
+        return Action("Use links", ActionKind.USE_LINKS, reason="No subnet has exactly one address on every node.")
     networks = ", ".join(str(link.network) for link in links.values())
     return Action(f"Use {networks}", ActionKind.USE_LINKS)
 
@@ -101,10 +104,10 @@ def _network(state: WorkflowState) -> Action:
 def _configuration(state: WorkflowState) -> Action:
     if state.conf is not None and state.proposed_conf in (None, state.conf):
         errors = state.errors_of(Step.CONFIGURATION)
-        return replace(_GO_ON, reason=errors[0].what) if errors else _GO_ON
+        return replace(_CONTINUE, reason=errors[0].what) if errors else _CONTINUE
     if state.proposed_conf is None:
         return Action("Save", ActionKind.SAVE_CONF, reason="Choose links first.")
-    return Action("Save corosync.conf and go on", ActionKind.SAVE_CONF)
+    return Action("Save corosync.conf and continue", ActionKind.SAVE_CONF)
 
 
 def _rollout(state: WorkflowState) -> Action:
@@ -112,11 +115,11 @@ def _rollout(state: WorkflowState) -> Action:
     if state.interrupted:
         return Action("Recover the interrupted change", ActionKind.RECOVER)
     if plan is None or state.conf is None:
-        reason = "The plan is not made yet. r makes it." if state.conf is not None else "Save the configuration first."
+        reason = "Press r to make a plan." if state.conf is not None else "Save the configuration first."
         return Action("Roll out", ActionKind.APPLY, reason=reason)
     if plan.is_empty:
-        return _GO_ON
-    if state.awaited:  # such as a node that is to join the ring
+        return _CONTINUE
+    if state.awaited:  # for example, on a node that is being added
         return _install(state)
     label = f"Roll out to {format_count(len(state.cluster.nodes), 'node')}"
     final = [refusal.sentence for refusal in plan.refusals if refusal.override is None]
@@ -124,7 +127,7 @@ def _rollout(state: WorkflowState) -> Action:
 
 
 def _ring(state: WorkflowState) -> Action:
-    return Action("Watch", ActionKind.NONE, reason="The ring is watched automatically.")
+    return Action("Watch", ActionKind.NONE, reason="The cluster is monitored automatically.")
 
 
 _ACTION_BY_STEP = {
@@ -155,6 +158,6 @@ async def run_action(workflow: Workflow, action: Action) -> None:
         case ActionKind.FIX | ActionKind.INSTALL | ActionKind.APPLY | ActionKind.RECOVER:
             raise ValueError(f"the action {action.kind} needs an approved plan")
     if is_complete:
-        workflow.go_to(_FOLLOWING.get(workflow.state.step, Step.RING))
+        workflow.go_to(_NEXT_STEP.get(workflow.state.step, Step.RING))
         if workflow.state.step is Step.ROLLOUT:
             await workflow.rollout.plan()

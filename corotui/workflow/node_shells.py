@@ -1,4 +1,4 @@
-"""The connections of a workflow: opened when they are first needed, and kept until cluster.toml changes their node."""
+"""The SSH connections of a workflow. They are opened on first use and kept until their node changes in cluster.toml."""
 
 from __future__ import annotations
 
@@ -21,23 +21,23 @@ from corotui.ssh.prompts import Prompter
 from corotui.ssh.shell import Shell
 from corotui.workflow.state_store import StateStore
 
-_KEPT = 10.0
-"""Seconds for which the error of a node is kept."""
+_ERROR_CACHE_TIME = 10.0
+"""Seconds for which a node's connection error is cached."""
 
 
 class NodeShells:
-    """Opens shells on the nodes of the cluster, and records in the state which nodes are connected."""
+    """Open shells on the nodes of the cluster, and records in the state which nodes are connected."""
 
     def __init__(self, store: StateStore, directory: Directory, prompter: Prompter) -> None:
         self._store = store
         self._directory = directory
         self._prompter = prompter
         self._connections: Connections | None = None
-        self._failures: dict[str, tuple[CorotuiError, float]] = {}  # node -> error, and until when it is kept
-        self._used_for: tuple[Node, ...] = ()  # the nodes of cluster.toml that the connections know
+        self._failures: dict[str, tuple[CorotuiError, float]] = {}  # the error and its expiry time, by node
+        self._used_for: tuple[Node, ...] = ()  # the nodes of cluster.toml for which the connections were set up
 
     async def connections(self) -> Connections:
-        """Returns the connections of the cluster as it is now; makes them at the first call."""
+        """Return the connections for the current nodes, creating them on the first call."""
         cluster = self._store.state.cluster
         if self._connections is None:
             reachable = replace(cluster, nodes=self._reachable_nodes(cluster.nodes))
@@ -52,18 +52,15 @@ class NodeShells:
         return Connections(cluster, known_hosts=self._directory.known_hosts, prompter=self._prompter, report=report)
 
     def _reachable_nodes(self, nodes: tuple[Node, ...]) -> tuple[Node, ...]:
-        """Returns the nodes of cluster.toml, and those that may have to be reached although it does not name them.
-
-        These are nodes that were members, and those of which a removal is proposed.
-        """
+        """Return the nodes in cluster.toml, plus former members and nodes whose removal is proposed."""
         edit = self._store.state.member_edit
         records = (*MemberRegistry(self._directory).records(), *(edit.removed if edit is not None else ()))
         return tuple({node.name: node for node in (*(record.node for record in records), *nodes)}.values())
 
     async def open(self, names: Sequence[str] | None = None) -> Shells:
-        """Returns the shell of each node (or of each of `names`), or why there is none; connects where necessary.
+        """Return the shell or the connection error of each node (default: all nodes), connecting if necessary.
 
-        The error of a node is kept for some seconds, so that the steps of one verb do not wait for the node twice.
+        Errors are cached for a few seconds, so that one command does not wait twice for the same node.
         """
         if names is None:
             names = self._store.state.node_names
@@ -83,46 +80,46 @@ class NodeShells:
                 yield lock
 
     async def opening(self) -> Shells:
-        """Returns shells that connect when they are first used, so that no node waits for one that hangs."""
+        """Return shells that connect on first use, so that a hung node does not delay the other nodes."""
         connections = await self.connections()
         names = self._store.state.node_names
         return Shells({name: OpeningShell(name, partial(self._shell, connections, name)) for name in names})
 
     def forget_failures(self) -> None:
-        """Forgets the kept errors, so that the next `open` tries all nodes again."""
+        """Clear the cached errors, so that the next `open` retries all nodes."""
         self._failures.clear()
 
     def keep_errors(self, errors: Mapping[str, CorotuiError]) -> None:
-        """Keeps the errors of nodes that could not be reached, or that were connected and ran no command."""
-        until = time.monotonic() + _KEPT
+        """Cache the errors of nodes that were unreachable or could not run a command."""
+        until = time.monotonic() + _ERROR_CACHE_TIME
         self._failures.update({name: (error, until) for name, error in errors.items()})
 
     async def _shell(self, connections: Connections, name: str) -> Shell:
-        """Returns the shell of a node, and records in the state whether the node is connected.
+        """Return a node's shell, and record its connection state.
 
-        Raises the error of the last attempt as long as that error is kept.
+        Raises the error of the last attempt while that error is cached.
         """
         try:
-            kept, until = self._failures.get(name, (None, 0.0))
-            if kept is not None and time.monotonic() < until:
-                raise kept
+            cached, until = self._failures.get(name, (None, 0.0))
+            if cached is not None and time.monotonic() < until:
+                raise cached
             shell = await connections.shell(name)
         except CorotuiError as error:
-            if error is not kept:
+            if error is not cached:
                 self.keep_errors({name: error})
             self._store.update_node(name, connection=Connection.FAILED, error=error.what, failure=error)
             raise
         except asyncio.CancelledError:
-            self._store.update_node(name, connection=Connection.FAILED, error="the attempt to connect was given up")
+            self._store.update_node(name, connection=Connection.FAILED, error="the connection attempt was cancelled")
             raise
         self._store.update_node(name, connection=Connection.CONNECTED, error="", failure=None)
         return shell
 
     @asynccontextmanager
     async def host(self, host: Node) -> AsyncIterator[Shell]:
-        """Yields the shell of a host that is no node of the cluster, connected while the block runs.
+        """Yield a shell on a host outside the cluster, and disconnect afterwards.
 
-        Host keys are those of the cluster directory. Raises what `Connections.shell` raises.
+        Host keys come from the cluster directory. Raises the errors of `Connections.shell`.
         """
         cluster = Cluster(self._store.state.cluster.name, (host,))
         connections = self._connect(cluster, self._report_host)
@@ -132,12 +129,13 @@ class NodeShells:
             await connections.close()
 
     def _report_host(self, event: Event) -> None:
-        """Reports an event of a host outside the cluster, but not its connection: that is the state of no node."""
+        """Report an event of a host outside the cluster, except its connection state, because it is not a node."""
         if not isinstance(event, NodeState):
             self._store.report(event)
 
     async def close(self) -> None:
-        """Closes all connections; the next `open` makes new ones."""
-        connections, self._connections = self._connections, None
+        """Close all connections. The next `open` reconnects."""
+        connections = self._connections
+        self._connections = None
         if connections is not None:
             await connections.close()

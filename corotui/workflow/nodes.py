@@ -1,4 +1,4 @@
-"""What is done on nodes before a rollout: connect, gather facts, probe the links."""
+"""Operations on nodes before a rollout: connect, gather facts and probe the links."""
 
 from __future__ import annotations
 
@@ -33,13 +33,12 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import ProgressKind, WorkflowState
 
-_LITTLE_PATIENCE = 2.0
-"""Seconds that a probe waits for a slow node if a tool of some node hung while facts were gathered: that has cost time
-already."""
+_SHORT_TIMEOUT = 2.0
+"""Seconds that a probe waits for a slow node if a hung tool has already delayed the gathering of facts."""
 
 
-_FRESH = 30.0
-"""Seconds after which facts are gathered again before a probe is judged by them."""
+_MAX_FACTS_AGE = 30.0
+"""The age in seconds at which facts are refreshed before a probe is evaluated."""
 
 
 @dataclass
@@ -51,30 +50,30 @@ class Nodes(Operations):
     local: LocalState
 
     async def connect(self) -> None:
-        """Opens connections to all nodes at once. Each failure is kept in the status of its node."""
+        """Connect to all nodes in parallel. Failures are stored in the node statuses."""
         async with self.store.busy("connecting"):
             self.shells.forget_failures()
             await self.shells.open()
 
     async def discover(self, names: Sequence[str] | None = None, *, again: bool = False) -> None:
-        """Gathers the facts of all nodes (or of `names`), and derives links and findings from them.
+        """Gather the facts of the named nodes (default: all), and derive links and findings from them.
 
-        `again`: nodes that could not be reached a moment ago are tried again.
+        With `again`, nodes that were recently unreachable are retried.
         """
-        async with self.store.busy("asking the nodes for facts"):
+        async with self.store.busy("gathering facts from the nodes"):
             if again:
                 self.shells.forget_failures()
             await self.refresh_facts(names)
 
     async def refresh_facts(self, names: Sequence[str] | None = None) -> None:
-        """Gathers facts as part of another operation. Each node is asked as soon as it is connected."""
+        """Gather facts as part of another operation. Each node is queried as soon as it is connected."""
         conf = self.state.conf
         used_names = names_to_resolve(parse(conf)) if conf is not None else ()
         to_resolve = (*self.state.node_names, *used_names)
         await self.shells.connections()  # once, not for each node
 
-        async def ask(name: str) -> NodeFacts:
-            """Shows the facts as they come: no node waits for one that hangs."""
+        async def gather(name: str) -> NodeFacts:
+            """Publish each node's facts immediately, so that a hung node does not delay the other nodes."""
             shells = await self.shells.open([name])
             results = await gather_all(shells, names=to_resolve)
             if shells.ok:
@@ -85,23 +84,24 @@ class Nodes(Operations):
             self.store.update_node(name, facts=results.ok[name], live=True)
             return results.ok[name]
 
-        new_facts = (await on_each(names if names is not None else self.state.node_names, ask)).ok
+        new_facts = (await on_each(names if names is not None else self.state.node_names, gather)).ok
         await self.local.evaluate_in_thread()
         if self.state.proposed_conf is not None and self.state.conf is None:
             self.store.update(proposed_conf=None)
             with suppress(UsageError):  # no link reaches every node any more, so nothing can be proposed
                 self.store.update(proposed_conf=proposed_conf(self.state))
-        # In a thread: leaving secrets out of a hostile corosync.conf of 256 KiB takes 40 ms.
+        # Use a thread, because redacting a malicious corosync.conf of 256 KiB takes 40 ms.
         await asyncio.to_thread(self.saved.save_facts, new_facts)
 
     async def probe(self) -> None:
-        """Sends UDP between all pairs of nodes on all links of the ring. What blocks the packets becomes a finding."""
+        """Send UDP packets between all pairs of nodes on all links, and report what blocks them as findings."""
         async with self.store.busy("probing the links between all pairs of nodes"):
-            if any(time.time() - facts.taken_at > _FRESH for facts in self.state.facts.values()):
-                await self.refresh_facts()  # an address or a carrier may have gone since
+            if any(time.time() - facts.taken_at > _MAX_FACTS_AGE for facts in self.state.facts.values()):
+                await self.refresh_facts()  # an address or a carrier may have been lost in the meantime
             seen = await self._observe(await self.shells.open(), paths_to_probe(self.state))
-            state, document = self.state, parse(self.state.conf or b"")
-            # In a thread: 32 nodes on 2 links take 0.1 s.
+            state = self.state
+            document = parse(state.conf or b"")
+            # Use a thread, because 32 nodes with 2 links take 0.1 s.
             report = await asyncio.to_thread(report_probe, seen, document, state.node_names, state.facts, self.release)
             for summary in report.summaries:
                 self.store.report(Note(text=f"{summary}."))
@@ -109,16 +109,16 @@ class Nodes(Operations):
             await self.local.evaluate_in_thread()
 
     async def _observe(self, shells: Shells, paths: tuple[ProbePath, ...]) -> Observations:
-        """Probes, and shows how far each node is. Afterwards the state shows the earlier progress again."""
+        """Run the probe and show each node's progress. The previous progress is restored afterwards."""
         before = self.state.progress
-        one_hangs = any(facts.hung for facts in self.state.facts.values())
+        any_hung = any(facts.hung for facts in self.state.facts.values())
         try:
             with self.store.progress(ProgressKind.PROBE, "Probe", STEPS):
                 return await observe(
                     shells,
                     paths,
                     configured_qnetd(summarise(self.state.conf, self.release)) if self.state.conf else None,
-                    patience=_LITTLE_PATIENCE if one_hangs else PATIENCE,
+                    patience=_SHORT_TIMEOUT if any_hung else PATIENCE,
                     report=self.store.report,
                 )
         finally:
@@ -126,7 +126,7 @@ class Nodes(Operations):
 
 
 def paths_to_probe(state: WorkflowState) -> tuple[ProbePath, ...]:
-    """The links and ports of corosync.conf, with newly selected links; without a file, those that a new file gets."""
+    """Return the links and ports to probe: those of corosync.conf with the selected links, or those of a new file."""
     release = release_for(state.facts, state.cluster.install)
     conf = None
     with suppress(RefusedError):

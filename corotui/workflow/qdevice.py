@@ -1,4 +1,4 @@
-"""Adds a quorum device to the cluster and takes it out again, in the order that keeps quorum."""
+"""Add and remove a quorum device, in an order that preserves quorum."""
 
 from __future__ import annotations
 
@@ -63,26 +63,26 @@ _REMOVING = "Removing the quorum device"
 
 
 @dataclass(frozen=True, slots=True)
-class _Situation:
-    """The cluster as a change of the quorum device finds it."""
+class _Snapshot:
+    """The state of the cluster before a change of the quorum device."""
 
     conf: bytes
     """The directory's corosync.conf."""
     running_conf: bytes
-    """The corosync.conf that the nodes run on."""
+    """The corosync.conf that the nodes are using."""
     cluster_name: str
     """The cluster's name in the directory's corosync.conf."""
     ring: Ring
-    """The ring as it is."""
+    """The current membership and quorum."""
     reports: Sequence[QdeviceReport]
-    """What each node says of its device."""
+    """The device report of each node."""
     directory_files: Mapping[str, str]
     """The digests of the directory's files."""
 
 
 @dataclass
 class Qdevice(Operations):
-    """Plans and makes changes of the quorum device."""
+    """Plans and executes changes of the quorum device."""
 
     directory: Directory
     shells: NodeShells
@@ -90,8 +90,8 @@ class Qdevice(Operations):
     rollout: Rollout
 
     async def query(self) -> tuple[Sequence[QdeviceReport], Ring]:
-        """Returns what each node reports of its quorum device, and the ring."""
-        async with self.store.busy("asking for the quorum device"):
+        """Return each node's quorum device report, and the cluster state."""
+        async with self.store.busy("querying the quorum device"):
             shells = await self.shells.open()
             reports, ring = await asyncio.gather(execute.query_device(shells), query_ring(shells, self.expected_ring))
             self.store.update(ring=ring)
@@ -139,7 +139,7 @@ class Qdevice(Operations):
             before = self.directory.read_conf()
             async with self.shells.host(host) as qnetd:
                 found = await look_at_host(qnetd, plan.cluster_name)
-                async with self._begun(change) as run:
+                async with self._journaled(change) as run:
                     try:
                         async with locks:  # released before the rollout, which takes the locks itself
                             await self._prepare_device(run, qnetd, found, plan)
@@ -154,7 +154,7 @@ class Qdevice(Operations):
         plan = approved.plan
         async with AsyncExitStack() as locks:
             await self._lock_and_verify(approved, locks)
-            async with self._begun(DeviceChange("remove", plan.host)) as run:
+            async with self._journaled(DeviceChange("remove", plan.host)) as run:
                 async with locks:  # released before the rollout, which takes the locks itself
                     if plan.stops_first:
                         with self.store.progress(ProgressKind.ROLLOUT, _REMOVING, (SERVICE,)):
@@ -179,7 +179,7 @@ class Qdevice(Operations):
         return _done(f"Removed the quorum device from all {len(plan.nodes)} nodes.", ring)
 
     async def _start_again(self, run: JournaledRun) -> None:
-        """Start the device after a failed removal. A failure is only reported, so that it does not hide the first."""
+        """Restart the device after a failed removal. A new failure is only reported, so the first error is raised."""
         try:
             async with self.shells.locked("qdevice"):
                 await execute.start_device(run)
@@ -188,14 +188,14 @@ class Qdevice(Operations):
             self.store.report(Note(text=f"Could not start the quorum device again: {reasons}"))
 
     @asynccontextmanager
-    async def _at_work(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
-        """Shows the progress of the block, and holds the locks."""
+    async def _locked_progress(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
+        """Hold the locks and show the progress while the block runs."""
         with self.store.progress(ProgressKind.ROLLOUT, title, steps):
             async with self.shells.locked("qdevice"):
                 yield
 
     async def _stop(self, run: JournaledRun) -> None:
-        async with self._at_work(_REMOVING, (SERVICE,)):
+        async with self._locked_progress(_REMOVING, (SERVICE,)):
             await execute.stop_device(run)
 
     async def _prepare_device(self, run: JournaledRun, qnetd: Shell, host: QnetdHost, plan: QdevicePlan) -> None:
@@ -210,7 +210,7 @@ class Qdevice(Operations):
         if self.store.stop_requested():
             raise WorkError("Stopped before the configuration was changed.", changed="")
         await self._roll_out_approved(approved)
-        async with self._at_work(_ADDING):
+        async with self._locked_progress(_ADDING):
             await execute.start_device(run)
             ring = await execute.wait_for_vote(run, self.expected_ring, plan.cluster_name)
             await execute.end_certificates(run.shells, "settle")
@@ -219,7 +219,7 @@ class Qdevice(Operations):
     async def _undo_adding(
         self, run: JournaledRun, approved: Approved[QdevicePlan], before: bytes | None, error: BaseException
     ) -> None:
-        """Undoes what was done to service, configuration and certificates. Adds to `error` whether that worked."""
+        """Roll back the service, the configuration and the certificates, and add the result to `error`."""
         problems: list[str] = []
         run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
         try:
@@ -255,8 +255,8 @@ class Qdevice(Operations):
             raise WorkError(f"{outcome.what} {problems}".rstrip(), changed="")
 
     @asynccontextmanager
-    async def _begun(self, change: DeviceChange) -> AsyncIterator[JournaledRun]:
-        """Journals a change while the block runs. If the block fails without recording an end, `recover` goes on."""
+    async def _journaled(self, change: DeviceChange) -> AsyncIterator[JournaledRun]:
+        """Journal a change while the block runs. If the block fails without recording an end, it needs `recover`."""
         shells = await self.shells.open()
         shells.raise_all()
         with Journal(self.directory, RunSubject.QUORUM_DEVICE) as journal:
@@ -268,90 +268,94 @@ class Qdevice(Operations):
     async def _plan_adding(
         self, host: Node, qnetd: Shell, algorithm: Algorithm | None
     ) -> tuple[QdevicePlan, QnetdHost]:
-        now = await self._look()
-        found = await look_at_host(qnetd, now.cluster_name)
-        raise_if_host_refused(found, self.state.facts, now.cluster_name)
+        snapshot = await self._take_snapshot()
+        found = await look_at_host(qnetd, snapshot.cluster_name)
+        raise_if_host_refused(found, self.state.facts, snapshot.cluster_name)
         count = len(self.state.nodes)
         chosen, reason = choose_algorithm(count)
         if algorithm is not None and algorithm is not chosen:
-            reason = f"as asked; for {count} nodes corosync-qdevice(8) advises {chosen.value}"
+            reason = f"selected by you; for {count} nodes, corosync-qdevice(8) recommends {chosen.value}"
             chosen = algorithm
-        present = device_host(now.conf)
+        present = device_host(snapshot.conf)
         if present and present != host.host:
             raise RefusedError(
-                f"The cluster has a quorum device on {present} already.",
-                next_step="Take it out first: corotui qdevice remove",
+                f"The cluster already has a quorum device on {present}.",
+                next_step="Run `corotui qdevice remove` first.",
             )
-        new = with_device(now.conf, host.host, chosen) if not present else DeviceConf(now.conf)
-        plan, _, after = self._plan("add", host.host, now, new)
+        new = with_device(snapshot.conf, host.host, chosen) if not present else DeviceConf(snapshot.conf)
+        plan, _, after = self._plan("add", host.host, snapshot, new)
         plan = replace(
             plan,
             algorithm=chosen.value,
             reason=reason,
-            packages_missing=tuple(report.node for report in now.reports if not report.installed),
-            is_done=now.running_conf == new.data and all(report.votes and report.enabled for report in now.reports),
-            replaces=bool(device_host(now.running_conf)),
+            packages_missing=tuple(report.node for report in snapshot.reports if not report.installed),
+            is_done=snapshot.running_conf == new.data
+            and all(report.votes and report.enabled for report in snapshot.reports),
+            replaces=bool(device_host(snapshot.running_conf)),
         )
         plan = replace(plan, steps=tuple(steps_of_adding(found, plan, after)), request=DeviceRequest(host, algorithm))
-        return await self._with_rollout(plan, now, _ADDING), found
+        return await self._with_rollout(plan, snapshot, _ADDING), found
 
     async def _plan_removing(self) -> QdevicePlan:
-        now = await self._look()
-        written = device_host(now.conf)
-        host = written or next((each.host for each in now.reports if each.host), "")
-        new = without_device(now.conf) if written else DeviceConf(now.conf)
-        plan, before, after = self._plan("remove", host, now, new)
-        left = any(each.active in ("active", "failed") or each.enabled or each.certificate for each in now.reports)
+        snapshot = await self._take_snapshot()
+        written = device_host(snapshot.conf)
+        host = written or next((report.host for report in snapshot.reports if report.host), "")
+        new = without_device(snapshot.conf) if written else DeviceConf(snapshot.conf)
+        plan, before, after = self._plan("remove", host, snapshot, new)
+        left = any(
+            report.active in ("active", "failed") or report.enabled or report.certificate for report in snapshot.reports
+        )
         plan = replace(
             plan,
-            stops_first=count_votes(now.ring) >= before.quorum,
-            is_done=not written and not device_host(now.running_conf) and not left,
+            stops_first=count_votes(snapshot.ring) >= before.quorum,
+            is_done=not written and not device_host(snapshot.running_conf) and not left,
         )
         plan = replace(plan, steps=tuple(steps_of_removing(plan, after)))
-        return await self._with_rollout(plan, now, _REMOVING)
+        return await self._with_rollout(plan, snapshot, _REMOVING)
 
-    async def _with_rollout(self, plan: QdevicePlan, now: _Situation, title: str) -> QdevicePlan:
+    async def _with_rollout(self, plan: QdevicePlan, snapshot: _Snapshot, title: str) -> QdevicePlan:
         if plan.is_done:
             return plan
         rollout = await self.rollout.plan_request(ConfRequest(plan.conf, title))
         # The new file was derived from the directory as it was at the start of planning.
-        return replace(plan, rollout=replace(rollout, directory_files=now.directory_files))
+        return replace(plan, rollout=replace(rollout, directory_files=snapshot.directory_files))
 
     def _plan(
-        self, action: str, host: str, now: _Situation, new: DeviceConf
+        self, action: str, host: str, snapshot: _Snapshot, new: DeviceConf
     ) -> tuple[QdevicePlan, QuorumConfig, QuorumConfig]:
-        """Returns what any change of the device does, and the votes before and after it."""
+        """Return the parts of the plan that adding and removing share, and the quorum settings before and after."""
         names = self.state.node_names
-        before, after = (quorum_of(each, self.release, len(names)) for each in (now.running_conf, new.data))
-        quorum = describe_quorum(before, after, count_votes(now.ring), now.ring)
-        plan = QdevicePlan(action, now.cluster_name, host, names, new.data, quorum=quorum, notes=new.notes)
+        before = quorum_of(snapshot.running_conf, self.release, len(names))
+        after = quorum_of(new.data, self.release, len(names))
+        quorum = describe_quorum(before, after, count_votes(snapshot.ring), snapshot.ring)
+        plan = QdevicePlan(action, snapshot.cluster_name, host, names, new.data, quorum=quorum, notes=new.notes)
         return plan, before, after
 
-    async def _look(self) -> _Situation:
-        """Asks the nodes for the situation.
+    async def _take_snapshot(self) -> _Snapshot:
+        """Query the nodes for their current state.
 
-        Raises RefusedError unless all nodes are in the ring, and run on the directory's corosync.conf. The file of the
-        nodes may differ in the device, as after an interruption.
+        Raises RefusedError unless all nodes are members and use the directory's corosync.conf. Their file may differ in
+        the device settings, as it does after an interrupted change.
         """
         self.local.reload_files()
         conf = self.state.conf
         if conf is None:
-            raise RefusedError("There is no corosync.conf yet.", next_step="Bring the ring up first: corotui apply")
+            raise RefusedError("There is no corosync.conf yet.", next_step="Run `corotui apply` to start the cluster.")
         plan = await self.rollout.refresh_plan()
         conf = self.state.conf or conf
         if self.state.interrupted:
-            raise RefusedError("A rollout was interrupted.", next_step="Finish or undo it first: corotui recover")
+            raise RefusedError("A rollout was interrupted.", next_step="Run `corotui recover` first.")
         running = plan.current_conf or conf
         if not plan.is_empty and not only_device_differs(conf, running):
             raise RefusedError(
-                "The nodes do not run on the corosync.conf of this directory.",
-                next_step="`corotui plan` shows the difference; `corotui apply` rolls it out.",
+                "The nodes are not using this directory's corosync.conf.",
+                next_step="Run `corotui plan` to see the differences, and `corotui apply` to roll them out.",
             )
         (await self.shells.open()).raise_all()
         reports, ring = await self.query()
         name = cluster_name(parse(conf)) or ""
         raise_if_refused(name, self.state.facts, reports, ring)
-        return _Situation(conf, running, name, ring, reports, plan.directory_files)
+        return _Snapshot(conf, running, name, ring, reports, plan.directory_files)
 
 
 def _finding_overrides(plan: Plan) -> Overrides:
@@ -365,11 +369,13 @@ def _done(what: str, ring: Ring) -> Outcome:
 
 
 def require_outside(host: Node, cluster: Cluster) -> None:
-    """Raises UsageError for a qnetd host that has the name or the address of a node."""
+    """Raise UsageError if the qnetd host has the name or address of a cluster node."""
     if any({host.host, host.name} & {node.host, node.name} for node in cluster.nodes):
-        raise UsageError(f"{host.host} is a node of this cluster; qnetd must be outside of it.", changed="")
+        raise UsageError(f"{host.host} is a node of this cluster, but qnetd must run outside the cluster.", changed="")
 
 
 def describe_device(plan: QdevicePlan) -> tuple[str, ...]:
-    """Why the algorithm was chosen, and what happens to the quorum."""
-    return (*([f"Algorithm {plan.algorithm}: {plan.reason}."] if plan.algorithm else []), *plan.quorum)
+    """Return the lines that explain the choice of algorithm and the effect on quorum."""
+    if not plan.algorithm:
+        return tuple(plan.quorum)
+    return (f"Algorithm {plan.algorithm}: {plan.reason}.", *plan.quorum)

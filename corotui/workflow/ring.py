@@ -1,4 +1,4 @@
-"""The ring as its nodes see it, asked once or watched, with its history; and a rollout that another corotui does."""
+"""Query or monitor the cluster, record its history, and follow the rollouts of other corotui processes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from corotui.ring.events import ChangeTracker
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.fill import fill_last_gap
 from corotui.ring.history.record import longest_pause, recording
-from corotui.ring.history.store import latest_events, unseen
+from corotui.ring.history.store import as_inferred, latest_events
 from corotui.ring.log import follow_logs
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 from corotui.ring.resources import with_pacemaker
@@ -29,23 +29,23 @@ from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 
-_MAX_RING_EVENTS = 500  # changes of the ring that the state keeps
-_EVENTS_BEFORE = 12 * 3600.0  # seconds: of changes within half a day, the time of day alone says when they were
-_TOLD_LATE = 3.0  # seconds after a pause of the watch in which events may still be of changes during the pause
-_POLL_INTERVAL = 0.5  # seconds between two readings of the journal
+_MAX_RING_EVENTS = 500  # cluster events that are kept in the state
+_EVENTS_BEFORE = 12 * 3600.0  # seconds; within half a day, the time of day alone is unambiguous
+_LATE_EVENT_WINDOW = 3.0  # seconds after a monitoring gap in which events may still belong to the gap
+_POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
 
 @dataclass
 class WatchedRing(Operations):
-    """Asks the nodes for the ring, once or again and again."""
+    """Queries the cluster state, once or continuously."""
 
     directory: Directory
     shells: NodeShells
     local: LocalState
 
     async def query(self) -> Ring:
-        """Asks all nodes for the ring once. A node that does not answer is in it with its error."""
-        async with self.store.busy("asking the nodes for the ring"):
+        """Query all nodes once. The view of an unreachable node contains its error."""
+        async with self.store.busy("querying the cluster"):
             ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
             connections = await self.shells.connections()
             ring = with_pacemaker(ring, await ring_query.query_pacemaker(ring, connections.shell))
@@ -54,41 +54,45 @@ class WatchedRing(Operations):
     async def _changes(
         self, interval: float, *, record: bool, tracker: ChangeTracker
     ) -> AsyncGenerator[Ring | RingEvent, None]:
-        """Puts the ring and its changes into the state and yields them, until it is closed.
+        """Yield cluster states and events until closed, and store them in the workflow state.
 
-        `interval`: seconds between two queries of a node. `record`: whether the changes are written into the
-        directory's history. `tracker`: what an earlier watch knew of the ring.
+        `interval` is the polling interval in seconds. `record` also writes them to the directory's history. `tracker`
+        carries over the state of a previous watch.
         """
         expected = self.expected_ring
         changes = watch_ring(await self.shells.connections(), expected, interval=interval, changes=tracker)
-        nothing = nullcontext(lambda _: None)
+        disabled = nullcontext(lambda _: None)
         recorder = recording(self.directory, expected, interval=interval, report=self.store.report)
-        filling = self._filling(expected) if record else nothing
-        heard_at, late_until, is_first = time.time(), 0.0, True
-        async with recorder if record else nothing as keep, filling as fill_gap_since, aclosing(changes):
+        filling = self._filling(expected) if record else disabled
+        reached_at = time.time()
+        late_until = 0.0
+        is_first = True
+        async with recorder if record else disabled as record_change, filling as fill_gap_since, aclosing(changes):
             async for seen in changes:
-                change = unseen(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
-                keep(change)
+                change = as_inferred(seen) if isinstance(seen, RingEvent) and seen.at < late_until else seen
+                record_change(change)
                 if isinstance(change, Ring):
                     self.store.update(ring=change)
                     if change.is_heard:
-                        if time.time() - heard_at > longest_pause(interval):  # this machine slept or had no network
-                            fill_gap_since(heard_at)
-                            late_until = 0.0 if is_first else time.time() + _TOLD_LATE
-                        heard_at, is_first = time.time(), False
+                        # A long pause means that this machine was suspended or offline.
+                        if time.time() - reached_at > longest_pause(interval):
+                            fill_gap_since(reached_at)
+                            late_until = 0.0 if is_first else time.time() + _LATE_EVENT_WINDOW
+                        reached_at = time.time()
+                        is_first = False
                 else:
                     self.store.update(ring_events=(*self.state.ring_events, change)[-_MAX_RING_EVENTS:])
                 yield change
 
     async def changes(self, interval: float = 1.0, *, record: bool = False) -> AsyncGenerator[Ring | RingEvent, None]:
-        """Yields the ring and its changes until it is closed, also when the cluster directory changes.
+        """Yield cluster states and events until closed, even if the cluster directory changes.
 
-        If the cluster gets other nodes or another corosync.conf, the watch begins anew. It waits until the work that
-        changes them has ended, be it done by this workflow or by another process.
+        If the nodes or corosync.conf change, the watch restarts. It first waits for the operation that changes them to
+        finish, whether that runs in this process or in another.
         """
         tracker = ChangeTracker(patient=True)
         while self.state.node_names:
-            expected_by = _files(self.state)
+            expected_by = _expectation_inputs(self.state)
             async with aclosing(self._changes(interval, record=record, tracker=tracker)) as changes:
                 async for change in changes:
                     yield change
@@ -96,25 +100,25 @@ class WatchedRing(Operations):
                         continue
                     if not self.directory.is_locked:
                         self.local.refresh_if_changed()
-                    if _files(self.state) != expected_by:
+                    if _expectation_inputs(self.state) != expected_by:
                         break
 
     @asynccontextmanager
     async def _filling(self, expected: ExpectedRing) -> AsyncIterator[Callable[[float], None]]:
-        """Asks the nodes' journals what changed before the watch began.
+        """Reconstruct the events before the start of the watch from the nodes' journals.
 
-        Yields a function that does the same for a pause of the watch. It takes a time before the end of that pause.
+        Yields a function that does the same for a later gap, given any time before the end of that gap.
         """
         tasks: list[asyncio.Task[None]] = []
 
-        def begin(since: float, wait: float = _TOLD_LATE) -> None:
+        def begin(since: float, wait: float = _LATE_EVENT_WINDOW) -> None:
             tasks.append(asyncio.create_task(fill(since, wait)))
 
         async def fill(since: float, wait: float) -> None:
             await asyncio.sleep(wait)
             found = await fill_last_gap(await self.shells.open(), self.directory, expected, since)
             if found:
-                # The journals also have the changes that were concluded without them: these go.
+                # The events from the journals replace the inferred events.
                 known = (event for event in self.state.ring_events if event.source is not EventSource.INFERRED)
                 events = sorted((*known, *found), key=lambda event: event.at)
                 self.store.update(ring_events=tuple(events[-_MAX_RING_EVENTS:]))
@@ -130,15 +134,15 @@ class WatchedRing(Operations):
                     raise result
 
     async def logged_lines(self) -> AsyncGenerator[LoggedLine, None]:
-        """Yields what corosync logged last on all nodes, and each new line, until it is closed."""
+        """Yield the recent corosync log lines of all nodes and then every new line, until closed."""
         async with aclosing(follow_logs(await self.shells.connections(), lambda: self.state.node_names)) as lines:
             async for line in lines:
                 yield line
 
     async def watch(self) -> None:
-        """Keeps `state.ring` up to date, and writes the history, until it is cancelled or there is no node.
+        """Keep `state.ring` up to date and record the history, until cancelled or no node is left.
 
-        `state.ring_events` begins with the changes of the last hours from the history.
+        `state.ring_events` is initialized with the last hours of the history.
         """
         if not self.state.ring_events:
             earlier = await asyncio.to_thread(latest_events, self.directory, time.time() - _EVENTS_BEFORE)
@@ -190,17 +194,17 @@ class WatchedRing(Operations):
 
 
 def voting_view(ring: Ring) -> NodeView | None:
-    """The view of a member that knows the votes, None if no member does."""
+    """Return the view of a member that reports vote counts; None if there is none."""
     members = ring.members or [view.name for view in ring.nodes if view.reachable]
     return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
 
 
 def votes_words(ring: Ring) -> list[str]:
-    """The votes of the ring on a line, none where no member tells them."""
+    """Return a one-line summary of the votes as a list, which is empty if no member reports them."""
     view = voting_view(ring)
     return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]
 
 
-def _files(state: WorkflowState) -> object:
-    """The fields of the state that say which ring is expected."""
+def _expectation_inputs(state: WorkflowState) -> object:
+    """Return the fields of the state that determine the expected membership."""
     return state.cluster.nodes, state.conf, state.without

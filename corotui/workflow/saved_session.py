@@ -1,4 +1,4 @@
-"""What a workflow keeps in the directory's state.db between sessions: its step, links, facts, and confs for undo."""
+"""The workflow data that persists in state.db between sessions: the step, links, facts and undo history."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _MAX_SAVED_CONFS = 50  # corosync.conf files kept for undo
 
 
 class SavedSession:
-    """One connection to state.db, from the first use to `close`.
+    """Holds one connection to state.db, from first use until `close`.
 
-    The first connection to a database and the last one wait for the disk, up to a second on a busy one. The step is
-    saved at each change of screen, so the connection stays open.
+    Opening the first connection to a database and closing the last one can take up to a second on a busy disk. The step
+    is saved on every screen change, so the connection stays open.
     """
 
     def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
-        """`report` gets a Note if state.db was damaged."""
+        """`report` receives a Note if state.db was corrupt."""
         self._directory = directory
         self._report = report
         self._edits = directory.state_dir / "edits"
@@ -37,7 +37,7 @@ class SavedSession:
         return self._directory.open_database(report=self._report)
 
     def load(self) -> tuple[Step, tuple[IpNetwork, ...], dict[str, NodeFacts]]:
-        """Returns the step, the chosen links and the facts by node of the last session, as far as they can be read."""
+        """Return the step, the chosen links and the facts of the last session. Unreadable facts are skipped."""
         values = dict(self._database.execute("SELECT key, value FROM standing").fetchall())
         links = tuple(map(ip_network, values.get("links", "").split()))
         facts: dict[str, NodeFacts] = {}
@@ -47,37 +47,37 @@ class SavedSession:
         return STEP_NAMES.get(values.get("step", ""), Step.NODES), links, facts
 
     def close(self) -> None:
-        """Lets go of state.db."""
+        """Close the connection to state.db."""
         if "_database" in vars(self):
             self._database.close()
             del self._database
 
     def save_step(self, step: Step) -> None:
-        """Saves the step that the operator is at."""
+        """Save the operator's current step."""
         with self._database.lazily():
             self._database.execute("INSERT OR REPLACE INTO standing VALUES ('step', ?)", (step.value,))
 
     def save_links(self, networks: Sequence[IpNetwork]) -> None:
-        """Saves the networks of the chosen links."""
+        """Save the networks of the chosen links."""
         with self._database as database:
             database.execute("INSERT OR REPLACE INTO standing VALUES ('links', ?)", (" ".join(map(str, networks)),))
 
     def save_facts(self, facts: Mapping[str, NodeFacts]) -> None:
-        """Saves the facts of these nodes; the saved facts of other nodes stay. A full disk is ignored."""
+        """Save the facts of these nodes, keeping those of other nodes. A full disk is ignored."""
         rows = [(name, facts_of_node.taken_at, to_json(facts_of_node)) for name, facts_of_node in facts.items()]
         with suppress(LocalWriteError), self._database.lazily():
             self._database.executemany("INSERT OR REPLACE INTO facts VALUES (?, ?, ?)", rows)
 
     def delete_facts(self, node: str) -> None:
-        """Deletes the facts of a node."""
+        """Delete the facts of a node."""
         with self._database as database:
             database.execute("DELETE FROM facts WHERE node = ?", (node,))
 
     def push_conf(self, conf: bytes | None) -> None:
-        """Keeps the corosync.conf that is about to be replaced, None where there was none.
+        """Push the corosync.conf that is about to be replaced onto the undo stack; None means that there was no file.
 
-        It may hold the key of the ring, so it is kept as a file of mode 0600, like a generation; state.db has only its
-        number.
+        It may contain the cluster key, so it is stored like a generation, as a file with mode 0600. state.db has only
+        its number.
         """
         with self._database as database:
             number = database.execute("INSERT INTO edit (had_conf) VALUES (?)", (conf is not None,)).lastrowid
@@ -89,9 +89,9 @@ class SavedSession:
         self._edit_path(number - _MAX_SAVED_CONFS).unlink(missing_ok=True)
 
     def pop_conf(self) -> tuple[bool, bytes | None]:
-        """Removes the conf that was kept last, and returns (whether any was kept, conf); conf None: there was no file.
+        """Pop the undo stack. Return whether it had an entry, and the saved content (None if there was no file).
 
-        Raises FileError where its file is gone; the next call returns the conf before it.
+        Raises FileError if the saved file is missing; the next call then returns the entry before it.
         """
         with self._database as database:
             row = database.execute("SELECT id, had_conf FROM edit ORDER BY id DESC LIMIT 1").fetchone()

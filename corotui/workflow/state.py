@@ -1,4 +1,4 @@
-"""The state of a workflow: immutable, and all that console and command line show."""
+"""The immutable workflow state, from which the console and the command line render everything."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from corotui.cluster.finding import COROSYNC_MISSING, Severity, by_severity
 from corotui.cluster.model import InstallMethod
 from corotui.rollout.model import DEFAULT_OPTIONS, PlanOptions
 
-if TYPE_CHECKING:  # the console opens sooner without all that works on these
+if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.cluster.finding import Finding
     from corotui.cluster.model import Cluster
     from corotui.doctor.evidence import NodeEvidence
@@ -28,7 +28,7 @@ if TYPE_CHECKING:  # the console opens sooner without all that works on these
 
 
 class Step(StrEnum):
-    """A step on the way to a ring. Their order here is the order in which they are taken."""
+    """A step of the cluster setup. The steps are listed in order."""
 
     NODES = "nodes"
     SOFTWARE = "software"
@@ -44,54 +44,53 @@ STEP_NAMES: Mapping[str, Step] = {
     "install": Step.SOFTWARE,
     "review": Step.ROLLOUT,
 }
-"""Each present and former name of a step: commands, directories and keys.toml may use the former names."""
+"""The current and former names of each step. Commands, directories and keys.toml may use the former names."""
 
 
 class StepState(StrEnum):
-    """How far a step is."""
+    """The progress of a step."""
 
     TODO = "todo"
     BUSY = "busy"
     DONE = "done"
-    NEEDS_ATTENTION = "needs"  # the operator has to decide or to change something
+    NEEDS_ATTENTION = "needs"  # the operator must make a decision or a change
     FAILED = "failed"
-    STALE = "stale"  # done, judging by the facts of an earlier session
+    STALE = "stale"  # done according to the facts from an earlier session
 
 
 @dataclass(frozen=True, slots=True)
 class StepStatus:
-    """How far one step is, and why."""
+    """The state of a step, with a short summary."""
 
     step: Step
-    """The step."""
     state: StepState
-    """How far it is."""
     summary: str = ""
-    """A phrase of at most about 40 characters: "3 of 3 nodes answer"."""
+    """A phrase of up to about 40 characters, such as "3 of 3 nodes connected"."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """A node of the cluster as the workflow knows it now."""
+    """The current status of a node."""
 
     name: str
     """Name of the node."""
     connection: Connection = Connection.UNKNOWN
-    """State of the connection to it."""
+    """State of the SSH connection."""
     error: str = ""
-    """Sentence of the last failure on this node, "" for none."""
+    """The message of the last failure on this node; empty if there was none."""
     facts: NodeFacts | None = None
-    """The last facts, None before the node was asked. They may be old: see `facts.taken_at`."""
+    """The most recent facts; None until the node is queried. `facts.taken_at` shows their age."""
     live: bool = False
-    """Whether `facts` were gathered in this session; False where they were read from state.db."""
+    """Whether `facts` were gathered in this session; False if they were loaded from state.db."""
     failure: CorotuiError | None = None
-    """Why it could not be connected or asked, with the way out; None if it could, even if it was lost since."""
+    """The error of the last connection attempt or query; None if it succeeded, even if the connection was lost later.
+    """
 
 
 class ProgressKind(StrEnum):
-    """Which work a progress shows."""
+    """The kind of work that a progress table shows."""
 
-    ROLLOUT = "rollout"  # also a recovery and a restore
+    ROLLOUT = "rollout"  # also used for a recovery and a restore
     FIX = "fix"
     INSTALL = "install"
     PROBE = "probe"
@@ -104,14 +103,14 @@ class ProgressCell:
     state: ProgressState = ProgressState.TODO
     """State of the step on this node."""
     detail: str = ""
-    """What it waits for, or why it failed."""
+    """What the step is waiting for, or why it failed."""
     since: float | None = None
-    """When it began, in Unix seconds; None before."""
+    """The start time in Unix seconds; None until the step starts."""
     seconds: float | None = None
-    """How long it took, in seconds; None until it ends."""
+    """The duration in seconds; None until the step ends."""
 
     def after(self, event: StepChanged) -> ProgressCell:
-        """The cell as an event changes it."""
+        """Return the cell updated with the event."""
         if event.state is ProgressState.SKIPPED:
             return ProgressCell(event.state, event.detail)
         since = event.at if self.since is None or self.state in _ENDED else self.since
@@ -124,74 +123,74 @@ _ENDED = (ProgressState.DONE, ProgressState.FAILED, ProgressState.SKIPPED)
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """Work on the nodes, under way or ended: a table of its steps by node."""
+    """The progress of running or finished work, as a table of steps and nodes."""
 
     kind: ProgressKind
-    """What kind of work it is."""
     title: str
-    """What the work is: "Rollout to 3 nodes"."""
+    """A title such as "Rollout to 3 nodes"."""
     steps: tuple[str, ...]
-    """Names of the steps in their order: the rows of the table."""
+    """The step names in order, which are the rows of the table."""
     nodes: tuple[str, ...]
-    """Names of the nodes: the columns of the table."""
+    """The node names, which are the columns of the table."""
     cells: Mapping[str, Mapping[str, ProgressCell]] = field(default_factory=dict)
-    """Step -> node -> cell. The node "" stands for the step as a whole."""
+    """The cells by step and node. The node name "" represents the step as a whole."""
     limits: Mapping[str, float] = field(default_factory=dict)
-    """Step -> how long it may take, in seconds."""
+    """The timeout of each step, in seconds."""
     running: bool = False
-    """Whether the work is under way."""
+    """Whether the work is in progress."""
     error: str = ""
-    """Why the work failed, "" where it did not."""
+    """Why the work failed; empty if it did not fail."""
     in_this_process: bool = True
-    """Whether this process does the work. False: another corotui does it and this one follows its journal."""
+    """Whether this process does the work. If False, this process follows the journal of another corotui process."""
     operator: str = ""
-    """Who runs the other corotui, as user@host; "" for work of this process."""
+    """The user@host that runs the other corotui process; empty for work of this process."""
     result: RunState | None = None
-    """The journal's state of the other corotui's work once that process has left it; otherwise None."""
+    """The journal state in which the other corotui process left its work; otherwise None."""
 
     def after(self, event: StepChanged) -> Progress:
-        """The progress as an event changes it. A step that the table does not have yet is appended."""
-        node, row = event.node or "", self.cells.get(event.step, {})
+        """Return the progress updated with the event. A new step is appended to the table."""
+        node = event.node or ""
+        row = self.cells.get(event.step, {})
         cells = {**self.cells, event.step: {**row, node: row.get(node, ProgressCell()).after(event)}}
         limits = self.limits if event.limit is None else {**self.limits, event.step: event.limit}
         steps = self.steps if event.step in self.steps else (*self.steps, event.step)
         return replace(self, cells=cells, limits=limits, steps=steps)
 
     def ended(self, error: str = "") -> Progress:
-        """The progress once the work has ended. Steps that were under way keep their state."""
+        """Return the progress marked as ended. Steps that were running keep their state."""
         return replace(self, running=False, error=error)
 
 
 @dataclass(frozen=True, slots=True)
 class MemberEdit:
-    """A proposed change of the members: what cluster.toml and corosync.conf become."""
+    """A proposed membership change, with the resulting cluster.toml and corosync.conf."""
 
     title: str
-    """What it does, for people: "Removal of node3"."""
+    """A human-readable title, such as "Removal of node3"."""
     cluster_toml: bytes
     """The new cluster.toml."""
     conf: bytes | None
-    """The new corosync.conf, None where there is none."""
+    """The new corosync.conf; None if the directory has none."""
     before: Files
     """cluster.toml and corosync.conf as they were when the change was proposed."""
     notes: tuple[str, ...] = ()
-    """What else changes in corosync.conf, as sentences."""
+    """Messages about other changes in corosync.conf."""
     removed: tuple[MemberRecord, ...] = ()
-    """Nodes that are taken out: members, whose corosync is stopped first, or nodes that are dead for ever."""
+    """The nodes to remove: members, on which corosync is stopped first, or permanently dead nodes."""
     next_step: str = ""
-    """What is left to do once it is rolled out, a sentence; "" for nothing."""
+    """An instruction for the operator to follow after the rollout; empty if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
 class WorkflowState:
-    """All that the console renders. Each change makes a new one; nothing in it is ever mutated."""
+    """Everything that the console renders. It is never mutated; each change creates a new instance."""
 
     cluster: Cluster
     """The cluster as cluster.toml describes it."""
     directory: str
     """Path of the cluster directory."""
     step: Step
-    """The step that the operator is at."""
+    """The operator's current step."""
     steps: tuple[StepStatus, ...]
     """Status of all steps in the order of `Step`, derived from the other fields by `step_status`."""
     nodes: tuple[NodeStatus, ...]
@@ -199,50 +198,52 @@ class WorkflowState:
     links: tuple[LinkProposal, ...] = ()
     """Subnets that could carry a link, derived from the facts of all nodes."""
     chosen_links: tuple[IpNetwork, ...] = ()
-    """Networks of the links that the operator chose and corosync.conf does not have yet. If empty, the links of
-    corosync.conf are used, and without a file the recommended ones."""
+    """The networks of the links that the operator chose and that are not in corosync.conf yet.
+
+    If empty, the links in corosync.conf are used, or the recommended links if there is no file.
+    """
     conf_links: Mapping[int, LinkProposal] = field(default_factory=dict)
-    """The links of corosync.conf by their number, with the addresses that it gives the nodes."""
+    """The links in corosync.conf by link number, with the configured node addresses."""
     conf: bytes | None = None
-    """The directory's corosync.conf, None where there is none yet."""
+    """The directory's corosync.conf; None if it does not exist yet."""
     proposed_conf: bytes | None = None
-    """The corosync.conf that is made from the selected links and not written yet."""
+    """The corosync.conf that was generated from the selected links and is not saved yet."""
     plan: Plan | None = None
-    """What a rollout would change, None before it is made."""
+    """The rollout plan; None until a plan is made."""
     progress: Progress | None = None
-    """The work on the nodes that is under way, or the last work that ended."""
+    """The progress of the running work, or of the last work that ended."""
     ring: Ring | None = None
-    """The ring as it was seen last, None before."""
+    """The last observed cluster state; None until the nodes are queried."""
     doctor: tuple[Finding, ...] | None = None
-    """What the doctor found, most likely cause first; None before it was asked."""
+    """The doctor's findings, most likely cause first; None until the doctor has run."""
     evidence: tuple[NodeEvidence, ...] = ()
-    """The evidence from which the doctor concluded that, node by node."""
+    """The evidence for the doctor's findings, by node."""
     busy: str = ""
-    """What is under way: "connecting". "" while nothing is."""
+    """A description of the running operation, such as "connecting"; empty if idle."""
     busy_since: float | None = None
     """When the work in `busy` began, in Unix seconds."""
     error: str = ""
-    """The last refusal or failure as a sentence, "" for none."""
+    """The message of the last refusal or failure; empty if there was none."""
     findings_by_step: Mapping[Step, tuple[Finding, ...]] = field(default_factory=dict)
-    """What is wrong on nodes and in files, by the step that deals with it."""
+    """The findings about nodes and files, grouped by the step that handles them."""
     probe: ProbeReport | None = None
-    """What the last probe between the nodes found; None before a probe, and once other links are chosen."""
+    """The result of the last network probe; None before a probe and after other links are chosen."""
     outcome: Outcome | None = None
-    """The result of the last rollout, recovery or restore. None before, and if it raised an error instead."""
+    """The result of the last rollout, recovery or restore; None if there was none or it raised an error."""
     plan_options: PlanOptions = DEFAULT_OPTIONS
     """The operator's choices for the next plan."""
     ring_events: tuple[RingEvent, ...] = ()
-    """Changes of the ring, oldest first."""
+    """The cluster events, oldest first."""
     interrupted: str = ""
-    """Title of an interrupted rollout that waits for recovery, "" for none."""
+    """The title of an interrupted rollout that needs recovery; empty if there is none."""
     lost_journal: str = ""
-    """Why it is not known whether a rollout was interrupted, "" if it is known."""
+    """Why it is unknown whether a rollout was interrupted; empty if it is known."""
     no_earlier_conf: str = ""
-    """Why no earlier corosync.conf can be rolled out again, "" if one can."""
+    """Why no earlier corosync.conf can be restored; empty if a restore is possible."""
     member_edit: MemberEdit | None = None
-    """A proposed change of the members, None for none. `cluster` and `conf` are then as this change makes them."""
+    """The proposed membership change, if any. `cluster` and `conf` then already include the change."""
     without: tuple[str, ...] = ()
-    """Nodes of cluster.toml that the operator goes on without: `cluster` leaves them out."""
+    """The nodes in cluster.toml that the operator chose to skip. They are omitted from `cluster`."""
     debts: tuple[Debt, ...] = ()
     """The changes that nodes have missed, as of the last plan."""
 
@@ -253,7 +254,7 @@ class WorkflowState:
 
     @property
     def runs_corosync(self) -> bool:
-        """Whether corosync runs on any node, by its last facts."""
+        """True if corosync is running on any node, according to the latest facts."""
         return any(facts.corosync.running for facts in self.facts.values())
 
     @property
@@ -267,11 +268,11 @@ class WorkflowState:
         return by_severity([finding for found in self.findings_by_step.values() for finding in found])
 
     def findings_of(self, step: Step) -> tuple[Finding, ...]:
-        """Returns the findings that this step deals with."""
+        """Return the findings that this step handles."""
         return self.findings_by_step.get(step, ())
 
     def errors_of(self, step: Step) -> list[Finding]:
-        """Returns those of its findings that are errors."""
+        """Return the findings of this step that are errors."""
         return [finding for finding in self.findings_of(step) if finding.severity is Severity.ERROR]
 
     @property
@@ -283,7 +284,7 @@ class WorkflowState:
     def nodes_to_install(self) -> tuple[str, ...]:
         """Names of the nodes whose packages change when corosync is installed on `nodes_without_corosync`.
 
-        A build from source is for all nodes: it also replaces a corosync that is installed and does not run.
+        A build from source applies to all nodes, so it also replaces a corosync that is installed but not running.
         """
         missing = self.nodes_without_corosync
         if not missing or self.cluster.install.method is not InstallMethod.SOURCE:
@@ -292,32 +293,32 @@ class WorkflowState:
 
     @property
     def awaited(self) -> dict[str, tuple[str, ...]]:
-        """ "corosync" and "Pacemaker", if they are still to be installed -> the names of the nodes that lack it."""
-        pacemaker = tuple(each.node or "" for each in self.packages_missing if each.code != COROSYNC_MISSING)
+        """The nodes on which each package ("corosync", "Pacemaker") still has to be installed."""
+        pacemaker = tuple(finding.node or "" for finding in self.packages_missing if finding.code != COROSYNC_MISSING)
         lacking = {"corosync": self.nodes_without_corosync, "Pacemaker": pacemaker}
         return {package: nodes for package, nodes in lacking.items() if nodes}
 
     @property
     def packages_missing(self) -> tuple[Finding, ...]:
-        """The findings that an installation ends: of nodes without corosync, or without a Pacemaker that is planned."""
+        """The findings that an installation fixes: corosync is missing, or Pacemaker is requested but missing."""
         return tuple(
-            each
-            for each in self.findings_of(Step.SOFTWARE)
-            if each.code == COROSYNC_MISSING or (each.code == "pacemaker-missing" and each.chosen_remedies)
+            finding
+            for finding in self.findings_of(Step.SOFTWARE)
+            if finding.code == COROSYNC_MISSING or (finding.code == "pacemaker-missing" and finding.chosen_remedies)
         )
 
     @property
     def known_links(self) -> tuple[LinkProposal, ...]:
-        """Every subnet that is or could be a link: first the links of corosync.conf, then the other proposals."""
+        """All current and possible links: first the links in corosync.conf, then the other proposals."""
         written = {link.network: link for link in self.conf_links.values()}
         return (*written.values(), *(link for link in self.links if link.network not in written))
 
     @property
     def selected_links(self) -> Mapping[int, LinkProposal]:
-        """The links that the configuration will use, by their number.
+        """The links that the configuration will use, by link number.
 
-        A link that corosync.conf has keeps its number. A new link takes the number of a removed link, else the next
-        one.
+        A link that is in corosync.conf keeps its number. A new link takes the number of a removed link, or else the
+        next free number.
         """
         known = {link.network: link for link in self.known_links}
         chosen = {network: known[network] for network in self.chosen_links if network in known}
@@ -334,7 +335,7 @@ class WorkflowState:
 
     @property
     def rollout_progress(self) -> Progress | None:
-        """`progress` if it is that of a rollout, else None."""
+        """`progress` if it belongs to a rollout; otherwise None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
 
 

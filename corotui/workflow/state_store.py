@@ -1,4 +1,4 @@
-"""The state of a workflow, who is told of its changes, and the one operation that is under way."""
+"""Holds the workflow state, notifies its subscribers, and runs one operation at a time."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from corotui.workflow.step_status import step_statuses
 
 StateListener = Callable[[WorkflowState], None]
 _current: ContextVar[object] = ContextVar("_current", default=None)
-"""The StateStore whose operation the running code is part of, None outside of any."""
+"""The StateStore whose operation the current code belongs to; None outside an operation."""
 
 
 class StateStore:
@@ -36,44 +36,44 @@ class StateStore:
 
     def __init__(self) -> None:
         self.stop_request = StopRequest()
-        """Asks the operation under way (or the last one) to stop."""
+        """The stop request for the current or last operation."""
         self._state: WorkflowState | None = None
         self._subscribers: list[tuple[StateListener, EventSink]] = []
         self._listener_error: Exception | None = None
-        self._unheard: list[Event] = []  # events from before the first state, for the first subscriber
+        self._early_events: list[Event] = []  # events from before the first state, for the first subscriber
         self._idle = asyncio.Event()
         self._idle.set()
-        self._preparation: asyncio.Task[None] | None = None  # the next operation waits for its end
+        self._preparation: asyncio.Task[None] | None = None  # the next operation waits for this task
 
     @property
     def state(self) -> WorkflowState:
-        """The state now. Raises RuntimeError before `Workflow.load`."""
+        """The current state. Raises RuntimeError before `Workflow.load`."""
         if self._state is None:
-            raise RuntimeError("Workflow.load() comes first")
+            raise RuntimeError("Workflow.load() must be called first")
         return self._state
 
     def update(self, **changes: Unpack[StateChanges]) -> None:
-        """Replaces fields of the state, derives the status of the steps anew, and tells all listeners."""
+        """Replace fields of the state, recompute the step statuses, and notify all subscribers."""
         changed = replace(self.state, **changes)
         self._state = replace(changed, steps=step_statuses(changed))
         for subscriber in tuple(self._subscribers):
             self._notify(subscriber, partial(subscriber[0], self._state))
 
     def update_node(self, name: str, **changes: Unpack[NodeChanges]) -> None:
-        """Replaces fields of a node's status; an unknown name changes nothing."""
+        """Replace fields of a node's status. An unknown name is ignored."""
         nodes = tuple(replace(node, **changes) if node.name == name else node for node in self.state.nodes)
         if nodes != self.state.nodes:
             self.update(nodes=nodes)
 
     def report(self, event: Event) -> None:
-        """Passes an event on to all listeners, and updates connections and progress of the state from it.
+        """Forward an event to all subscribers, and update the connection states and the progress.
 
-        Polls of the ring run every second and change nothing on the nodes, so their commands are not passed on.
+        Monitoring polls are read-only and run every second, so their commands are not forwarded.
         """
         if isinstance(event, CommandStarted | CommandEnded) and event.purpose is Purpose.POLL:
             return
         if self._state is None:
-            self._unheard.append(event)
+            self._early_events.append(event)
             return
         if isinstance(event, NodeState):
             self.update_node(event.node, connection=event.state, error=event.detail)
@@ -84,28 +84,29 @@ class StateStore:
             self._notify(subscriber, partial(subscriber[1], event))
 
     def subscribe(self, on_state: StateListener, on_event: EventSink = ignore_event) -> Callable[[], None]:
-        """Calls `on_state` at each new state and `on_event` at each event, until the returned function is called.
+        """Call `on_state` for each new state and `on_event` for each event. Return a function that unsubscribes.
 
-        The first subscriber with `on_event` also gets the events from before the first state.
+        The first subscriber with an `on_event` also receives the events from before the first state.
         """
         subscriber = (on_state, on_event)
         self._subscribers.append(subscriber)
         if on_event is not ignore_event:
-            unheard, self._unheard = self._unheard, []
-            for event in unheard:
+            early_events = self._early_events
+            self._early_events = []
+            for event in early_events:
                 on_event(event)
 
         def unsubscribe() -> None:
-            with suppress(ValueError):  # a listener that raised an error is gone already
+            with suppress(ValueError):  # a listener that raised an error has already been removed
                 self._subscribers.remove(subscriber)
 
         return unsubscribe
 
     def _notify(self, subscriber: tuple[StateListener, EventSink], call_listener: Callable[[], None]) -> None:
-        """Calls a listener.
+        """Call a listener.
 
-        An error of the listener must not interrupt work that is under way. So that listener is not called any more, and
-        its error is raised once the work has ended.
+        A listener's error must not interrupt a running operation. The listener is removed instead, and its error is
+        raised after the operation ends.
         """
         try:
             call_listener()
@@ -117,11 +118,10 @@ class StateStore:
 
     @property
     def unreached_nodes(self) -> dict[str, CorotuiError]:
-        """The error of each node without a connection (no answer, login or host key refused, connection lost), in the
-        order of cluster.toml."""
+        """The error of each node that is unreachable, rejected or disconnected, in the order of cluster.toml."""
         return {
             node.name: node.failure
-            or NodeUnreachableError(node.error or "It does not answer.", node=node.name, stage="run")
+            or NodeUnreachableError(node.error or "The node is not responding.", node=node.name, stage="run")
             for node in self.state.nodes
             if node.connection.is_down
         }
@@ -144,13 +144,15 @@ class StateStore:
         nested = _current.get() is self
         if not nested:
             if outer:
-                raise RefusedError(f"Corotui is busy here: {outer}.", next_step="Wait until it ends, or stop it.")
+                raise RefusedError(
+                    f"Another operation is in progress ({outer}).", next_step="Wait for it to finish, or stop it."
+                )
             self.stop_request = StopRequest()
             self._idle.clear()
         self.update(busy=text, busy_since=time.time(), error=self.state.error if nested else "")
         token = _current.set(self)
         try:
-            await self.judged()
+            await self.evaluated()
             yield
         except (CorotuiError, ExceptionGroup) as error:
             if is_known_error(error):
@@ -187,11 +189,11 @@ class StateStore:
                 self.update(progress=self.state.progress.ended(error))
 
     def stop_requested(self) -> bool:
-        """Whether the operation under way (or the last one) was asked to stop."""
+        """Return True if a stop was requested for the current or last operation."""
         return self.stop_request.requested
 
     def stop(self) -> None:
-        """Asks the operation under way to stop at its next safe point."""
+        """Request that the running operation stop at its next safe point."""
         self.stop_request.request()
 
     def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
@@ -199,7 +201,7 @@ class StateStore:
         if self._preparation is None or self._preparation.done():
             self._preparation = asyncio.create_task(prepare())
 
-    async def judged(self) -> None:
-        """Waits until links and findings are derived from the operator's last choice."""
+    async def evaluated(self) -> None:
+        """Wait until links and findings reflect the operator's last choice."""
         if self._preparation is not None:
             await asyncio.shield(self._preparation)

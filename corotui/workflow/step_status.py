@@ -1,4 +1,4 @@
-"""Derives from the other fields of the state how far each step is. Pure."""
+"""Derive the status of each step from the other fields of the state. No I/O."""
 
 from __future__ import annotations
 
@@ -9,33 +9,33 @@ from corotui.workflow.state import Step, StepState, StepStatus, WorkflowState
 
 
 def step_statuses(state: WorkflowState) -> tuple[StepStatus, ...]:
-    """Returns the status of all steps in their order, without reading `state.steps`."""
+    """Return the status of all steps in their order, without reading `state.steps`."""
     return tuple(StepStatus(step, *status(state)) for step, status in _STATUS_BY_STEP.items())
 
 
 StateAndSummary = tuple[StepState, str]
-"""How far a step is, and why in a few words."""
+"""The state of a step and a short summary."""
 
 
 def _nodes(state: WorkflowState) -> StateAndSummary:
     count = len(state.nodes)
     if not count:
-        return StepState.NEEDS_ATTENTION, "no node yet"
+        return StepState.NEEDS_ATTENTION, "no nodes yet"
     if any(node.connection is Connection.CONNECTING for node in state.nodes):
         return StepState.BUSY, "connecting"
     lost = [node.name for node in state.nodes if node.connection.is_down]
     if lost:
-        return StepState.FAILED, f"no answer from {', '.join(lost)}"
-    answering = sum(node.connection is Connection.CONNECTED and node.facts is not None for node in state.nodes)
-    if answering == count:
-        return StepState.DONE, f"{answering} of {format_count(count, 'node')} answer"
+        return StepState.FAILED, f"cannot reach {', '.join(lost)}"
+    connected = sum(node.connection is Connection.CONNECTED and node.facts is not None for node in state.nodes)
+    if connected == count:
+        return StepState.DONE, f"{connected} of {format_count(count, 'node')} connected"
     if all(node.facts is not None for node in state.nodes):
         return StepState.STALE, f"{format_count(count, 'node')}, not connected now"
     return StepState.TODO, f"{format_count(count, 'node')}, not connected"
 
 
 def _done_or_stale(state: WorkflowState) -> StepState:
-    """Returns DONE for a step that is done, or STALE where the facts of a node are from an earlier session."""
+    """Return the state of a completed step: DONE, or STALE if any node's facts are from an earlier session."""
     return StepState.DONE if all(node.live for node in state.nodes) else StepState.STALE
 
 
@@ -46,7 +46,7 @@ def _lacks_facts(state: WorkflowState) -> bool:
 def _software(state: WorkflowState) -> StateAndSummary:
     if _lacks_facts(state):
         return StepState.TODO, ""
-    errors = [each for each in state.errors_of(Step.SOFTWARE) if each.code != COROSYNC_MISSING]
+    errors = [finding for finding in state.errors_of(Step.SOFTWARE) if finding.code != COROSYNC_MISSING]
     if errors:
         return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
     if awaited := [f"{package} on {len(nodes)} of {len(state.nodes)}" for package, nodes in state.awaited.items()]:
@@ -68,41 +68,40 @@ def _network(state: WorkflowState) -> StateAndSummary:
     if not state.links:
         return StepState.TODO, ""
     usable = sum(link.usable for link in state.links)
-    return (
-        (StepState.TODO, f"{usable} usable") if usable else (StepState.NEEDS_ATTENTION, "no subnet that every node has")
-    )
+    if usable:
+        return StepState.TODO, f"{usable} usable"
+    return StepState.NEEDS_ATTENTION, "no subnet shared by all nodes"
 
 
 def _configuration(state: WorkflowState) -> StateAndSummary:
     if state.conf is None:
         return StepState.TODO, "proposed" if state.proposed_conf is not None else ""
     errors = state.errors_of(Step.CONFIGURATION)
-    return (
-        (StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix")
-        if errors
-        else (StepState.DONE, "corosync.conf is written")
-    )
+    if errors:
+        return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
+    return StepState.DONE, "corosync.conf saved"
 
 
 def _rollout(state: WorkflowState) -> StateAndSummary:
-    progress, plan = state.rollout_progress, state.plan
+    progress = state.rollout_progress
+    plan = state.plan
     if progress is not None and progress.running:
         return StepState.BUSY, progress.title
     if state.interrupted:
-        return StepState.NEEDS_ATTENTION, "was interrupted"
+        return StepState.NEEDS_ATTENTION, "interrupted"
     if progress is not None and progress.error:
         return StepState.FAILED, progress.error[:40]
     if plan is not None and plan.refusals:
         return StepState.NEEDS_ATTENTION, "needs your decision"
     if plan is not None and not plan.is_empty:
         return StepState.TODO, "planned"
-    if _in_force(state):
-        return _done_or_stale(state), "in force on all nodes"
+    if _is_applied(state):
+        return _done_or_stale(state), "applied on all nodes"
     return (StepState.TODO, "") if plan is None else (StepState.DONE, "nothing to change")
 
 
-def _in_force(state: WorkflowState) -> bool:
-    """Whether corosync runs on every node, and each has the directory's corosync.conf byte for byte."""
+def _is_applied(state: WorkflowState) -> bool:
+    """True if every node is running corosync and has an exact copy of the directory's corosync.conf."""
     if state.conf is None or _lacks_facts(state):
         return False
     conf_text = state.conf.decode("latin-1")
@@ -111,7 +110,7 @@ def _in_force(state: WorkflowState) -> bool:
 
 
 def _ring(state: WorkflowState) -> StateAndSummary:
-    """Without words: the top line of the console has them."""
+    """Return the state without a summary, because the console's header already shows one."""
     if state.ring is None:
         return StepState.TODO, ""
     return StepState.DONE if state.ring.healthy else StepState.NEEDS_ATTENTION, ""

@@ -36,15 +36,15 @@ if TYPE_CHECKING:
 
 
 class Workflow(StateStore):
-    """The state of one cluster, its connections, and the one operation under way.
+    """The state of one cluster, its connections, and the running operation.
 
-    Synchronous operations save immediately and need no network. They return before links and findings are derived
-    again; `judged` waits for that. Async operations set `state.busy`. Every operation raises its failures. An
-    unreachable node is recorded in the state; `require_reachable` turns it into an error.
+    Synchronous operations save immediately and need no network. They return before links and findings are updated;
+    `evaluated` waits for that. Async operations set `state.busy`. Every operation raises its failures. An unreachable
+    node is recorded in the state; `require_reachable` turns it into an error.
     """
 
     def __init__(self, directory: Directory, *, prompter: Prompter) -> None:
-        """`prompter` answers what ssh and sudo ask."""
+        """`prompter` handles the prompts of ssh and sudo."""
         super().__init__()
         self.directory = directory
         self.saved = SavedSession(directory, self.report)
@@ -81,7 +81,7 @@ class Workflow(StateStore):
 
     @cached_property
     def builds(self) -> Builds:
-        """Builds corosync from release archives."""
+        """Build corosync from release archives."""
         from corotui.workflow.builds import Builds
 
         return Builds(self, self.directory, self.shells, self.nodes)
@@ -119,7 +119,7 @@ class Workflow(StateStore):
 
     @cached_property
     def qdevice(self) -> Qdevice:
-        """Adds and removes the quorum device."""
+        """Add and removes the quorum device."""
         from corotui.workflow.qdevice import Qdevice
 
         return Qdevice(self, self.directory, self.shells, self.local, self.rollout)
@@ -135,9 +135,10 @@ class Workflow(StateStore):
         """Call the doctor. This indirection delays the doctor's import until a rollout fails."""
         return await self.doctor.examine_briefly(conf, shells)
 
-    def load(self, *, judge: bool = True) -> None:
-        """Reads the directory and the saved state, without a network. `judge`: whether to derive links and findings."""
-        cluster, conf = self.directory.read_cluster(), self.directory.read_conf()
+    def load(self, *, evaluate: bool = True) -> None:
+        """Read the directory and the saved state, offline. `evaluate` also derives links and findings."""
+        cluster = self.directory.read_cluster()
+        conf = self.directory.read_conf()
         step, links, facts = self.saved.load()
         self._state = WorkflowState(
             cluster=cluster,
@@ -149,14 +150,14 @@ class Workflow(StateStore):
             conf=conf,
         )
         self.update()
-        if judge:
-            self.judge()
+        if evaluate:
+            self.evaluate()
 
     def require_nodes(self) -> None:
         """Raise UsageError if the cluster has no nodes."""
         if not self.state.cluster.nodes:
             raise UsageError(
-                "cluster.toml does not list any node.",
+                "cluster.toml does not list any nodes.",
                 changed="",
                 next_step="Add a [[node]] table with a name and a host, or add nodes in the console.",
             )
@@ -168,21 +169,21 @@ class Workflow(StateStore):
         self.require_reachable()
 
     def go_to(self, step: Step) -> None:
-        """Goes to a step, where the next session begins as well. If the step cannot be saved, a Note says so."""
+        """Switch to a step and save it for the next session. A failure to save is reported as a Note."""
         self.update(step=step)
         try:
             self.saved.save_step(step)
         except CorotuiError as error:
-            self.report(Note(text=f"The step is not kept for the next session. {error}"))
+            self.report(Note(text=f"The current step could not be saved for the next session. {error}"))
 
-    def judge(self) -> None:
+    def evaluate(self) -> None:
         """Derive links and findings again; see `LocalState.evaluate`."""
         self.local.evaluate()
 
     async def close(self) -> None:
-        """Waits until the operation under way is at a safe point, then closes the connections."""
+        """Stop the running operation at its next safe point, then close the connections."""
         self.stop()
         await self._idle.wait()
-        await self.judged()
+        await self.evaluated()
         await self.shells.close()
         self.saved.close()

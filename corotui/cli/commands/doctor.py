@@ -42,7 +42,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         return _judge_files(args.files, out)
     at = None if args.at is None else parse_past(args.at, time.time())
     failed = interrupted = False
-    async with open_workflow(args, out, show_waiting=True, judge=bool(args.prove or args.fix)) as workflow:
+    async with open_workflow(args, out, show_waiting=True, evaluate=bool(args.prove or args.fix)) as workflow:
         began = time.monotonic()
         if args.prove:
             await _attempt(workflow.nodes.discover(), out)

@@ -32,7 +32,7 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
         out.block(Path(__file__).with_name("dashboard.json").read_text(encoding="utf-8").removesuffix("\n"))
         return exit_codes.DONE
     last: Ring | None = None
-    async with open_workflow(args, out, show_waiting=True, judge=False) as workflow:
+    async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
         with _served(workflow.state.cluster.name, lambda: last, *args.listen) as url, suppress(TimeoutError):
             out.document({"event": "listening", "url": url})
             out.info(f"The ring's metrics are at {url} until this is interrupted.")

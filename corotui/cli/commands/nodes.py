@@ -148,12 +148,12 @@ async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> No
     if before is not None and not networks:
         networks = [link.network for link in workflow.state.links if link.recommended]
     workflow.edit.choose_links(networks)
-    await workflow.judged()
+    await workflow.evaluated()
     if before is None:
         return
     conf = workflow.edit.propose_conf()
     workflow.edit.save_conf(conf, [before])
-    await workflow.judged()
+    await workflow.evaluated()
     for change in diff_documents(parse(before), parse(conf)).changes:
         out.info(f"corosync.conf: {change.sentence}")
     if conf != before:

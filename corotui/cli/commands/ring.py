@@ -44,7 +44,7 @@ async def status(args: argparse.Namespace, out: Output) -> int:
     """Asks the nodes once and prints the ring. Returns the exit code."""
     if args.all:
         return await _list_clusters(args, out)
-    async with open_workflow(args, out, show_waiting=True, judge=False) as workflow:
+    async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
         ring = await workflow.ring.query()
         cluster = workflow.state.cluster.name
     if args.check:
@@ -162,7 +162,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
     """Prints the changes of the ring until it is interrupted. Returns the exit code."""
     last: Ring | None = None
     change_count = 0
-    async with open_workflow(args, out, show_waiting=True, judge=False) as workflow:
+    async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
         with suppress(TimeoutError):
             async with (
                 asyncio.timeout(args.duration),

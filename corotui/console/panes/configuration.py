@@ -246,7 +246,7 @@ class ConfigurationPane(StepPane):
 
     async def _go_on(self) -> None:
         """Goes on if the file has no errors."""
-        await self.workflow.judged()
+        await self.workflow.evaluated()
         action = main_action(self.state)
         if not action.reason and all(each.severity is not Severity.ERROR for each in self.conf.diagnostics):
             await run_action(self.workflow, action)

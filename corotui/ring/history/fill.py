@@ -1,4 +1,4 @@
-"""Finds out from the nodes' own journals how the ring changed while nobody watched it."""
+"""Reconstruct the events of a monitoring gap from the nodes' journals."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ from corotui.ssh.shell import Shell
 
 LONGEST = 7 * 24 * 3600
 """How far back journals are read, in seconds."""
-_MAX_LINES = 3_000  # lines that are read of each node, the newest
+_MAX_LINES = 3_000  # the number of most recent lines that are read from each node
 _LINE = re.compile(r"([0-9]{1,12}\.[0-9]{1,9}) \S+ [^:]+: +(.*)", re.ASCII)
 
-# The script gets an age, not a time of day, and prints the node's clock: it may differ from this machine's.
+# The node's clock may differ from this machine's, so the script takes an age instead of a time, and prints the clock.
 _SCRIPT = FramedScript(
     rf"""
 journal() {{
@@ -55,51 +55,51 @@ section journal journal "$2"
 
 
 async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[LoggedLine, ...]]:
-    """Returns what each node logged of the ring since then, oldest first, for nodes with a readable journal."""
+    """Return the cluster-related lines since `since`, oldest first, for each node with a readable journal."""
 
-    async def ask(shell: Shell) -> tuple[LoggedLine, ...] | None:
+    async def fetch_journal(shell: Shell) -> tuple[LoggedLine, ...] | None:
         age = min(LONGEST, int(time.time() - since) + 1)
         sections = await _SCRIPT.run(shell, str(1000 * age), purpose=Purpose.POLL)
         journal = sections.get("journal", MISSING_SECTION)
         ahead = seconds_ahead(text_of(sections, "clock"))
         return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_whole else None
 
-    return {node: lines for node, lines in (await on_nodes(shells, ask)).ok.items() if lines is not None}
+    return {node: lines for node, lines in (await on_nodes(shells, fetch_journal)).ok.items() if lines is not None}
 
 
-def seconds_ahead(said: str) -> float:
-    """Returns by how many seconds a node's clock is ahead. `said`: what `date +%s.%N` printed there just now.
+def seconds_ahead(output: str) -> float:
+    """Return how many seconds a node's clock is ahead, given the output of a `date +%s.%N` that has just run.
 
-    Some `date` do not know %N, and print it as text.
+    Some implementations of `date` do not support %N and print it literally.
     """
-    clock = re.match(r"[0-9]{1,12}(\.[0-9]{1,9})?", said, re.ASCII)
+    clock = re.match(r"[0-9]{1,12}(\.[0-9]{1,9})?", output, re.ASCII)
     return float(clock[0]) - time.time() if clock else 0.0
 
 
 def parse_journal(node: str, text: str, *, ahead: float) -> tuple[LoggedLine, ...]:
-    """Returns the lines of `journalctl -o short-unix`. `ahead`: seconds by which the node's clock is ahead."""
+    """Return the lines of `journalctl -o short-unix`. `ahead`: seconds by which the node's clock is ahead."""
     found = (_LINE.fullmatch(line) for line in bounded_lines(text))
     return tuple(LoggedLine(float(match[1]) - ahead, node, match[2]) for match in found if match is not None)
 
 
-_TRIES: Final = 30
-"""How often, once a second, it is looked whether the watch that ended the gap has written to the history."""
+_MAX_ATTEMPTS: Final = 30
+"""How many times to check, once a second, whether the new watch has written to the history."""
 
 
 async def fill_last_gap(
     shells: Shells, directory: Directory, expected: ExpectedRing, since: float
 ) -> tuple[RingEvent, ...]:
-    """Writes how the ring changed in the gap before a watch into the history, and returns the changes.
+    """Store and return the events of the gap before the watch that began at `since`.
 
-    `since`: when the watch began. Returns nothing if there was no gap, or if no journal can be read. Then the history
-    only has the differences between the rings before and after the gap.
+    The result is empty if there was no gap or no journal is readable. In that case the history has only the differences
+    between the states before and after the gap.
     """
     try:
-        for _ in range(_TRIES):
+        for _ in range(_MAX_ATTEMPTS):
             if found := await asyncio.to_thread(_gap_before, directory, since):
                 gap, before = found
-                answered = min((view.taken_at for view in before.nodes if view.reachable), default=gap.began)
-                journals = await fetch_journals(shells, answered)
+                last_seen = min((view.taken_at for view in before.nodes if view.reachable), default=gap.began)
+                journals = await fetch_journals(shells, last_seen)
                 return await asyncio.to_thread(_fill, directory, gap, before, journals, expected) if journals else ()
             await asyncio.sleep(1.0)
     except (CorotuiError, sqlite3.Error):
@@ -108,9 +108,9 @@ async def fill_last_gap(
 
 
 def _gap_before(directory: Directory, since: float) -> tuple[Gap, Ring] | None:
-    """Returns the gap before the watch that began at `since`, and the ring as it was last seen before the gap.
+    """Return the gap before the watch that began at `since`, and the last cluster state before that gap.
 
-    None as long as that watch has not written, and if nobody had watched earlier.
+    Return None until that watch has written to the history, or if the cluster was never monitored before.
     """
     if not history_path(directory).exists():
         return None
@@ -136,7 +136,7 @@ def _fill(
             return ()
         events, ring = replay(before, journals, expected, gap.ended)
         found = ring_of(after)
-        # The watch itself has told what changed between the end of the gap and the sample `after`.
+        # The watch has already reported the changes between the end of the gap and the sample `after`.
         reported = [event for event in history.events(gap.ended, until) if event.source is not EventSource.INFERRED]
         unexplained = changes_in_gap(_with_rings_of(found, ring), found, gap.ended)
         events = (*events, *unrecorded(unexplained, reported))
@@ -144,10 +144,10 @@ def _fill(
 
 
 def _with_rings_of(after: Ring, ring: Ring) -> Ring:
-    """Returns `ring`, with which the journals end, with the ring ids and lost tokens of `after`, which was found then.
+    """Return the replayed state `ring` with the ring IDs and token loss counts of the observed state `after`.
 
-    So these two do not differ: the journals have told each new ring already, and do not tell how many tokens a node
-    counts as lost.
+    Differences in these values must not produce events: the replay has already reported each new membership, and the
+    journals do not contain the token loss counters.
     """
     found = {view.name: view for view in after.nodes if view.running}
     nodes = []

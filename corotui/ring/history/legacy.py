@@ -1,4 +1,4 @@
-"""Gives types to data that earlier releases stored only as sentences.
+"""Add types to data that earlier releases stored only as sentences.
 
 This is the only module that parses corotui's own text. It reads the frozen sentences of released_text.py, and runs only
 when stored data is loaded.

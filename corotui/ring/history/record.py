@@ -1,4 +1,4 @@
-"""Writes what a watch of the ring sees into the history, in a thread, while the watch goes on."""
+"""Write the states and events of a watch to the history, in a background thread."""
 
 from __future__ import annotations
 
@@ -31,18 +31,20 @@ from corotui.ring.history.store import (
 from corotui.ring.model import Ring, RingEvent
 
 LONGEST_PAUSE: Final = 3.0
-"""Seconds. The part of `longest_pause` that does not depend on the interval of the watch."""
+"""The part of `longest_pause` that does not depend on the watch interval, in seconds."""
 SAMPLE_INTERVAL: Final = 0.7
-"""Seconds between two samples while nothing changes: one for each ring of a watch that asks once a second. A process
-that is killed loses at most this time."""
-_MAX_WAITING = 5_000  # rings and events that wait while the disk is full
+"""Minimum seconds between two samples while nothing changes.
+
+A watch that polls once a second therefore stores every state. A killed process loses at most this much history.
+"""
+_MAX_PENDING = 5_000  # states and events that are queued while the disk is full
 
 Seen = tuple[float, Ring | RingEvent]
-"""A ring or a change of it, with the time at which it was seen."""
+"""A cluster state or an event, with the time at which it was observed."""
 
 
 def longest_pause(interval: float) -> float:
-    """Seconds without an answer after which a watch counts as interrupted. `interval`: seconds between two answers."""
+    """Return the seconds without a state after which a watch that polls every `interval` counts as interrupted."""
     return LONGEST_PAUSE + 2 * interval
 
 
@@ -50,16 +52,17 @@ def longest_pause(interval: float) -> float:
 async def recording(
     directory: Directory, expected: ExpectedRing, *, interval: float, report: EventSink
 ) -> AsyncIterator[Callable[[Ring | RingEvent], None]]:
-    """Yields a function that takes each ring and each event of a watch. At the end all of them are written.
+    """Yield a function that queues each state and event of a watch. Pending items are written on exit.
 
-    `interval`: seconds between two rings. If the history cannot be written, `report` gets a Note and the watch goes on.
+    `interval` is the number of seconds between two states. If the history cannot be written, `report` receives a Note
+    and the watch continues.
     """
     recorder = _Recorder(directory, expected, interval, report)
     writer = asyncio.create_task(recorder.run())
 
     def keep(change: Ring | RingEvent) -> None:
         if writer.done():
-            writer.result()  # raises the defect: without one the writer does not end before the watch
+            writer.result()  # the writer ends early only because of a bug, so raise its exception
         recorder.add(change)
 
     try:
@@ -70,7 +73,7 @@ async def recording(
 
 
 class _Recorder:
-    """Keeps what is to be written, and has one write under way at a time."""
+    """Queues states and events, and runs one write at a time."""
 
     def __init__(self, directory: Directory, expected: ExpectedRing, interval: float, report: EventSink) -> None:
         self._loop = asyncio.get_running_loop()
@@ -79,28 +82,28 @@ class _Recorder:
         self._report = report
         self._longest_pause = longest_pause(interval)
         self._history: RingHistory | None = None
-        self._lock: int | None = None  # its holder writes; if the process is killed, the kernel frees the lock
-        self._waiting: list[Seen] = []
+        self._lock: int | None = None  # only the holder writes; the kernel releases the lock if the process dies
+        self._pending: list[Seen] = []
         self._wake = asyncio.Event()
         self._is_closed = False
         self._failed = False
-        self._is_compared = False  # whether the first ring was compared with the last one of the history
+        self._is_compared = False  # whether the first state was compared with the last stored state
         self._ring: Ring | None = None
-        self._since = 0.0  # the watch goes on without a gap since then
-        self._seen_at = 0.0  # time of the last ring
-        self._kept_at = 0.0  # time of the last ring that is written, or waits for it
+        self._since = 0.0  # start of the current uninterrupted monitoring period
+        self._seen_at = 0.0  # time of the last state
+        self._kept_at = 0.0  # time of the last state that was written or queued
 
     def add(self, change: Ring | RingEvent) -> None:
-        """Takes a ring or a change of it. It keeps one ring a second, and each ring to which a change belongs."""
+        """Queue a state or an event. One state per second is kept, plus every state that produced an event."""
         if isinstance(change, RingEvent):
             self._keep_ring()
-            self._waiting.append((change.at, change))
+            self._pending.append((change.at, change))
             return
         if not change.is_heard:
-            return  # without a network nobody sees the ring: the nodes' journals know what happened meanwhile
+            return  # no node is reachable, so this is a gap that the journals will fill later
         now = time.time()
         if not 0 <= now - self._seen_at <= self._longest_pause:
-            self._since = now  # the watch begins, the machine slept, or its clock was set
+            self._since = now  # the watch started, the machine was suspended, or its clock jumped
         self._ring = change
         self._seen_at = now
         if not 0 <= now - self._kept_at < SAMPLE_INTERVAL:
@@ -108,17 +111,17 @@ class _Recorder:
 
     def _keep_ring(self) -> None:
         if self._ring is not None and self._kept_at != self._seen_at:
-            self._waiting.append((self._seen_at, self._ring))
+            self._pending.append((self._seen_at, self._ring))
             self._kept_at = self._seen_at
         self._wake.set()
 
     def close(self) -> None:
-        """Lets `run` write the rest and end."""
+        """Make `run` write the pending items and return."""
         self._is_closed = True
         self._wake.set()
 
     async def run(self) -> None:
-        """Writes what comes until it is closed."""
+        """Write queued items until closed."""
         is_last = False
         while not is_last:
             await self._wake.wait()
@@ -126,32 +129,32 @@ class _Recorder:
             is_last = self._is_closed
             if self._ring is None:
                 continue
-            changes = self._waiting
-            self._waiting = []
-            # Readers take the watch for one that goes on until its next ring would be late.
+            changes = self._pending
+            self._pending = []
+            # Readers treat the watch as running until its next state is overdue.
             until = self._seen_at + (0.0 if is_last else self._longest_pause)
             watched = Watched(self._since, self._seen_at, until)
             try:
                 written = await asyncio.to_thread(self._write, watched, changes)
             except (CorotuiError, sqlite3.Error) as error:
-                self._waiting = [*changes, *self._waiting][-_MAX_WAITING:]
+                self._pending = [*changes, *self._pending][-_MAX_PENDING:]
                 self._report_failure(error)
                 continue
             if self._failed:
                 self._failed = False
-                self._report(Note(text="The history of the ring is written again."))
+                self._report(Note(text="Recording of the cluster history has resumed."))
             if not written:
-                # Another corotui writes. When that one ends, this process takes over, and adds the last changes that
-                # the other may have missed. Its own changes and those of the history may be SAME_EVENT apart.
+                # Another corotui process is recording. Keep the recent items, so that this process can add any that are
+                # missing when it becomes the writer. The two processes' times for one event can differ by SAME_EVENT.
                 oldest = watched.ended - 2 * SAME_EVENT
-                self._waiting = [*(change for change in changes if change[0] > oldest), *self._waiting]
+                self._pending = [*(change for change in changes if change[0] > oldest), *self._pending]
         if self._history is not None:
             self._history.close()
         if self._lock is not None:
             os.close(self._lock)
 
     def _write(self, watched: Watched, changes: Sequence[Seen]) -> bool:
-        """Writes all changes at once. Returns False if another corotui writes now."""
+        """Write all items in one transaction. Return False if another corotui process is recording."""
         if self._history is None:
             self._history = RingHistory(self._directory, self._report_from_thread)
         samples = [make_sample(change, self._expected, at) for at, change in changes if isinstance(change, Ring)]
@@ -163,18 +166,18 @@ class _Recorder:
                 return False
             except OSError as error:
                 raise write_error(history_path(self._directory), error) from None
-            # The first write after another corotui's: what that one has written is left out.
+            # This is the first write since acquiring the lock, so skip events that the previous writer stored.
             recorded = self._history.events(watched.ended - 3 * SAME_EVENT, watched.ended)
             events = unrecorded(events, recorded)
         if samples and not self._is_compared:
             events = [*self._changes_before(samples[0], watched.began), *events]
         self._history.write(HistoryEntry(watched, tuple(samples), tuple(events)))
-        self._is_compared = self._is_compared or bool(samples)  # only now: a write that fails is repeated
+        self._is_compared = self._is_compared or bool(samples)  # set after the write, because a failed write is retried
         self._history.keep_small(watched.ended)
         return True
 
     def _changes_before(self, first: RingSample, since: float) -> Sequence[RingEvent]:
-        """Returns what changed between the end of the last watch and the beginning of this one, at `since`."""
+        """Return the changes between the end of the previous watch and the start of this watch at `since`."""
         assert self._history is not None
         last = self._history.sample_at(first.at)
         if last is None or last.at >= since:
@@ -191,4 +194,4 @@ class _Recorder:
         if not self._failed:
             self._failed = True
             what = error.what if isinstance(error, CorotuiError) else f"{history_path(self._directory)}: {error}"
-            self._report(Note(text=f"The history of the ring is not written: {what}. The watch goes on."))
+            self._report(Note(text=f"The cluster history cannot be written: {what}. Monitoring continues."))

@@ -1,7 +1,7 @@
-"""Replays the nodes' journals as events. Pure.
+"""Replay the nodes' journals as events. No I/O.
 
-Each line updates the view of its node, as a report of the node would. The resulting rings go through the same tracker
-as those of a watch, so the events are the same, and a change that several nodes log is reported once.
+Each line updates its node's view, as a live report would. The resulting states go through the same tracker as in a
+watch, so the events are the same, and a change that several nodes log is reported once.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 _SETTLED: Final = 1.5
 """Lines that are fewer seconds apart than this belong to the same group."""
 _LONGEST: Final = 6.0
-"""Seconds that one group covers at most."""
+"""The maximum duration of one group, in seconds."""
 _LONGEST_STOP: Final = 30.0
-"""Seconds from the first line of an orderly stop until the other nodes have logged the new membership, at most."""
+"""The maximum seconds from the first line of a clean shutdown until the other nodes log the new membership."""
 _MAX_LINES: Final = 10_000
-"""How many lines of all nodes together are replayed, the newest."""
+"""The number of most recent lines that are replayed, for all nodes together."""
 _MEMBERS = re.compile(r"\[QUORUM\] Members\[(\d{1,4})\]: ([\d ]+)", re.ASCII)
 _FORMED = re.compile(r"A new membership \(([\w.:/]{1,60})\) was formed", re.ASCII)
 _LINK = re.compile(r"host: (\d{1,10}) link: (\d) is (up|down)", re.ASCII)
@@ -48,9 +48,9 @@ class _Step:
 def replay(
     before: Ring, journals: Mapping[str, Iterable[LoggedLine]], expected: ExpectedRing, until: float
 ) -> tuple[tuple[RingEvent, ...], Ring]:
-    """Return the events up to the time `until`, and the ring after them.
+    """Return the events up to the time `until`, and the cluster state after them.
 
-    `before` is the ring as it was last seen. Nodes without a journal count as unreachable all the time.
+    `before` is the last observed state. Nodes without a journal count as unreachable all the time.
     """
     views = {
         view.name: replace(view, reachable=view.name in journals, hung=False, rings_formed=0, join_counts=())
@@ -73,7 +73,7 @@ def replay(
                 events += tracker.update_membership(tuple(views.values()), phase[0].at)
         ring = merge_views(tuple(views.values()), expected)
         events += tracker.update(ring, phases[-1][0].at)
-    # A node without a journal only counts as unreachable here, which does not mean that it was.
+    # A node without a journal is treated as unreachable only for the replay, so that is not a real event.
     events = [event for event in events if event.node in journals or event.kind is not EventKind.NODE_UNREACHABLE]
     return tuple(replace(event, source=EventSource.JOURNAL) for event in _without_orderly_stops(events)), ring
 

@@ -1,8 +1,8 @@
-"""How the ring was in the past: events and samples of its state, in history.db of the cluster directory.
+"""The cluster history: events and state samples in history.db in the cluster directory.
 
-Only the corotui that holds the lock beside the file writes; any corotui reads. The history has a file of its own beside
-state.db for three reasons: its last second may be lost, so it needs no fsync for each write; it may grow to hundreds of
-megabytes; and damage to it leaves the journal of rollouts whole.
+Only the process that holds the adjacent lock file writes; any process can read. The history is separate from state.db
+for three reasons: losing its last second is acceptable, so writes need no fsync; it can grow to hundreds of megabytes;
+and corruption of the history does not affect the rollout journal.
 """
 
 from __future__ import annotations
@@ -31,39 +31,41 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
 
 _EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_device", "absent")
-"""Fields of an ExpectedRing by which a ring is judged."""
-_NODE_FIGURES = ("retransmits", "token_losses")
-_LINK_FIGURES = ("latency_us", "down_count", "loss_percent")
+"""The fields of ExpectedRing that are needed to evaluate a stored state."""
+_NODE_METRICS = ("retransmits", "token_losses")
+_LINK_METRICS = ("latency_us", "down_count", "loss_percent")
 """JSON keys whose values change with almost every sample. They are stored in this order beside the state, so that equal
 states are stored once. All other keys of a view are part of the state."""
 
 
 @dataclass(frozen=True, slots=True)
 class RingSample:
-    """The ring at one moment."""
+    """The cluster state at one point in time."""
 
     at: float
-    """When it was seen, Unix seconds by this machine's clock."""
+    """The time of the sample, in Unix seconds by this machine's clock."""
     state: Mapping[str, Any]  # Any: JSON
-    """What the ring was expected to be, and the views of the nodes without their figures."""
+    """The expected state and the views of the nodes, without their metrics."""
     state_id: int
     """Hash of the state: equal states have the same hash."""
     figures: Sequence[Any]  # Any: JSON
-    """For each node: age of its answer in seconds, retransmits, lost tokens; then latency, downs and loss of its links.
-    Samples of the first releases have no loss."""
+    """For each node: the report's age in seconds, retransmits, lost tokens, and the links' latency, downs and loss.
+
+    Samples from early releases have no loss values.
+    """
 
 
 def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
-    """Returns what the history keeps of a ring that was seen at that time."""
+    """Return the sample to store for a cluster state that was observed at `at`."""
     views: list[dict[str, Any]] = []
     figures: list[Any] = []
     for node in ring.nodes:
         view: dict[str, Any] = node.to_json()
         taken_at = view.pop("taken_at")
         age = round(at - taken_at, 1) if taken_at else None
-        of_node = [view.pop(key) for key in _NODE_FIGURES]
-        of_links = [[link.pop(key) for link in view["links"]] for key in _LINK_FIGURES]
-        figures.append([age, *of_node, *of_links])
+        node_metrics = [view.pop(key) for key in _NODE_METRICS]
+        link_metrics = [[link.pop(key) for link in view["links"]] for key in _LINK_METRICS]
+        figures.append([age, *node_metrics, *link_metrics])
         views.append(view)
     state = {"expected": {name: getattr(expected, name) for name in _EXPECTED}, "nodes": views}
     digest = hashlib.sha256(json.dumps(state).encode()).digest()
@@ -71,14 +73,14 @@ def make_sample(ring: Ring, expected: ExpectedRing, at: float) -> RingSample:
 
 
 def ring_of(sample: RingSample) -> Ring:
-    """Returns the ring of a sample, judged like a ring of the present."""
+    """Return the cluster state of a sample, evaluated in the same way as a live state."""
     wanted = sample.state["expected"]
     expected = ExpectedRing(**{**wanted, "nodes": tuple(wanted["nodes"]), "absent": tuple(wanted["absent"])})
     return merge_views(views_of(sample), expected)
 
 
 def views_of(sample: RingSample) -> list[NodeView]:
-    """Returns the view of each node in a sample."""
+    """Return the view of each node in a sample."""
     return [
         _view(view, figures, sample.at) for view, figures in zip(sample.state["nodes"], sample.figures, strict=True)
     ]
@@ -87,42 +89,42 @@ def views_of(sample: RingSample) -> list[NodeView]:
 def _view(state: Mapping[str, Any], figures: Sequence[Any], at: float) -> NodeView:
     age, *values = figures
     links = [dict(link) for link in state["links"]]
-    for key, column in zip(_LINK_FIGURES, values[len(_NODE_FIGURES) :], strict=False):
+    for key, column in zip(_LINK_METRICS, values[len(_NODE_METRICS) :], strict=False):
         for link, value in zip(links, column, strict=True):
             link[key] = value
-    document = {**state, **dict(zip(_NODE_FIGURES, values, strict=False))}
+    document = {**state, **dict(zip(_NODE_METRICS, values, strict=False))}
     document["links"] = links
     document["taken_at"] = 0.0 if age is None else at - age
     return with_error_reason(from_json_form(NodeView, document))
 
 
 SAME_EVENT: Final = 10.0
-"""Two corotuis notice the same change within so many seconds."""
+"""The maximum difference in seconds between the times at which two corotui processes detect the same event."""
 
 
 @dataclass(frozen=True, slots=True)
 class Watched:
-    """A time in which the ring was watched without a gap."""
+    """A period of uninterrupted monitoring."""
 
     began: float
     """Unix seconds."""
     ended: float
-    """When the ring was seen last, Unix seconds."""
+    """The time of the last observation, in Unix seconds."""
     until: float = 0.0
-    """When the next entry of the same watch is due at the latest, Unix seconds. Without it, the watch has ended."""
+    """The deadline for the watch's next entry, in Unix seconds. If no entry follows, the watch has ended."""
 
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """A time in which nobody looked."""
+    """A period in which the cluster was not monitored."""
 
     began: float
-    """When the ring was last seen before the gap, Unix seconds."""
+    """The time of the last observation before the gap, in Unix seconds."""
     ended: float | None
-    """When the ring was seen again, Unix seconds; None if nobody has looked since."""
+    """The time at which monitoring resumed, in Unix seconds; None if it has not resumed."""
 
     def to_json(self) -> dict[str, object]:
-        """The gap as a JSON object."""
+        """Return the gap as a JSON object."""
         return asdict(self)
 
 
@@ -152,24 +154,24 @@ def _is_same_event(event: RingEvent, other: RingEvent) -> bool:
 
 
 def changes_in_gap(before: Ring, after: Ring, at: float) -> tuple[RingEvent, ...]:
-    """Returns what changed in a gap. `before`: the last ring before the gap; `after`: the first ring after it, at `at`.
+    """Return the changes between the last state before a gap and the first state after it, observed at `at`.
 
-    A node that has not answered after the gap may do so soon, so it does not count as unreachable.
+    A node that has not responded since the gap may still respond, so it does not count as unreachable.
     """
-    unheard = {view.name for view in after.nodes if not view.taken_at}
-    known = tuple(replace(view, reachable=view.reachable and view.name not in unheard) for view in before.nodes)
+    not_reported = {view.name for view in after.nodes if not view.taken_at}
+    known = tuple(replace(view, reachable=view.reachable and view.name not in not_reported) for view in before.nodes)
     tracker = ChangeTracker()
     tracker.update(replace(before, nodes=known), at)
-    return tuple(map(unseen, tracker.update(after, at)))
+    return tuple(map(as_inferred, tracker.update(after, at)))
 
 
-def unseen(event: RingEvent) -> RingEvent:
+def as_inferred(event: RingEvent) -> RingEvent:
     """Return the event, marked as inferred from the states before and after a gap."""
     return replace(event, source=EventSource.INFERRED)
 
 
 def gaps(watched: Sequence[Watched], since: float, now: float) -> Iterator[Gap]:
-    """Yields the gaps from `since` to `now`. `watched`: watched times, oldest first, with the last before `since`."""
+    """Yield the gaps from `since` to `now`. `watched` is sorted and includes the last period before `since`."""
     for before, after in pairwise(watched):
         if after.began > before.ended and after.began >= since:
             yield Gap(before.ended, after.began)
@@ -178,12 +180,14 @@ def gaps(watched: Sequence[Watched], since: float, now: float) -> Iterator[Gap]:
 
 
 LEVELS: Final = ((3600, 10), (24 * 3600, 60), (30 * 24 * 3600, 600))
-"""(age, step), both in seconds: of samples older than `age`, one is kept for each step, and each one with a new state.
-Samples of the last hour are all kept, one a second."""
+"""Pairs of (age, step) in seconds. Among samples older than `age`, one per step and every state change are kept.
+
+All samples of the last hour are kept, one per second.
+"""
 MAX_SIZE: Final = 256 << 20
-"""Bytes. If the file is larger, its oldest samples are removed, whatever their age."""
+"""The size limit in bytes. If the file is larger, the oldest samples are removed regardless of their age."""
 MAX_EVENTS: Final = 500_000
-"""Events that are kept, the newest. They take about 70 MB."""
+"""The number of most recent events that are kept. They take about 70 MB."""
 _TABLES = {
     "ring": (
         """
@@ -228,7 +232,7 @@ _TABLES = {
         """,
     ),
 }
-_UPKEEP_INTERVAL = 60.0  # seconds between two rounds of thinning
+_CLEANUP_INTERVAL = 60.0  # seconds between two rounds of thinning
 _ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a sample; each reads all samples
 
 
@@ -237,11 +241,11 @@ class HistoryEntry:
     """What a recorder writes in one transaction."""
 
     watched: Watched
-    """The time that it has watched without a gap so far."""
+    """The current period of uninterrupted monitoring."""
     samples: tuple[RingSample, ...] = ()
-    """States of the ring, oldest first."""
+    """The cluster states, oldest first."""
     events: tuple[RingEvent, ...] = ()
-    """Changes of the ring, oldest first."""
+    """The events, oldest first."""
 
 
 class HistoryReader:
@@ -277,19 +281,19 @@ class HistoryReader:
             yield values["id"], _event(values)
 
     def last_events(self, until: float, most: int) -> tuple[RingEvent, ...]:
-        """Returns the last events up to a time, oldest first."""
+        """Return the last events up to a time, oldest first."""
         oldest = "SELECT at FROM event WHERE at <= ? ORDER BY at DESC LIMIT 1 OFFSET ?"
         row = self._database.execute(oldest, (until, most - 1)).fetchone()
         return tuple(self.events(row[0] if row else 0.0, until))[-most:]
 
     def next_change(self, at: float, *, back: bool) -> float | None:
-        """Returns the time of the first event after `at`, or of the last one before it if `back`; None for none."""
+        """Return the time of the first event after `at`, or of the last event before it if `back`; otherwise None."""
         query = "SELECT max(at) FROM event WHERE at < ?" if back else "SELECT min(at) FROM event WHERE at > ?"
         found: float | None = self._database.execute(query, (at,)).fetchone()[0]
         return found
 
     def watched(self, since: float, until: float) -> tuple[Watched, ...]:
-        """Returns the watched times between two moments, oldest first, with one more before and one after these."""
+        """Return the monitored periods between two times, oldest first, plus the adjacent period on each side."""
         rows = self._database.execute(
             "SELECT began, ended, until FROM watched"
             " WHERE id >= coalesce((SELECT max(id) FROM watched WHERE ended < ?), 0)"
@@ -299,7 +303,7 @@ class HistoryReader:
         return tuple(Watched(*row) for row in rows)
 
     def sample_at(self, at: float) -> RingSample | None:
-        """Returns the last sample at or before a time, None if all samples are younger."""
+        """Return the last sample at or before a time, None if all samples are newer."""
         row = self._database.execute(
             "SELECT sample.at, state.state, state.id, figures FROM sample JOIN state ON state.id = sample.state"
             " WHERE sample.at <= ? ORDER BY sample.at DESC LIMIT 1",
@@ -338,21 +342,21 @@ class RingHistory(HistoryReader):
     def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
         """Open the history, and create or migrate it if necessary. Raises what `connect` raises."""
         super().__init__(connect(history_path(directory), _TABLES, durable=False, report=report))
-        self._next_upkeep = 0.0
+        self._next_cleanup = 0.0
         self._next_orphans = 0.0
 
     def write(self, entry: HistoryEntry) -> None:
-        """Writes all of it or nothing."""
-        mine = entry.watched
+        """Write the entry atomically."""
+        period = entry.watched
         with self._database as database:
             database.execute("BEGIN IMMEDIATE")
             last = database.execute("SELECT id, ended FROM watched ORDER BY id DESC LIMIT 1").fetchone()
-            if last is not None and mine.began <= last[1] <= mine.ended:
+            if last is not None and period.began <= last[1] <= period.ended:
                 database.execute(
-                    "UPDATE watched SET ended = ?, until = ? WHERE id = ?", (mine.ended, mine.until, last[0])
+                    "UPDATE watched SET ended = ?, until = ? WHERE id = ?", (period.ended, period.until, last[0])
                 )
             else:
-                spans = (mine.began, mine.ended, mine.until)
+                spans = (period.began, period.ended, period.until)
                 database.execute("INSERT INTO watched (began, ended, until) VALUES (?, ?, ?)", spans)
             self._insert_events(entry.events)
             for sample in entry.samples:
@@ -384,21 +388,21 @@ class RingHistory(HistoryReader):
         )
 
     def keep_small(self, now: float) -> None:
-        """Thins samples that have grown old and keeps the file within its size, once a minute."""
-        if 0 < self._next_upkeep - now <= _UPKEEP_INTERVAL:
+        """Thin out old samples and enforce the size limit, at most once a minute."""
+        if 0 < self._next_cleanup - now <= _CLEANUP_INTERVAL:
             return
         with self._database as database:
             database.execute("BEGIN IMMEDIATE")
             for age, interval in LEVELS:
                 self._thin(age, interval * 1000, now)
-            self._cut()
+            self._enforce_limits()
             if now >= self._next_orphans:
                 self._remove_unused_states()
                 self._next_orphans = now + _ORPHANS_INTERVAL
-        self._next_upkeep = now + _UPKEEP_INTERVAL
+        self._next_cleanup = now + _CLEANUP_INTERVAL
 
     def _thin(self, age: int, step: int, now: float) -> None:
-        """Removes samples older than `age` seconds, but for the first of each step (ms) and of each new state."""
+        """Remove samples older than `age` seconds, except the first of each `step` (ms) and of each new state."""
         self._database.execute(
             "DELETE FROM sample WHERE at IN (SELECT at FROM"
             " (SELECT at, state, lag(at) OVER by_time AS last, lag(state) OVER by_time AS state_before FROM sample"
@@ -407,8 +411,8 @@ class RingHistory(HistoryReader):
             (int(now - age) * 1000 // step * step, step, step),
         )
 
-    def _cut(self) -> None:
-        """Removes the events beyond MAX_EVENTS, and some samples beyond MAX_SIZE."""
+    def _enforce_limits(self) -> None:
+        """Remove the events beyond MAX_EVENTS, and the oldest samples if the file exceeds MAX_SIZE."""
         execute = self._database.execute
         execute("DELETE FROM event WHERE id <= (SELECT max(id) FROM event) - ?", (MAX_EVENTS,))
         pages = execute("PRAGMA page_count").fetchone()[0]
@@ -424,7 +428,7 @@ class RingHistory(HistoryReader):
 
 
 def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
-    """Returns the events from `since` on, oldest first; none where there is no history that can be read."""
+    """Return the events since `since`, oldest first; empty if the history is missing or unreadable."""
     if not history_path(directory).exists():
         return ()
     try:
@@ -435,69 +439,67 @@ def latest_events(directory: Directory, since: float) -> tuple[RingEvent, ...]:
 
 
 def history_path(directory: Directory) -> Path:
-    """The file of the history, which may not exist yet."""
+    """Return the path of the history database, which may not exist yet."""
     return directory.state_dir / "history.db"
 
 
 _EVENTS: Final = 100
-"""How many changes before a past moment are shown, the newest."""
+"""The number of recent events that are shown for a past point in time."""
 FIGURES: Final = 24
-"""Steps into which a time span is divided for the figures of links."""
-_UNSEEN: Final = 60.0
-"""Seconds. A sample counts for a step if it is at most so much older: it stands for the time up to the next sample."""
+"""The number of steps into which a period is divided for link metrics."""
+_MAX_SAMPLE_AGE: Final = 60.0
+"""The maximum seconds by which a sample may precede a step and still represent that step."""
 LinkFigures = Mapping[tuple[int, str], Sequence[LinkView | None]]
-"""Number of a link and its peer -> the link as it was at the end of each step, None where nobody looked."""
+"""The link's state at the end of each step, by link number and peer; None for steps that were not monitored."""
 _SPAN: Final = 24 * 3600
-"""Seconds that a time line covers."""
+"""The length of a timeline, in seconds."""
 CELLS: Final = 288
-"""Cells of a time line: one for each 5 minutes. A narrow screen joins several cells to one."""
+"""The number of cells in a timeline, one per 5 minutes. Narrow screens merge adjacent cells."""
 
 
 @dataclass(frozen=True, slots=True)
 class TimeLine:
-    """What happened in a day, cell by cell."""
+    """A 24-hour summary of events, divided into cells."""
 
     began: float
-    """When the day begins, Unix seconds."""
+    """The start of the timeline, in Unix seconds."""
     marks: tuple[Severity | None, ...]
-    """The gravest change of each cell; OK where the ring was watched and nothing changed, None where nobody looked."""
+    """The highest event severity in each cell; OK if there were no events, None if the period was not monitored."""
 
     def cell_of(self, at: float, cells: int) -> int:
-        """The number of the cell in which a time lies, if the line is shown with so many cells."""
+        """Return the index of the cell that contains `at` if the timeline is drawn with `cells` cells."""
         return min(cells - 1, max(0, int((at - self.began) * cells / _SPAN)))
 
 
 @dataclass(frozen=True, slots=True)
 class PastRing:
-    """The ring as it was."""
+    """The cluster state at a past point in time."""
 
     at: float
-    """The moment, Unix seconds."""
+    """The requested time, in Unix seconds."""
     seen_at: float
-    """When the ring was last seen up to that moment, Unix seconds."""
+    """The time of the last observation at or before `at`, in Unix seconds."""
     ring: Ring
-    """The ring as it was seen then."""
+    """The cluster state at `seen_at`."""
     gap: Gap | None
-    """The time around the moment in which nobody looked, None if somebody did."""
+    """The monitoring gap that contains `at`; None if the cluster was monitored at that time."""
     events: tuple[RingEvent, ...] = ()
-    """The last changes up to the moment, oldest first."""
+    """The last events up to `at`, oldest first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A past moment with the day around it."""
+    """A past cluster state with its surrounding timeline."""
 
     past: PastRing
-    """The ring as it was."""
     line: TimeLine
-    """What happened in the day around the moment."""
 
 
 def look_back(directory: Directory, at: float, now: float, *, changes: int = 0) -> Moment | None:
-    """Returns the ring at a time before `now`; None if nobody had looked yet, or there is no such change.
+    """Return the cluster state at a past time; None if it predates the history or there is no such event.
 
-    `changes`: -1 goes back to the last change before that time, 1 forward to the next one, 0 stays. Raises what
-    `read_history` raises.
+    `changes` selects the time: -1 for the last event before `at`, 1 for the next event after it, 0 for `at` itself.
+    Raises the errors of `read_history`.
     """
     if not history_path(directory).exists():
         return None
@@ -508,7 +510,7 @@ def look_back(directory: Directory, at: float, now: float, *, changes: int = 0) 
 
 
 def link_figures(directory: Directory, node: str, since: float, until: float) -> LinkFigures:
-    """Returns the links of a node over a span, in `FIGURES` steps. Raises what `read_history` raises."""
+    """Return a node's link states over a period, in `FIGURES` steps. Raises the errors of `read_history`."""
     figures: dict[tuple[int, str], list[LinkView | None]] = {}
     if not history_path(directory).exists():
         return figures
@@ -516,7 +518,7 @@ def link_figures(directory: Directory, node: str, since: float, until: float) ->
     with read_history(directory) as history:
         for number in range(FIGURES):
             sample = history.sample_at(since + (number + 1) * step)
-            if sample is None or sample.at < since + number * step - _UNSEEN:
+            if sample is None or sample.at < since + number * step - _MAX_SAMPLE_AGE:
                 continue
             for view in views_of(sample):
                 for link in view.links if view.name == node else ():
@@ -525,30 +527,30 @@ def link_figures(directory: Directory, node: str, since: float, until: float) ->
 
 
 def past_ring(history: HistoryReader, at: float, now: float) -> PastRing | None:
-    """Returns the ring at a time before `now`, None if nobody had looked yet."""
+    """Return the cluster state at a past time; None if that time predates the history."""
     sample = history.sample_at(at)
     if sample is None:
         return None
     around = (gap for gap in gaps(history.watched(at, at), 0, now) if gap.began < at)
-    unseen = next((gap for gap in around if gap.ended is None or at < gap.ended), None)
-    return PastRing(at, sample.at, ring_of(sample), unseen, history.last_events(at, _EVENTS))
+    containing_gap = next((gap for gap in around if gap.ended is None or at < gap.ended), None)
+    return PastRing(at, sample.at, ring_of(sample), containing_gap, history.last_events(at, _EVENTS))
 
 
 def time_line(history: HistoryReader, at: float, now: float) -> TimeLine:
-    """Returns the day around a moment, or the last 24 hours if the moment lies in them."""
+    """Return the timeline of the last 24 hours if they include `at`, or else of the 24 hours around `at`."""
     began = now - _SPAN if at > now - _SPAN else at - _SPAN / 2
     step = _SPAN / CELLS
     watched = history.watched(began, began + _SPAN)
-    unseen = list(gaps(watched, 0, now))
+    all_gaps = list(gaps(watched, 0, now))
     first = watched[0].began if watched else now
-    gravest_last = sorted(history.events(began, began + _SPAN), key=lambda event: -event.severity.rank)
-    gravest = {int((event.at - began) / step): event.severity for event in gravest_last}
+    by_severity = sorted(history.events(began, began + _SPAN), key=lambda event: -event.severity.rank)
+    highest = {int((event.at - began) / step): event.severity for event in by_severity}
 
     def mark(cell: int) -> Severity | None:
         middle = began + (cell + 0.5) * step
-        if cell in gravest:
-            return gravest[cell]
-        is_unseen = middle < first or any(gap.began < middle < (gap.ended or now) for gap in unseen)
-        return None if is_unseen else Severity.OK
+        if cell in highest:
+            return highest[cell]
+        is_unmonitored = middle < first or any(gap.began < middle < (gap.ended or now) for gap in all_gaps)
+        return None if is_unmonitored else Severity.OK
 
     return TimeLine(began, tuple(mark(cell) for cell in range(CELLS)))
