@@ -1,4 +1,4 @@
-"""The ring as real nodes tell it: one look, the watch, and the verbs over them."""
+"""Querying and monitoring real nodes, through the API and the commands."""
 
 from __future__ import annotations
 
@@ -39,35 +39,35 @@ NAMES = ("node1", "node2", "node3")
 async def watched(practice: PracticeCluster) -> AsyncIterator[AsyncGenerator[Ring | RingEvent, None]]:
     async with (
         connected(practice) as connections,
-        aclosing(watch(connections, ExpectedRing(NAMES), interval=0.5)) as happening,
+        aclosing(watch(connections, ExpectedRing(NAMES), interval=0.5)) as updates,
     ):
-        yield happening
+        yield updates
 
 
-def corotui(*words: str | Path) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "corotui", *words]
+def corotui(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "corotui", *arguments]
     return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
 
 
 async def until(events: AsyncIterator[object], end: str, limit: float = 60.0) -> list[RingEvent]:
-    """Reads events until one whose outline ends like this; returns all of them."""
-    told: list[RingEvent] = []
+    """Read events until the outline of one ends with `end`, and return all of them."""
+    received: list[RingEvent] = []
     async with asyncio.timeout(limit):
-        while not told or not outline(told[-1]).endswith(end):
+        while not received or not outline(received[-1]).endswith(end):
             item = await anext(events)
             if isinstance(item, RingEvent):
-                told.append(item)
-    return told
+                received.append(item)
+    return received
 
 
 async def until_healthy(events: AsyncIterator[object]) -> None:
-    """Reads until every node has answered and the ring is whole; there is nothing to tell before."""
+    """Read until the cluster is healthy, and assert that no event comes before that."""
     async with asyncio.timeout(60):
         while not isinstance(item := await anext(events), Ring) or not item.healthy:
             assert not isinstance(item, RingEvent), item
 
 
-async def test_every_node_sees_every_node(ring: PracticeCluster) -> None:
+async def test_query_returns_full_membership_and_links(ring: PracticeCluster) -> None:
     async with connected(ring) as connections:
         seen = await query_ring(await connections.open(), ExpectedRing(NAMES))
     assert seen.healthy, seen.findings
@@ -80,43 +80,44 @@ async def test_every_node_sees_every_node(ring: PracticeCluster) -> None:
         assert (node.votes, node.total_votes, node.quorum) == (1, 3, 2)
 
 
-async def test_a_hung_daemon_costs_five_seconds_and_no_exception(ring: PracticeCluster) -> None:
+async def test_query_reports_hung_daemon_after_timeout(ring: PracticeCluster) -> None:
     practice_clusters.inject("daemon-hung", "node3", name=ring.name)
     async with connected(ring) as connections:
-        async with asyncio.timeout(30):  # five seconds and what a busy machine adds
+        async with asyncio.timeout(30):  # the 5 s timeout, plus a margin for a busy machine
             shells = Shells({"node3": await connections.shell("node3")})
             (found,) = (await query_ring(shells, ExpectedRing(("node3",)))).nodes
     assert (found.reachable, found.running, found.hung) == (True, True, True)
 
 
-async def test_the_watch_tells_once_how_a_node_left_and_that_it_is_back(ring: PracticeCluster) -> None:
-    async with watched(ring) as happening:
-        await until_healthy(happening)
+async def test_watch_emits_one_event_per_stop_crash_and_rejoin(ring: PracticeCluster) -> None:
+    async with watched(ring) as updates:
+        await until_healthy(updates)
         await asyncio.to_thread(inside, ring, "node3", "systemctl stop corosync")
-        (left,) = await until(happening, "node-left node3")
+        (left,) = await until(updates, "node-left node3")
         assert (left.fields.members, left.fields.quorate) == (NAMES[:2], True)
         await asyncio.to_thread(inside, ring, "node3", "systemctl start corosync")
-        assert outlines(await until(happening, "node-joined node3")) == ["node-joined node3"]
+        assert outlines(await until(updates, "node-joined node3")) == ["node-joined node3"]
         await asyncio.to_thread(wait_for_members, ring, dict.fromkeys(NAMES, 3))
-        # knet brings a link up after the ring has formed. One that is new it finds down only after the next ring.
+        # knet brings links up after the membership forms, and is slow to detect the loss of a link that has just come
+        # up.
         linked = "until ! corosync-cfgtool -s | grep -q disconnected; do sleep 0.2; done; sleep 2"
         await asyncio.to_thread(on_all, ring, f"timeout 60 sh -c '{linked}'")
         await asyncio.to_thread(practice_clusters.inject, "node-off", "node3", name=ring.name)
-        assert outlines(await until(happening, "node-lost node3")) == ["node-lost node3"]
+        assert outlines(await until(updates, "node-lost node3")) == ["node-lost node3"]
         await asyncio.to_thread(practice_clusters.heal, name=ring.name)
-        assert outlines(await until(happening, "node-joined node3", limit=90)) == ["node-joined node3"]
+        assert outlines(await until(updates, "node-joined node3", limit=90)) == ["node-joined node3"]
 
 
 async def test_restart_is_left_and_joined_in_the_watch_and_in_the_journals(ring: PracticeCluster) -> None:
     expected = ExpectedRing(NAMES)
     reported: list[RingEvent] = []
-    async with connected(ring) as connections, watched(ring) as happening:
-        await until_healthy(happening)
+    async with connected(ring) as connections, watched(ring) as updates:
+        await until_healthy(updates)
         before = await query_ring(await connections.open(), expected)
         assert all(view.rings_formed and len(view.join_counts) == len(NAMES) for view in before.nodes)
         for name in ("node2", "node1"):
             restart = asyncio.to_thread(corotui, "restart", ring.directory, name, "--yes")
-            done, events = await asyncio.gather(restart, until(happening, f"node-joined {name}", limit=120))
+            done, events = await asyncio.gather(restart, until(updates, f"node-joined {name}", limit=120))
             assert done.returncode == 0, done.stderr
             reported += events
         journals = await fetch_journals(await connections.open(), min(view.taken_at for view in before.nodes))
@@ -126,16 +127,16 @@ async def test_restart_is_left_and_joined_in_the_watch_and_in_the_journals(ring:
         assert outlines(membership) == ["node-left node2", "node-joined node2", "node-left node1", "node-joined node1"]
 
 
-async def test_quorum_lost_and_regained(ring: PracticeCluster) -> None:
-    async with watched(ring) as happening:
-        await until_healthy(happening)
+async def test_watch_reports_quorum_lost_and_regained(ring: PracticeCluster) -> None:
+    async with watched(ring) as updates:
+        await until_healthy(updates)
         await asyncio.to_thread(practice_clusters.inject, "majority-lost", "node1", name=ring.name)
-        await until(happening, "quorum-lost")  # a busy node may lose the token first: then the nodes vanished
+        await until(updates, "quorum-lost")  # a busy node may lose the token first, and then the kind is node-lost
         await asyncio.to_thread(practice_clusters.heal, name=ring.name)
-        await until(happening, "quorum-regained")
+        await until(updates, "quorum-regained")
 
 
-def test_status_is_a_document_with_an_exit_code(ring: PracticeCluster) -> None:
+def test_status_json_and_exit_code_follow_cluster_health(ring: PracticeCluster) -> None:
     healthy = corotui("status", ring.directory, "--json")
     document = json.loads(healthy.stdout)
     assert healthy.returncode == 0
@@ -154,8 +155,8 @@ def test_status_is_a_document_with_an_exit_code(ring: PracticeCluster) -> None:
     assert json.loads(off.stdout)["nodes"][2]["reachable"] is False
 
 
-def test_watch_ends_after_the_given_time_and_leaves_a_history(ring: PracticeCluster) -> None:
-    done = corotui("watch", ring.directory, "--json", "--record", "--for", "8")  # with the login
+def test_watch_for_duration_exits_and_records_history(ring: PracticeCluster) -> None:
+    done = corotui("watch", ring.directory, "--json", "--record", "--for", "8")  # includes the time to log in
     assert done.returncode == 0
     first = json.loads(done.stdout.splitlines()[0])
     assert (first["event"], first["healthy"]) == ("ring", True)
@@ -163,7 +164,7 @@ def test_watch_ends_after_the_given_time_and_leaves_a_history(ring: PracticeClus
     assert (past["healthy"], past["members"]) == (True, first["members"])
 
 
-async def test_one_link_of_two_is_lost_redundancy(practice_factory: PracticeFactory) -> None:
+async def test_losing_one_of_two_links_keeps_quorum_and_reports_link_down(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2, links=2, bare=False)
     form_ring(practice)
     names = ["node1", "node2"]

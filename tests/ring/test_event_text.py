@@ -1,4 +1,4 @@
-"""The wording of events: the frozen sentences of the releases, hook filters, and rows that releases stored."""
+"""Event wording: the frozen sentences, hook filters, and rows that earlier releases stored."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from corotui.ring.model import RingEvent
 from tests.support.event_scenarios import released_form, scenarios
 
 RECORDED = json.loads((Path(__file__).parents[1] / "fixtures/ring/events-fe718a0b.json").read_text())
-today = cache(scenarios)
+current_scenarios = cache(scenarios)
 
 
 def all_events() -> list[RingEvent]:
-    return [event for events in today().values() for event in events]
+    return [event for events in current_scenarios().values() for event in events]
 
 
 def test_scenarios_produce_every_kind() -> None:
@@ -28,22 +28,22 @@ def test_scenarios_produce_every_kind() -> None:
 
 
 def test_json_text_equals_the_recorded_release() -> None:
-    assert {name: [released_form(event) for event in today()[name]] for name in RECORDED} == RECORDED
+    assert {name: [released_form(event) for event in current_scenarios()[name]] for name in RECORDED} == RECORDED
 
 
 def test_patterns_match_the_released_and_the_current_sentence() -> None:
     reworded = 0
     for name, recorded in RECORDED.items():
-        for event, (text, *_) in zip(today()[name], recorded, strict=True):
-            assert Hook(events=(text,)).wants(event)
-            assert Hook(events=(event.text,)).wants(event)
-            assert not Hook(events=("something else",)).wants(event)
+        for event, (text, *_) in zip(current_scenarios()[name], recorded, strict=True):
+            assert Hook(events=(text,)).matches(event)
+            assert Hook(events=(event.text,)).matches(event)
+            assert not Hook(events=("something else",)).matches(event)
             reworded += text != event.text
     assert reworded, "no sentence differs, so this test proves nothing"
 
 
 def test_hook_payload_has_both_wordings() -> None:
-    (lost,) = today()["crashed"]
+    (lost,) = current_scenarios()["crashed"]
     payload = json.loads(message("db", [lost]))
     (event,) = payload["events"]
     assert [event["text"], event["detail"]] == RECORDED["crashed"][0][:2]
@@ -60,16 +60,16 @@ def test_hook_payload_has_both_wordings() -> None:
 
 def test_quorum_kind_selects_the_membership_change_that_lost_quorum() -> None:
     hook = Hook(kinds=(EventKind.QUORUM_LOST,))
-    selected = {event.kind for event in all_events() if hook.wants(event)}
+    selected = {event.kind for event in all_events() if hook.matches(event)}
     assert selected == {EventKind.QUORUM_LOST, EventKind.NODE_LEFT, EventKind.NODE_LOST}
-    assert not hook.wants(today()["crashed"][0])
+    assert not hook.matches(current_scenarios()["crashed"][0])
 
 
 def test_kinds_and_patterns_must_both_match() -> None:
-    left, joined = today()["left"]
-    assert Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).wants(left)
-    assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).wants(joined)
-    assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node1 *",)).wants(left)
+    left, joined = current_scenarios()["left"]
+    assert Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).matches(left)
+    assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).matches(joined)
+    assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node1 *",)).matches(left)
 
 
 def test_stored_sentence_gets_the_kind_and_fields_of_its_event() -> None:

@@ -1,7 +1,4 @@
-"""The history of the ring: written by one recorder at a time while a watch goes on, small, and without gaps.
-
-What came before a watch is filled in from the nodes' journals.
-"""
+"""The cluster history: recording, size limits, multiple writers, and filling gaps from the nodes' journals."""
 
 from __future__ import annotations
 
@@ -57,7 +54,7 @@ def ring(*views: NodeView) -> Ring:
 
 
 def entry(at: float, *events: str, since: float = NOW, seen: Ring | None = None) -> HistoryEntry:
-    """One ring that was seen, and what changed with it."""
+    """Return an entry with one sample and these events."""
     samples = (make_sample(seen or ring(), EXPECTED, at),)
     changes = tuple(legacy_event(at, text, node="node3", detail="2 members") for text in events)
     return HistoryEntry(Watched(since, at, at + 5), samples, changes)
@@ -67,7 +64,7 @@ def recorder(directory: Directory, interval: float = 1, report: EventSink = igno
     return recording(directory, EXPECTED, interval=interval, report=report)
 
 
-def told(events: Iterable[RingEvent]) -> list[str]:
+def released_texts(events: Iterable[RingEvent]) -> list[str]:
     return [event.released.text for event in events]
 
 
@@ -83,10 +80,10 @@ def history(directory: Directory) -> Iterator[RingHistory]:
 
 
 def texts(history: RingHistory) -> list[str]:
-    return told(history.events(0, NOW * 2))
+    return released_texts(history.events(0, NOW * 2))
 
 
-def test_a_ring_comes_back_as_it_was(history: RingHistory) -> None:
+def test_sample_round_trips_through_history(history: RingHistory) -> None:
     device = DeviceView("qnetd", "lms", True, True, True, 1)
     views = [
         replace(
@@ -105,7 +102,7 @@ def test_a_ring_comes_back_as_it_was(history: RingHistory) -> None:
     assert history.sample_at(NOW - 1) is None
 
 
-def test_events_come_back_in_their_order(history: RingHistory) -> None:
+def test_events_are_read_in_order(history: RingHistory) -> None:
     history.write(entry(NOW, "node3 left"))
     history.write(entry(NOW + 5, "node3 joined", "quorum regained"))
     assert texts(history) == ["node3 left", "node3 joined", "quorum regained"]
@@ -113,7 +110,7 @@ def test_events_come_back_in_their_order(history: RingHistory) -> None:
     assert event == legacy_event(NOW, "node3 left", node="node3", detail="2 members")
 
 
-def test_typed_events_come_back_with_all_fields(history: RingHistory) -> None:
+def test_typed_events_round_trip_with_all_fields(history: RingHistory) -> None:
     events = [replace(event, at=NOW) for found in scenarios().values() for event in found]
     history.write(HistoryEntry(Watched(NOW, NOW), events=tuple(events)))
     assert list(history.events(NOW, NOW)) == events
@@ -145,22 +142,22 @@ def test_released_history_is_read_unchanged_and_migrated_by_a_writer(directory: 
     assert latest_events(directory, 0) == (*events, new)
 
 
-def test_the_file_is_private_and_holds_no_secret(directory: Directory, history: RingHistory) -> None:
-    talking = replace(node_view("node1", taken_at=NOW), error="key: 5ecret")
-    history.write(entry(NOW, "key: 5ecret", seen=ring(talking)))
+def test_history_file_is_private_and_redacts_secrets(directory: Directory, history: RingHistory) -> None:
+    leaking = replace(node_view("node1", taken_at=NOW), error="key: 5ecret")
+    history.write(entry(NOW, "key: 5ecret", seen=ring(leaking)))
     sample = history.sample_at(NOW)
     assert sample is not None
     assert "5ecret" not in str(sample.state) + str(texts(history))
     assert stat.S_IMODE(history_path(directory).stat().st_mode) == 0o600
 
 
-def test_a_console_that_begins_after_the_last_one_leaves_a_gap(history: RingHistory) -> None:
+def test_later_watch_starts_a_new_monitored_period(history: RingHistory) -> None:
     history.write(entry(NOW))
     history.write(entry(NOW + 3600, since=NOW + 3600))
     assert [span.began for span in history.watched(NOW + 60, NOW * 2)] == [NOW, NOW + 3600]
 
 
-def test_old_samples_go_and_a_change_stays(history: RingHistory) -> None:
+def test_thinning_removes_old_samples_but_keeps_state_changes(history: RingHistory) -> None:
     stopped = ring(*(node_view(name, taken_at=NOW) for name in NAMES[:2]), node_view("node3", running=False))
     for second in range(100):
         history.write(entry(NOW + second, seen=stopped if second == 42 else None))
@@ -170,7 +167,9 @@ def test_old_samples_go_and_a_change_stays(history: RingHistory) -> None:
     assert kept == [0, 10, 20, 30, 40, 42, 43, 50, 60, 70, 80, 90]
 
 
-def test_the_file_keeps_its_size(directory: Directory, history: RingHistory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_stays_within_size_and_event_limits(
+    directory: Directory, history: RingHistory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(store, "MAX_SIZE", 200 << 10)
     monkeypatch.setattr(store, "MAX_EVENTS", 100)
     for number in range(600):
@@ -186,16 +185,16 @@ def test_the_file_keeps_its_size(directory: Directory, history: RingHistory, mon
 
 RING = ring(*map(node_view, NAMES))
 STOPPED = node_view("node3", running=False)
-LESS = ring(*(node_view(name, NAMES[:2], ring_id="1.e") for name in NAMES[:2]), STOPPED)
+WITHOUT_NODE3 = ring(*(node_view(name, NAMES[:2], ring_id="1.e") for name in NAMES[:2]), STOPPED)
 
 
 def written(directory: Directory) -> list[str]:
-    return told(latest_events(directory, 0))
+    return released_texts(latest_events(directory, 0))
 
 
 async def until(condition: Callable[[], bool]) -> None:
     async with asyncio.timeout(20):
-        while not condition():  # noqa: ASYNC110 - the disk tells nobody
+        while not condition():  # noqa: ASYNC110 - a file has no event to wait for
             await asyncio.sleep(0.02)
 
 
@@ -203,72 +202,73 @@ def event(text: str) -> RingEvent:
     return legacy_event(time.time(), text)
 
 
-async def test_an_event_is_written_at_once(directory: Directory) -> None:
-    async with recorder(directory) as keep:
-        keep(RING)
-        keep(event("node3 left"))
+async def test_event_is_written_immediately(directory: Directory) -> None:
+    async with recorder(directory) as record_change:
+        record_change(RING)
+        record_change(event("node3 left"))
         await until(lambda: written(directory) == ["node3 left"])
 
 
-async def test_the_end_of_the_watch_writes_the_rest_and_lets_the_next_one_write(directory: Directory) -> None:
+async def test_closing_recorder_flushes_and_releases_lock(directory: Directory) -> None:
     for text in ("first", "second"):
-        async with recorder(directory) as keep:
-            keep(RING)
-            keep(event(text))
+        async with recorder(directory) as record_change:
+            record_change(RING)
+            record_change(event(text))
     assert written(directory) == ["first", "second"]
 
 
-async def test_a_time_in_which_no_node_answers_is_a_gap(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As without a network: the nodes' journals know more of it than a ring in which all are silent."""
+async def test_period_without_reachable_nodes_is_a_gap(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The nodes' journals know more about such a period than states in which every node is unreachable."""
     monkeypatch.setattr(record, "LONGEST_PAUSE", 0.5)
     silent = merge_views([node_view(name, reachable=False) for name in NAMES], EXPECTED)
     began = time.time()
-    async with recorder(directory, 0) as keep:
+    async with recorder(directory, 0) as record_change:
         for ring in (RING, silent, silent, RING):
-            keep(ring)
+            record_change(ring)
             await asyncio.sleep(0.3)
     with RingHistory(directory) as history:
         assert len(list(gaps(history.watched(began, time.time()), began, began))) == 1
 
 
-async def test_two_watches_at_once_write_each_change_once(directory: Directory) -> None:
+async def test_concurrent_recorders_write_each_event_once(directory: Directory) -> None:
     async with recorder(directory) as other:
         async with recorder(directory) as first:
             first(RING)
             await until(history_path(directory).exists)
-            for keep in (first, other):
-                keep(RING)
-                keep(event("node3 left"))
+            for record_change in (first, other):
+                record_change(RING)
+                record_change(event("node3 left"))
             await until(lambda: "node3 left" in written(directory))
         other(RING)
         other(event("node3 joined"))
     assert written(directory) == ["node3 left", "node3 joined"]
 
 
-async def test_a_history_that_cannot_be_written_is_said_once(directory: Directory) -> None:
-    said: list[Event] = []
+async def test_write_failure_is_reported_once_and_retried(directory: Directory) -> None:
+    notes: list[Event] = []
     history_path(directory).mkdir()
-    async with recorder(directory, report=said.append) as keep:
-        keep(RING)
-        keep(event("node3 left"))
-        await until(lambda: bool(said))
+    async with recorder(directory, report=notes.append) as record_change:
+        record_change(RING)
+        record_change(event("node3 left"))
+        await until(lambda: bool(notes))
         await asyncio.sleep(0.1)
         history_path(directory).rmdir()
 
-        def is_said_again() -> bool:
-            keep(RING)  # with the next ring it is tried again
-            return len(said) == 2
+        def has_resumed() -> bool:
+            record_change(RING)  # each new state retries the write
+            return len(notes) == 2
 
-        await until(is_said_again)
-    assert all(isinstance(note, Note) for note in said)
+        await until(has_resumed)
+    assert all(isinstance(note, Note) for note in notes)
     assert written(directory) == ["node3 left"]
 
 
 @pytest.mark.parametrize("failures", [0, 1])
-async def test_what_changed_while_nobody_looked_is_written(
+async def test_changes_during_gap_are_stored_as_inferred_events(
     directory: Directory, monkeypatch: pytest.MonkeyPatch, failures: int
 ) -> None:
-    write, failing = RingHistory.write, [sqlite3.OperationalError("disk full")] * failures
+    write = RingHistory.write
+    failing = [sqlite3.OperationalError("disk full")] * failures
 
     def fail_first(history: RingHistory, entry: HistoryEntry) -> None:
         if entry.events and failing:
@@ -276,28 +276,28 @@ async def test_what_changed_while_nobody_looked_is_written(
         write(history, entry)
 
     monkeypatch.setattr(RingHistory, "write", fail_first)
-    for ring in (RING, LESS, LESS):
-        async with recorder(directory) as keep:
-            keep(ring)
+    for ring in (RING, WITHOUT_NODE3, WITHOUT_NODE3):
+        async with recorder(directory) as record_change:
+            record_change(ring)
             await asyncio.sleep(0.2)
     events = latest_events(directory, 0)
-    assert told(events) == ["node3 left"]
+    assert released_texts(events) == ["node3 left"]
     assert (events[0].source, events[0].fields.members) == (EventSource.INFERRED, NAMES[:2])
 
 
-async def test_a_defect_is_raised_to_the_watch(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def go_on() -> None:
-        async with asyncio.timeout(20), recorder(directory) as keep:
+async def test_recorder_bug_propagates_to_the_watch(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def record_forever() -> None:
+        async with asyncio.timeout(20), recorder(directory) as record_change:
             while True:
-                keep(RING)
+                record_change(RING)
                 await asyncio.sleep(0.01)
 
     monkeypatch.setattr(record, "make_sample", lambda *_: 1 / 0)
     with pytest.raises(ZeroDivisionError):
-        await go_on()
+        await record_forever()
 
 
-WHOLE = merge_views([node_view(name, ring_id="1.a", down_count=0) for name in NAMES], EXPECTED)
+HEALTHY = merge_views([node_view(name, ring_id="1.a", down_count=0) for name in NAMES], EXPECTED)
 KILLED = """\
 1000.100000 node1 corosync[900]:   [KNET  ] link: host: 3 link: 0 is down
 1000.100000 node1 corosync[900]:   [KNET  ] host: host: 3 has no active links
@@ -323,46 +323,46 @@ RESTARTED = """\
 
 
 def journals(first: str, third: str = "") -> dict[str, tuple[LoggedLine, ...]]:
-    """Those of node1 and node2, which log the same, and of node3 if it can be asked."""
+    """Return identical journals for node1 and node2, and a journal for node3 if `third` is given."""
     found = {name: parse_journal(name, first, ahead=0) for name in NAMES[:2]}
     return found | ({"node3": parse_journal("node3", third, ahead=0)} if third else {})
 
 
 def replayed(first: str, third: str = "", until: float = 3000) -> tuple[tuple[RingEvent, ...], Ring]:
-    return replay(WHOLE, journals(first, third), EXPECTED, until)
+    return replay(HEALTHY, journals(first, third), EXPECTED, until)
 
 
-def test_a_node_that_was_killed_and_came_back() -> None:
+def test_replay_reports_killed_node_as_lost_then_joined() -> None:
     events, ring = replayed(KILLED + BACK, RESTARTED)
-    assert "node3 vanished" in told(events)
-    assert told(events).count("node3 joined") == 1
-    assert not [text for text in told(events) if text.startswith(("node1", "node2"))]
+    assert "node3 vanished" in released_texts(events)
+    assert released_texts(events).count("node3 joined") == 1
+    assert not [text for text in released_texts(events) if text.startswith(("node1", "node2"))]
     assert all(event.source is EventSource.JOURNAL for event in events)
     lost = next(event for event in events if event.kind is EventKind.NODE_LOST)
     assert (int(lost.at), lost.severity, lost.node) == (1000, Severity.WARNING, "node3")
     assert ring.members == NAMES
 
 
-def test_a_node_whose_journal_cannot_be_read_is_known_from_the_others() -> None:
+def test_replay_detects_loss_of_node_without_journal() -> None:
     events, ring = replayed(KILLED)
-    assert "node3 vanished" in told(events)
+    assert "node3 vanished" in released_texts(events)
     assert ring.members == NAMES[:2]
 
 
-def test_a_node_that_did_not_run_before_has_its_name_and_older_lines_are_no_news() -> None:
+def test_replay_names_new_node_and_skips_old_lines() -> None:
     two = [node_view(name, NAMES[:2], ring_id="1.e", taken_at=1500) for name in NAMES[:2]]
     stopped = replace(node_view("node3", running=False, taken_at=1500), node_id=None)
     expected = ExpectedRing(NAMES, {1: "node1", 2: "node2", 3: "node3"})
     events, _ = replay(merge_views([*two, stopped], expected), journals(KILLED + BACK), expected, until=3000)
-    assert told(events) == ["node3 joined"]
+    assert released_texts(events) == ["node3 joined"]
 
 
-def test_a_file_that_was_tested_stopped_nothing() -> None:
+def test_replay_ignores_configuration_test() -> None:
     tested = "1000.540204 node1 corosync[1817]:   [MAIN  ] Corosync Cluster Engine exiting normally\n"
     assert replayed(tested)[0] == ()
 
 
-def test_a_clean_stop_is_known_from_the_nodes_own_journal() -> None:
+def test_replay_detects_clean_stop_in_own_journal() -> None:
     stopped = """\
 1000.000000 node3 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...
 1000.100000 node3 corosync[900]:   [SERV  ] Unloading all Corosync service engines.
@@ -373,72 +373,68 @@ def test_a_clean_stop_is_known_from_the_nodes_own_journal() -> None:
     assert [view.name for view in ring.nodes if not view.running] == ["node3"]
 
 
-def test_what_was_logged_after_the_gap_is_left_to_the_watch() -> None:
+def test_replay_ignores_lines_after_the_gap() -> None:
     assert replayed(BACK, until=1500)[0] == ()
 
 
-def test_lines_that_make_no_sense_change_nothing() -> None:
+def test_replay_ignores_malformed_lines() -> None:
     odd = "1000.0 node1 corosync[1]: [QUORUM] Members[9]: 1\nMembers[2]: 1 2\n9999999999999.1 a b[1]: exiting\n\x00"
     assert replayed(odd)[0] == ()
 
 
-def test_the_time_of_a_line_is_that_of_this_machine() -> None:
+def test_journal_times_are_corrected_for_clock_offset() -> None:
     (line, *_) = parse_journal("node1", KILLED, ahead=60)
     assert line.at == 940.1
 
 
-def test_the_history_has_the_changes_of_a_gap_instead_of_the_difference(
-    directory: Directory, history: RingHistory
-) -> None:
-    """node3 was killed in the gap and is back; node2 was stopped just before it ended, which no journal says."""
+def test_fill_replaces_inferred_events_with_journal_events(directory: Directory, history: RingHistory) -> None:
+    """node3 was killed and rejoined during the gap. node2 stopped just before its end, which no journal shows."""
     two = ("node1", "node3")
     after = ring(*(node_view(name, two, ring_id="1.16") for name in two), node_view("node2", running=False))
 
     def entry(ring: Ring, at: float, *events: RingEvent) -> HistoryEntry:
         return HistoryEntry(Watched(at, at + 1, at + 1), (make_sample(ring, EXPECTED, at),), events)
 
-    history.write(entry(WHOLE, 500))
+    history.write(entry(HEALTHY, 500))
     history.write(
         entry(
             after, 3000, legacy_event(3000, "node2 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.INFERRED]}")
         )
     )
     gap = Gap(501, 3000)
-    said = journals(KILLED + BACK, RESTARTED)
-    assert _fill(directory, gap, WHOLE, said, EXPECTED)
-    assert _fill(directory, gap, WHOLE, said, EXPECTED) == ()
+    logged = journals(KILLED + BACK, RESTARTED)
+    assert _fill(directory, gap, HEALTHY, logged, EXPECTED)
+    assert _fill(directory, gap, HEALTHY, logged, EXPECTED) == ()
     assert texts(history).count("node3 joined") == 1
     assert texts(history).count("node2 left") == 1
-    assert texts(history).count("the ring formed again") <= 1, "the journals have told it"
+    assert texts(history).count("the ring formed again") <= 1, "the replay already reported the new membership"
     assert history.last_events(9999, 1)[0].at == 3000
 
 
-def test_what_the_watch_has_told_since_the_gap_is_not_told_again(directory: Directory, history: RingHistory) -> None:
+def test_fill_does_not_repeat_live_events(directory: Directory, history: RingHistory) -> None:
     """node3 leaves two seconds after the gap; the journals are read after that."""
     left = legacy_event(3002, "node3 left", detail="2 members, quorum")
-    samples = (make_sample(WHOLE, EXPECTED, 3000), make_sample(LESS, EXPECTED, 3002))
+    samples = (make_sample(HEALTHY, EXPECTED, 3000), make_sample(WITHOUT_NODE3, EXPECTED, 3002))
     history.write(HistoryEntry(Watched(3000, 3003, 3003), samples, (left,)))
-    assert _fill(directory, Gap(501, 3000), WHOLE, journals("", " "), EXPECTED) == ()
+    assert _fill(directory, Gap(501, 3000), HEALTHY, journals("", " "), EXPECTED) == ()
     assert tuple(history.events(0, 9999)) == (left,)
 
 
-def test_a_node_that_joins_just_before_and_just_after_the_end_of_a_gap_has_joined_twice(
-    directory: Directory, history: RingHistory
-) -> None:
+def test_fill_keeps_separate_joins_before_and_after_end_of_gap(directory: Directory, history: RingHistory) -> None:
     since = (legacy_event(2005, "node3 left", detail="2 members, quorum"), legacy_event(2008, "node3 joined"))
-    samples = (make_sample(WHOLE, EXPECTED, 2003), make_sample(WHOLE, EXPECTED, 2008))
+    samples = (make_sample(HEALTHY, EXPECTED, 2003), make_sample(HEALTHY, EXPECTED, 2008))
     history.write(HistoryEntry(Watched(2003, 2009, 2009), samples, since))
-    assert _fill(directory, Gap(501, 2003), WHOLE, journals(KILLED + BACK, RESTARTED), EXPECTED)
+    assert _fill(directory, Gap(501, 2003), HEALTHY, journals(KILLED + BACK, RESTARTED), EXPECTED)
     assert texts(history).count("node3 joined") == 2
 
 
-def test_an_event_that_both_saw_is_written_once() -> None:
+def test_unrecorded_matches_each_recorded_event_once() -> None:
     seen = [legacy_event(10.2, "link 0 to node3 is down"), legacy_event(12.0, "link 0 to node3 is down")]
     assert unrecorded(seen, [replace(seen[0], at=10.0)]) == seen[1:]
     assert unrecorded(seen, [legacy_event(10.0, "node3 left"), replace(seen[0], at=300.0)]) == seen
 
 
-def test_gaps() -> None:
+def test_gaps_are_the_periods_between_watches() -> None:
     watched = [Watched(0, 10, until=10), Watched(50, 60, until=60), Watched(60, 90, until=95)]
     assert list(gaps(watched, 0, 94)) == [Gap(10, 50)]
     assert list(gaps(watched, 0, 100)) == [Gap(10, 50), Gap(90, None)]
@@ -446,6 +442,6 @@ def test_gaps() -> None:
     assert list(gaps([], 0, 94)) == []
 
 
-def test_a_node_that_has_not_answered_yet_is_no_change() -> None:
+def test_node_without_first_report_is_not_a_gap_change() -> None:
     assert changes_in_gap(RING, ring(*RING.nodes[:2], node_view("node3", reachable=False, taken_at=0.0)), 1) == ()
-    assert told(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]
+    assert released_texts(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]

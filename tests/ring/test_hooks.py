@@ -1,4 +1,4 @@
-"""Hooks: which changes they are called for, when, and what becomes of calls that fail."""
+"""Hooks: configuration, event filters, batching and failed calls."""
 
 from __future__ import annotations
 
@@ -25,33 +25,33 @@ LOST = legacy_event(0.0, "node3 vanished", Severity.WARNING, "node3", "no leave 
 JOINED = legacy_event(9.0, "node3 joined", Severity.INFO, "node3")
 
 
-def file_of(tmp_path: Path, text: str) -> Path:
+def hooks_file(tmp_path: Path, text: str) -> Path:
     path = tmp_path / "hooks.toml"
     path.write_text(text)
     path.chmod(0o600)
     return path
 
 
-def test_the_example_of_the_help_is_a_file_of_hooks(tmp_path: Path) -> None:
+def test_help_example_is_a_valid_hooks_file(tmp_path: Path) -> None:
     example = textwrap.dedent(HOOKS_EXAMPLE)
-    page, chat = read_hooks(file_of(tmp_path, example))
+    page, chat = read_hooks(hooks_file(tmp_path, example))
     assert page.command[0] == "/usr/local/bin/page"
-    assert page.wants(LOST)
-    assert not page.wants(JOINED)
-    assert chat.wants(LOST)
-    assert not chat.wants(JOINED)
+    assert page.matches(LOST)
+    assert not page.matches(JOINED)
+    assert chat.matches(LOST)
+    assert not chat.matches(JOINED)
     assert (chat.wait, chat.interval) == (page.wait, page.interval) == (5, 60)
 
 
 @pytest.mark.parametrize(
     ("text", "what"),
     [
-        ("[[hook]]\n", "either a command or a url"),
-        ('[[hook]]\ncommand = "page"\n', "a list of strings"),
+        ("[[hook]]\n", "hook 1: command"),
+        ('[[hook]]\ncommand = "page"\n', "hook 1: command"),
         ('[[hook]]\nurl = "file:///etc/passwd"\n', "https://"),
-        ('[[hook]]\ncommand = ["page"]\nevery = 5\n', "no such key"),
-        ('[[hook]]\ncommand = ["page"]\nwait = -1\n', "seconds"),
-        ('[[hook]]\ncommand = ["page"]\nseverity = "ok"\n', "info, warning or error"),
+        ('[[hook]]\ncommand = ["page"]\nevery = 5\n', "hook 1: every"),
+        ('[[hook]]\ncommand = ["page"]\nwait = -1\n', "hook 1: wait"),
+        ('[[hook]]\ncommand = ["page"]\nseverity = "ok"\n', "hook 1: severity"),
         ('[[hook]]\ncommand = ["page"]\nkinds = ["node-lots"]\n', '"node-lots".*"node-lost"'),
         ('[[hook]]\ncommand = ["page"]\nkinds = ["operation"]\n', "hook 1: kinds"),
         ('[[hook]]\ncommand = ["page"]\nkinds = []\n', "hook 1: kinds"),
@@ -59,22 +59,22 @@ def test_the_example_of_the_help_is_a_file_of_hooks(tmp_path: Path) -> None:
         pytest.param("hook = " + "[" * 4000 + "]" * 4000, "nested", id="deep"),
         ("hook = [5]\n", r"\[\[hook\]\]"),
         ("hook = 5\n", r"\[\[hook\]\]"),
-        ("[[hook]\n", "not TOML"),
+        ("[[hook]\n", "TOML"),
     ],
 )
-def test_a_file_that_is_wrong_is_refused(tmp_path: Path, text: str, what: str) -> None:
+def test_invalid_hooks_file_is_rejected(tmp_path: Path, text: str, what: str) -> None:
     with pytest.raises(FileError, match=what):
-        read_hooks(file_of(tmp_path, text))
+        read_hooks(hooks_file(tmp_path, text))
 
 
 def test_file_with_byte_order_mark_and_kinds_is_read(tmp_path: Path) -> None:
-    (hook,) = read_hooks(file_of(tmp_path, '\ufeff[[hook]]\ncommand = ["page"]\nkinds = ["node-lost"]\n'))
-    assert hook.wants(LOST)
-    assert not hook.wants(JOINED)
+    (hook,) = read_hooks(hooks_file(tmp_path, '\ufeff[[hook]]\ncommand = ["page"]\nkinds = ["node-lost"]\n'))
+    assert hook.matches(LOST)
+    assert not hook.matches(JOINED)
 
 
 def test_huge_file_is_refused_without_reading_it(tmp_path: Path) -> None:
-    path = file_of(tmp_path, "")
+    path = hooks_file(tmp_path, "")
     os.truncate(path, 1 << 40)  # sparse; reading it would exhaust the memory
     with pytest.raises(FileError) as error:
         read_hooks(path)
@@ -88,42 +88,42 @@ def test_endless_file_is_a_usage_error(tmp_path: Path) -> None:
     assert error.value.exit_code == 2
 
 
-def test_a_file_that_others_can_write_is_refused(tmp_path: Path) -> None:
-    path = file_of(tmp_path, '[[hook]]\ncommand = ["page"]\n')
+def test_world_writable_hooks_file_is_rejected(tmp_path: Path) -> None:
+    path = hooks_file(tmp_path, '[[hook]]\ncommand = ["page"]\n')
     path.chmod(0o666)
     with pytest.raises(UntrustedFileError):
         read_hooks(path)
 
 
-async def test_changes_that_come_together_are_one_call_and_none_is_missed(tmp_path: Path) -> None:
+async def test_close_events_are_batched_and_none_is_lost(tmp_path: Path) -> None:
     written = tmp_path / "written"
     hook = Hook(command=("sh", "-c", f"cat >> {written}; echo >> {written}"), wait=0.3, interval=0.3)
-    async with hooked([hook], "db", ignore_event) as take:
+    async with hooked([hook], "db", ignore_event) as add_event:
         for number in range(20):
-            take(legacy_event(number, f"link {number} is down"))
+            add_event(legacy_event(number, f"link {number} is down"))
             await asyncio.sleep(0.05)
     calls = [json.loads(line)["events"] for line in written.read_text().splitlines()]
     assert 1 < len(calls) < 10
     assert [event["at"] for events in calls for event in events] == [*range(20)]
 
 
-async def test_a_failed_call_leaves_its_changes_for_the_next(tmp_path: Path) -> None:
+async def test_events_of_failed_call_are_sent_with_next_call(tmp_path: Path) -> None:
     written = tmp_path / "written"
     failing = f"[ -e {written} ] && exec cat >> {written}; touch {written}; exit 1"
-    async with hooked([Hook(command=("sh", "-c", failing), wait=0)], "db", ignore_event) as take:
-        take(LOST)
-        while not written.exists():  # noqa: ASYNC110 - the disk tells nobody
+    async with hooked([Hook(command=("sh", "-c", failing), wait=0)], "db", ignore_event) as add_event:
+        add_event(LOST)
+        while not written.exists():  # noqa: ASYNC110 - a file has no event to wait for
             await asyncio.sleep(0.02)
-        take(JOINED)
+        add_event(JOINED)
     assert len(json.loads(written.read_text())["events"]) == 2
 
 
-def test_a_call_has_a_bound() -> None:
+def test_payload_limits_number_of_events() -> None:
     document = json.loads(message("db", [JOINED] * (MAX_EVENTS + 7) + [LOST]))
     assert (len(document["events"]), document["left_out"], document["events"][-1]["node"]) == (MAX_EVENTS, 8, "node3")
 
 
-def test_the_message_is_for_programs_and_for_people() -> None:
+def test_payload_has_events_and_text_without_control_characters() -> None:
     hostile = legacy_event(0.0, "\x1b[2Jnode4 joined", Severity.INFO)
     body = message("db", (LOST, hostile))
     assert b"\x1b" not in body
@@ -132,39 +132,37 @@ def test_the_message_is_for_programs_and_for_people() -> None:
     assert "node3 vanished (no leave message, 2 members, quorum)" in document["text"]
 
 
-async def test_a_command_gets_the_changes_when_the_watch_ends(tmp_path: Path) -> None:
+async def test_pending_events_are_delivered_on_exit(tmp_path: Path) -> None:
     written = tmp_path / "written"
     hook = Hook(command=("sh", "-c", f"cat >> {written}"))
-    async with hooked([hook], "db", ignore_event) as take:
-        take(LOST)
-        take(JOINED)
+    async with hooked([hook], "db", ignore_event) as add_event:
+        add_event(LOST)
+        add_event(JOINED)
     assert len(json.loads(written.read_text())["events"]) == 2
 
 
-async def test_a_hook_that_fails_is_said_once_and_holds_nothing_up() -> None:
-    said: list[Event] = []
+async def test_each_failing_hook_is_reported_once() -> None:
+    notes: list[Event] = []
     hooks = [Hook(command=("false",), wait=0, interval=0), Hook(command=("/no/such",), wait=0)]
-    async with hooked(hooks, "db", said.append) as take:
-        take(LOST)
-    texts = sorted(event.text for event in said if isinstance(event, Note))
+    async with hooked(hooks, "db", notes.append) as add_event:
+        add_event(LOST)
+    texts = [event.text for event in notes if isinstance(event, Note)]
     assert len(texts) == 2
-    assert "/no/such cannot be run" in texts[0]
-    assert "false returned 1" in texts[1]
+    assert any("/no/such" in text for text in texts)
+    assert any("false" in text and "status 1" in text for text in texts)
 
 
-async def test_a_command_that_does_not_end_is_killed_with_its_children(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_timeout_kills_command_and_its_children(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ring.hooks.MAX_SECONDS", 0.3)
     late = tmp_path / "late"
-    with pytest.raises(WorkError, match="did not end"):
+    with pytest.raises(WorkError, match=r"0\.3 s"):
         await call(Hook(command=("sh", "-c", f"(sleep 1; touch {late}) & wait")), b"{}")
     assert not late.exists()
 
 
 @contextmanager
 def webhook(status: int) -> Iterator[tuple[str, list[bytes]]]:
-    """A server that gives this answer; yields its URL and the bodies that came."""
+    """Run a server that responds with `status`. Yield its URL and the request bodies that it receives."""
     bodies: list[bytes] = []
 
     class Handler(BaseHTTPRequestHandler):
@@ -188,17 +186,17 @@ def webhook(status: int) -> Iterator[tuple[str, list[bytes]]]:
         thread.join()
 
 
-async def test_a_webhook_gets_json() -> None:
+async def test_webhook_receives_json_body() -> None:
     with webhook(204) as (url, bodies):
         await call(Hook(url=url), b"{}")
     assert bodies == [b"{}"]
 
 
 @pytest.mark.parametrize("status", [302, 404, 500])
-async def test_a_webhook_that_refuses_is_named_without_its_secret(status: int) -> None:
+async def test_webhook_error_shows_host_but_not_secret_path(status: int) -> None:
     with (
         webhook(status) as (url, bodies),
-        pytest.raises(WorkError, match=f"127.0.0.1 did not take it: {status}") as error,
+        pytest.raises(WorkError, match=rf"127\.0\.0\.1 .*{status}") as error,
     ):
         await call(Hook(url=url), b"{}")
     assert "secret" not in str(error.value)

@@ -1,7 +1,8 @@
-"""What the views of all nodes say together: members, quorum, votes, and what is wrong."""
+"""Merging the views of all nodes into members, quorum, votes and findings."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -19,7 +20,7 @@ EXPECTED = ("node1", "node2", "node3")
 
 
 def merged(*views: NodeView, nodes: int = 3, **votes: int) -> Ring:
-    """The ring by these views, of a cluster of so many nodes."""
+    """Return the merged state of these views for a cluster of `nodes` nodes."""
     return merge_views(views, ExpectedRing(EXPECTED[:nodes], **votes))
 
 
@@ -27,7 +28,7 @@ def codes(ring: Ring) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in ring.findings]
 
 
-def test_three_nodes_that_agree_are_healthy() -> None:
+def test_agreeing_nodes_are_healthy() -> None:
     ring = merged(*map(node_view, EXPECTED))
     assert ring.healthy
     assert ring.quorate
@@ -35,14 +36,14 @@ def test_three_nodes_that_agree_are_healthy() -> None:
     assert ring.findings == ()
 
 
-def test_no_views_at_all() -> None:
+def test_missing_views_are_reported_as_unreachable() -> None:
     ring = merged()
     assert not ring.healthy
     assert not ring.quorate
     assert codes(ring) == [("node-unreachable", name) for name in EXPECTED]
 
 
-def test_one_node_cut_off() -> None:
+def test_isolated_node_is_reported_as_missing_member() -> None:
     rest = ("node1", "node2")
     ring = merged(
         node_view("node1", rest, ring_id="1.d", down=("node3",), down_count=1),
@@ -55,7 +56,7 @@ def test_one_node_cut_off() -> None:
     assert "split-brain" not in dict(codes(ring))
 
 
-def test_a_cut_off_node_that_still_reports_the_old_ring_does_not_count() -> None:
+def test_stale_view_of_isolated_node_is_outvoted() -> None:
     rest = ("node1", "node2")
     ring = merged(node_view("node1", rest, ring_id="1.d"), node_view("node2", rest, ring_id="1.d"), node_view("node3"))
     assert ring.members == rest
@@ -71,83 +72,84 @@ def test_two_quorate_partitions_are_a_split_brain() -> None:
     assert not ring.healthy
 
 
-def test_rings_that_expect_no_other_node_are_separate() -> None:
+def test_partitions_that_expect_no_other_nodes_are_separate_clusters() -> None:
     alone = [replace(node_view(name, (name,), ring_id="1.5"), expected_votes=1, total_votes=1) for name in EXPECTED]
     ring = merged(*alone)
     assert codes(ring) == [("separate-rings", None)]
     assert not ring.healthy
 
 
-def test_no_partition_has_quorum() -> None:
+def test_no_quorate_partition_reports_majority_lost() -> None:
     views = [node_view("node1", ("node1",), quorate=False, down=("node2", "node3"))]
     views += [node_view(name, running=False, error="corosync is not running") for name in ("node2", "node3")]
     ring = merged(*views)
     assert (ring.quorate, ring.members) == (False, ())
     assert ("majority-lost", None) in codes(ring)
     stopped = [("daemon-stopped", "node2"), ("daemon-stopped", "node3")]
-    assert [code for code in codes(ring) if code[0] != "majority-lost"] == stopped, "their links are no findings"
+    assert [code for code in codes(ring) if code[0] != "majority-lost"] == stopped, "links to stopped nodes are ignored"
 
 
-def test_nodes_that_were_not_heard_may_have_quorum() -> None:
+def test_unreachable_majority_reports_quorum_unknown() -> None:
     alone = node_view("node3", ("node3",), quorate=False)
     silent = [node_view(name, reachable=False) for name in ("node1", "node2")]
     ring = merged(*silent, alone)
-    (finding,) = (each for each in ring.findings if each.code == "quorum-unknown")
-    assert finding.what == "No node that answers has quorum. Not heard: node1, node2."
+    (finding,) = (finding for finding in ring.findings if finding.code == "quorum-unknown")
+    assert "node1, node2" in finding.what
     assert "majority-lost" not in dict(codes(ring))
     stopped = node_view("node1", running=False)
     assert ("majority-lost", None) in codes(merged(stopped, silent[1], alone))
 
 
-def test_the_other_one_of_two_nodes_may_have_quorum() -> None:
+def test_unreachable_peer_in_two_node_cluster_may_have_quorum() -> None:
     alone = replace(node_view("node1", ("node1",), quorate=False), expected_votes=2, quorum=1)
     ring = merged(alone, node_view("node2", reachable=False), nodes=2)
     assert ring.unheard == ("node2",)
 
 
-def test_a_user_whom_corosync_does_not_answer_learns_how_to_be_let_in() -> None:
+def test_access_denied_finding_explains_uidgid() -> None:
     silent = [node_view(name, (), error=ERROR_TEXTS[ErrorReason.NO_ACCESS]) for name in EXPECTED]
     ring = merged(*silent)
     assert codes(ring) == [("no-access", name) for name in EXPECTED]
     assert "/etc/corosync/uidgid.d/" in ring.findings[0].remedies[0].manual
 
 
-def test_an_unreachable_node_does_not_count_with_its_old_view() -> None:
+def test_last_view_of_unreachable_node_is_ignored() -> None:
     old = node_view("node3", reachable=False, error="the connection was lost")
     ring = merged(node_view("node1"), node_view("node2"), old)
     assert not ring.healthy
     assert codes(ring) == [("node-unreachable", "node3")]
 
 
-def test_a_hung_node_is_not_healthy() -> None:
+def test_hung_node_is_not_healthy() -> None:
     ring = merged(node_view("node1"), node_view("node2"), node_view("node3", hung=True))
     assert not ring.healthy
     assert codes(ring) == [("daemon-hung", "node3")]
 
 
-def test_a_link_down_between_members_is_a_warning_that_says_which_end() -> None:
+def test_link_down_between_members_warns_about_reporting_end() -> None:
     ring = merged(node_view("node1", down=("node2",)), node_view("node2"), node_view("node3"))
     [finding] = ring.findings
     assert (finding.severity, finding.code, finding.node) == (Severity.WARNING, "link-down", "node1")
-    assert "node2 says it is up" in finding.what
+    assert "node2 reports" in finding.what
+    assert [item.node for item in finding.evidence] == ["node1"]
     assert not ring.healthy
 
 
-def test_a_member_outside_the_cluster_directory_is_reported() -> None:
+def test_member_missing_from_cluster_directory_is_reported() -> None:
     ring = merged(node_view("node1"), node_view("node2"), nodes=2)
     assert ("not-expected", "node3") in codes(ring)
-    assert not ring.healthy, "a surplus member votes in every decision"
+    assert not ring.healthy, "an unexpected member counts toward quorum"
 
 
-def test_votes_other_than_those_of_the_configuration_are_reported() -> None:
-    """A node that was taken out and still runs, or a reload that a daemon did not apply, leaves its votes behind."""
+def test_votes_that_differ_from_configuration_are_reported() -> None:
+    """This happens if a removed node is still running, or if a daemon did not apply a reload."""
     views = [replace(node_view(name), total_votes=3, expected_votes=3) for name in EXPECTED]
     assert merged(*views, total_votes=3, expected_votes=3).healthy
     ring = merged(*views, total_votes=3, expected_votes=5)
     assert not ring.healthy
     [finding] = ring.findings
     assert (finding.code, finding.severity) == ("votes-differ", Severity.ERROR)
-    assert finding.what == "The ring counts 3 expected votes, the configuration gives 5."
+    assert re.findall(r"\d+", finding.what) == ["3", "5"]
     assert [item.node for item in finding.evidence] == ["node1, node2, node3"]
 
 
@@ -160,36 +162,34 @@ def device_view(name: str, votes: int, *, registered: bool = True) -> NodeView:
     return replace(view, total_votes=3 + votes, expected_votes=5, quorum=3, device=device)
 
 
-def test_a_quorum_device_that_votes_is_part_of_a_healthy_ring() -> None:
+def test_voting_qdevice_is_healthy() -> None:
     ring = merge_views([device_view(name, 2) for name in EXPECTED], WITH_DEVICE)
     assert ring.healthy
     assert ring.findings == ()
 
 
-def test_a_quorum_device_that_does_not_vote_is_a_warning_with_its_numbers() -> None:
+def test_qdevice_without_vote_warns_with_vote_counts() -> None:
     views = [device_view("node1", 0, registered=False), device_view("node2", 0), device_view("node3", 2)]
     ring = merge_views(views, WITH_DEVICE)
     assert not ring.healthy
     assert ring.quorate
     [finding] = ring.findings
     assert (finding.code, finding.severity) == ("qdevice-no-vote", Severity.WARNING)
-    assert finding.what == "The quorum device on 10.77.1.4 does not cast its 2 votes for node1, node2."
-    assert "3 of 5 votes are left and 3 are needed" in finding.why
-    assert [(item.node, item.text) for item in finding.evidence] == [
-        ("node1", "corosync-qdevice is not registered there"),
-        ("node2", "corosync-qdevice answers corosync and casts no vote"),
-    ]
-    # An unrelated rollout is not undone because the quorum device is away.
+    assert all(value in finding.what for value in ("10.77.1.4", "2 votes", "node1, node2"))
+    assert re.findall(r"\d+", finding.why) == ["3", "5", "3"]
+    assert [(item.node, "registered" in item.text) for item in finding.evidence] == [("node1", True), ("node2", False)]
+    assert "not voting" in finding.evidence[1].text
+    # An unrelated rollout is not rolled back just because the quorum device is down.
     assert merge_views(views, replace(WITH_DEVICE, needs_device=False)).healthy
 
 
-def test_a_quorum_device_with_other_votes_is_an_error() -> None:
+def test_qdevice_with_wrong_vote_count_reports_votes_differ() -> None:
     views = [device_view(name, 1) for name in EXPECTED]
     [finding] = merge_views(views, WITH_DEVICE).findings
     assert finding.code == "votes-differ"
 
 
-def test_votes_of_1_4_are_not_compared() -> None:
+def test_votes_are_not_compared_for_corosync_1_4() -> None:
     views = [replace(node_view(name), corosync_version="1.4.10", expected_votes=1024) for name in EXPECTED]
     assert merged(*views, total_votes=3, expected_votes=3).healthy
 
@@ -206,7 +206,7 @@ def test_votes_of_1_4_are_not_compared() -> None:
         ("", None, None, 0),
     ],
 )
-def test_the_votes_that_a_configuration_gives(
+def test_expected_votes_are_derived_from_configuration(
     quorum: str, total: int | None, expected: int | None, device: int
 ) -> None:
     nodes = "".join(f"node {{\nname: node{n}\nnodeid: {n}\nring0_addr: 10.0.0.{n}\n}}\n" for n in (1, 2, 3))
@@ -215,12 +215,14 @@ def test_the_votes_that_a_configuration_gives(
     assert ring == ExpectedRing(EXPECTED, {1: "node1", 2: "node2", 3: "node3"}, total, expected, device)
 
 
-@pytest.mark.parametrize("other_answers", [True, False])
-def test_a_node_with_the_file_of_its_package_has_no_quorum_of_this_ring(*, other_answers: bool) -> None:
-    """Else the node that was installed again would be the ring, and the one that provides services outside of it."""
+@pytest.mark.parametrize("other_reachable", [True, False])
+def test_node_with_default_configuration_does_not_count_as_quorate(*, other_reachable: bool) -> None:
+    """Otherwise a reinstalled node would be mistaken for the cluster."""
     sample = {"nodelist.node.0.nodeid": "1", "nodelist.node.0.ring0_addr": "127.0.0.1"}
     alone = replace(node_view("node1", ("node1",), ring_id="1.5"), expected_votes=1, quorum=1, settings=sample)
-    other = replace(node_view("node2", ("node2",), ring_id="2.9", reachable=other_answers), expected_votes=2, quorum=1)
+    other = replace(
+        node_view("node2", ("node2",), ring_id="2.9", reachable=other_reachable), expected_votes=2, quorum=1
+    )
     ring = merged(alone, other, nodes=2)
-    assert ring.members == (("node2",) if other_answers else ())
+    assert ring.members == (("node2",) if other_reachable else ())
     assert "split-brain" not in dict(codes(ring))

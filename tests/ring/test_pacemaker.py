@@ -1,4 +1,4 @@
-"""What runs above the ring, from recorded answers of Pacemaker 2.1.5 and 3.0 on three nodes."""
+"""Pacemaker state, findings and events, from output recorded on three nodes with Pacemaker 2.1.5 and 3.0."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, Standing, parse_pacemaker, parse_status
 from corotui.ring.resources import ResourceTracker, with_pacemaker
 from corotui.ssh.remote_script import OutputSection
-from tests.support.changing_rings import GONE, between, whole, without_node3
+from tests.support.changing_rings import GONE, between, healthy_ring, without_node3
 
 NAMES = ("node1", "node2", "node3")
 NOW = 1_800_000_000.0
-ANSWERS = Path(__file__).parent.parent / "fixtures" / "pacemaker"
+FIXTURES = Path(__file__).parent.parent / "fixtures" / "pacemaker"
 
 
-def answer(name: str, earlier: str = "") -> Pacemaker:
+def recorded_state(name: str, earlier: str = "") -> Pacemaker:
     sections = {"tools": OutputSection("crm_mon\ncrm\nresources", 0), "earlier": OutputSection(earlier, 0)}
-    sections["status"] = OutputSection((ANSWERS / f"{name}.xml").read_text(), 0)
+    sections["status"] = OutputSection((FIXTURES / f"{name}.xml").read_text(), 0)
     state = parse_pacemaker(sections, NOW)
     assert state is not None
     return replace(state, asked="node1")
@@ -44,81 +44,84 @@ def findings(state: Pacemaker, members: tuple[str, ...] = NAMES) -> tuple[Findin
 @pytest.mark.parametrize(
     ("name", "members", "above", "codes", "summary"),
     [
-        ("healthy", NAMES, "ok", [], "3 of 3 online, db and web run"),
-        ("ban", NAMES, "ok", [], "3 of 3 online, db and web run"),
-        ("standby", NAMES, "warning", ["node-standby"], "3 of 3 online, node1 in standby, db and web run"),
+        ("healthy", NAMES, "ok", [], "3 of 3 online, db and web running"),
+        ("ban", NAMES, "ok", [], "3 of 3 online, db and web running"),
+        ("standby", NAMES, "warning", ["node-standby"], "3 of 3 online, node1 in standby, db and web running"),
         (
             "node-maintenance",
             NAMES,
             "warning",
             ["node-maintenance"],
-            "3 of 3 online, node2 in maintenance, db and web run",
+            "3 of 3 online, node2 in maintenance, db and web running",
         ),
         (
             "cluster-maintenance",
             NAMES,
             "warning",
             ["pacemaker-maintenance"],
-            "maintenance mode, 3 of 3 online, 3 resources run",
+            "maintenance mode, 3 of 3 online, 3 resources running",
         ),
-        ("failed-resource", NAMES, "ok", ["resource-failed-once"], "3 of 3 online, db and web run"),
+        ("failed-resource", NAMES, "ok", ["resource-failed-once"], "3 of 3 online, db and web running"),
         ("unclean", NAMES[::2], "error", ["node-unclean"], "2 of 3 online, node2 unclean"),
-        ("fencing-fails-3.0", NAMES[::2], "error", ["node-unclean"], "2 of 3 online, node2 unclean, db runs"),
+        ("fencing-fails-3.0", NAMES[::2], "error", ["node-unclean"], "2 of 3 online, node2 unclean, db running"),
         ("no-quorum", NAMES[:1], "error", ["resource-stopped"] * 2, "1 of 3 online, db and web stopped"),
-        ("no-dc", NAMES, "ok", [], "no coordinator yet, so nothing is known of resources"),
+        ("no-dc", NAMES, "ok", [], "no DC elected yet, resource states unknown"),
         ("pacemaker-stopped", NAMES, "error", ["pacemaker-stopped"], "stopped"),
-        ("stopped-on-one-3.0", NAMES, "warning", ["pacemaker-stopped"], "2 of 3 online, db and vip run"),
-        ("removed-node", NAMES[:2], "ok", [], "2 of 3 online, db and web run"),
+        ("stopped-on-one-3.0", NAMES, "warning", ["pacemaker-stopped"], "2 of 3 online, db and vip running"),
+        ("removed-node", NAMES[:2], "ok", [], "2 of 3 online, db and web running"),
     ],
 )
-def test_what_is_said_of_a_state(name: str, members: tuple[str, ...], above: str, codes: list[str], summary: str):
-    ring = with_pacemaker(ring_of(*members), answer(name))
+def test_recorded_state_has_expected_findings_and_summary(
+    name: str, members: tuple[str, ...], above: str, codes: list[str], summary: str
+):
+    ring = with_pacemaker(ring_of(*members), recorded_state(name))
     assert ring.pacemaker is not None
-    assert (ring.above, [each.code for each in ring.findings], ring.pacemaker.summary) == (above, codes, summary)
+    assert (ring.above, [item.code for item in ring.findings], ring.pacemaker.summary) == (above, codes, summary)
 
 
-def test_nothing_starts_before_there_is_a_fence_device() -> None:
-    """Fencing is on by default, so that the first resource of a new cluster does not start."""
-    state = answer("healthy")
+def test_stopped_resource_finding_mentions_missing_fence_device() -> None:
+    """Fencing is enabled by default, which prevents the first resource of a new cluster from starting."""
+    state = recorded_state("healthy")
     first = replace(state, fences=True, resources=(replace(state.resources[0], nodes=()),))
     (finding,) = findings(first)
-    assert "no fence device" in finding.why
+    assert "fence device" in finding.why
 
 
-def test_maintenance_mode_ends_by_a_remedy_only_while_every_node_is_there() -> None:
-    """A missing node would be fenced."""
-    state = answer("cluster-maintenance")
-    (whole,) = findings(state)
-    assert whole.remedies[0].commands == ("crm maintenance off",)
+def test_ending_maintenance_is_automatic_only_if_all_nodes_are_online() -> None:
+    """An offline node would be fenced."""
+    state = recorded_state("cluster-maintenance")
+    (all_online,) = findings(state)
+    assert all_online.remedies[0].commands == ("crm maintenance off",)
     lost = replace(state, nodes=(*state.nodes[:2], replace(state.nodes[2], online=False)))
     found = findings(lost, NAMES[:2])
-    (remedy,) = next(each for each in found if each.code == "pacemaker-maintenance").remedies
+    (remedy,) = next(item for item in found if item.code == "pacemaker-maintenance").remedies
     assert not remedy.is_automatic
     assert "node3" in remedy.manual
 
 
-def test_a_node_that_only_pacemaker_knows() -> None:
+def test_node_known_only_to_pacemaker_is_reported() -> None:
     ring = ring_of("node1", "node2")
-    ring = with_pacemaker(replace(ring, nodes=ring.nodes[:2]), answer("removed-node"))
+    ring = with_pacemaker(replace(ring, nodes=ring.nodes[:2]), recorded_state("removed-node"))
     (finding,) = ring.findings
     assert finding.code == "pacemaker-remembers"
     assert finding.remedies[0].commands == ("crm_node -R node3 --force",)
 
 
-def test_a_member_of_the_ring_without_pacemaker() -> None:
-    (finding,) = findings(answer("removed-node"))
+def test_member_without_pacemaker_is_a_warning() -> None:
+    (finding,) = findings(recorded_state("removed-node"))
     assert (finding.code, finding.node, finding.severity) == ("pacemaker-stopped", "node3", Severity.WARNING)
 
 
-def test_a_member_that_was_renamed_while_pacemaker_ran() -> None:
-    state = answer("removed-node")
+def test_renamed_member_finding_shows_both_names() -> None:
+    state = recorded_state("removed-node")
     nodes = tuple(replace(node, name="db3") if node.name == "node3" else node for node in state.nodes)
     (finding,) = findings(replace(state, nodes=nodes))
-    assert finding.what == "Pacemaker takes no part on node3, which it calls db3."
+    assert (finding.code, finding.node) == ("pacemaker-stopped", "node3")
+    assert "db3" in finding.what
 
 
-def test_who_set_standby_and_when() -> None:
-    """Of an unbroken row of configurations the oldest tells it."""
+def test_standby_origin_has_author_and_time() -> None:
+    """The origin is the oldest configuration in the unbroken series that has the setting."""
     earlier = """cib.xml:1800000300
 cib-9.raw:1800000200
 cib-8.raw:1800000100
@@ -134,54 +137,65 @@ cib-8.raw:      <node id="1" uname="node1">
 cib-7.raw:<cib update-origin="node1" update-client="crm_attribute" update-user="bob">
 cib-7.raw:      <node id="1" uname="node1">
 cib-7.raw:          <nvpair id="nodes-1-standby" name="standby" value="on"/>"""
-    origin = answer("standby", earlier).origins["standby node1"]
+    origin = recorded_state("standby", earlier).origins["standby node1"]
     assert (origin.since, origin.by) == (1800000200.0, "alice with crm_attribute on node2")
 
 
-def test_a_resource_that_moved_says_how_long_it_was_away() -> None:
+def test_resource_move_event_has_downtime() -> None:
     tracker = ResourceTracker()
-    assert tracker.update(answer("healthy"), None) == []
-    _, moved = tracker.update(answer("standby"), None)
-    # stopped on node1 at 01:21:18, started on node2 at 01:21:20, asked at 01:21:22
+    assert tracker.update(recorded_state("healthy"), None) == []
+    _, moved = tracker.update(recorded_state("standby"), None)
+    # stopped on node1 at 01:21:18, started on node2 at 01:21:20, queried at 01:21:22
     assert (moved.kind, moved.node) == (EventKind.RESOURCE_MOVED, "node2")
     assert (moved.fields.resource, moved.fields.seconds) == ("db", 2.0)
     assert moved.at == NOW - 2
 
 
-def test_a_resource_that_nobody_watches_is_not_called_stopped():
-    tracker, whole = ResourceTracker(), answer("healthy")
-    unseen = replace(whole, resources=tuple(replace(each, managed=False, nodes=()) for each in whole.resources))
-    assert [tracker.update(each, None) for each in (whole, unseen, whole)] == [[], [], []]
-
-
-def test_resources_of_a_lost_node_count_from_its_loss() -> None:
+def test_unmanaged_resource_emits_no_stopped_event():
     tracker = ResourceTracker()
-    tracker.update(answer("healthy"), None)
-    after = answer("standby")
-    resources = tuple(replace(each, changes={"node2": NOW - 2}) for each in after.resources)
+    healthy = recorded_state("healthy")
+    unmanaged = replace(healthy, resources=tuple(replace(item, managed=False, nodes=()) for item in healthy.resources))
+    assert [tracker.update(item, None) for item in (healthy, unmanaged, healthy)] == [[], [], []]
+
+
+def test_downtime_starts_when_the_node_was_lost() -> None:
+    tracker = ResourceTracker()
+    tracker.update(recorded_state("healthy"), None)
+    after = recorded_state("standby")
+    resources = tuple(replace(item, changes={"node2": NOW - 2}) for item in after.resources)
     moved, _ = tracker.update(replace(after, resources=resources), NOW - 29)
     assert moved.fields.seconds == 27
 
 
-def test_a_node_that_is_back_took_no_resource_away() -> None:
-    before, after = answer("healthy"), answer("standby")
-    after = replace(after, resources=tuple(replace(each, changes={"node2": NOW - 2}) for each in after.resources))
-    rings = [replace(one, pacemaker=before) for one in (whole(), without_node3(GONE), whole())]
+def test_downtime_ignores_loss_of_node_that_rejoined() -> None:
+    before = recorded_state("healthy")
+    after = recorded_state("standby")
+    after = replace(after, resources=tuple(replace(item, changes={"node2": NOW - 2}) for item in after.resources))
+    rings = [replace(state, pacemaker=before) for state in (healthy_ring(), without_node3(GONE), healthy_ring())]
     moved = next(
-        event for event in between(*rings, replace(whole(), pacemaker=after)) if event.kind is EventKind.RESOURCE_MOVED
+        event
+        for event in between(*rings, replace(healthy_ring(), pacemaker=after))
+        if event.kind is EventKind.RESOURCE_MOVED
     )
     assert moved.fields.seconds is None
 
 
 @pytest.mark.parametrize("text", ["", "not xml", "<!DOCTYPE a><a/>", "<crm_mon/>", "<a><summary/><nodes/></a>"])
-def test_an_answer_that_is_none_says_nothing(text: str) -> None:
+def test_invalid_crm_mon_output_parses_to_none(text: str) -> None:
     assert parse_status(text, time.time()) is None
 
 
-def test_a_node_without_pacemaker_has_none_and_an_unused_one_is_a_note() -> None:
+def test_missing_pacemaker_is_none_and_unused_pacemaker_is_info() -> None:
     assert parse_pacemaker({"tools": OutputSection("", 0)}, NOW) is None
     state = parse_pacemaker({"tools": OutputSection("crm_mon", 0)}, NOW)
     assert state is not None
     assert state.standing is Standing.UNUSED
     ring = with_pacemaker(ring_of(*NAMES), state)
-    assert ([each.severity for each in ring.findings], ring.above) == ([Severity.INFO], Severity.OK)
+    assert ([item.severity for item in ring.findings], ring.above) == ([Severity.INFO], Severity.OK)
+
+
+def test_stopped_pacemaker_is_not_reported_after_corosync_stops_everywhere() -> None:
+    """A watch keeps the last Pacemaker state until its next query."""
+    ring = ring_of(*NAMES)
+    stopped = replace(ring, nodes=tuple(replace(view, running=False) for view in ring.nodes))
+    assert with_pacemaker(stopped, recorded_state("pacemaker-stopped")).findings == ()

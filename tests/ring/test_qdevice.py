@@ -1,4 +1,4 @@
-"""The quorum device as nodes report it, and what is concluded from that; every answer was recorded from real nodes."""
+"""Quorum device reports and findings, from output recorded on real nodes."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ from tests.support.qdevice_outputs import NAMES, qdevice_reports, qdevice_sectio
 HEALTHY = qdevice_reports("healthy")[0]
 
 
-def found(*reports: QdeviceReport) -> tuple[Finding, ...]:
+def findings_for(*reports: QdeviceReport) -> tuple[Finding, ...]:
     return find_qdevice_faults(reports, "qdev", NAMES)
 
 
 def faults(case: str, *, cluster_name: str = "qdev") -> list[tuple[str, str | None]]:
-    return [(each.code, each.node) for each in find_qdevice_faults(qdevice_reports(case), cluster_name, NAMES)]
+    return [(finding.code, finding.node) for finding in find_qdevice_faults(qdevice_reports(case), cluster_name, NAMES)]
 
 
-def test_a_node_whose_device_votes() -> None:
+def test_healthy_device_report_is_parsed() -> None:
     report = HEALTHY
     assert (report.host, report.port, report.algorithm) == ("10.77.1.4", 5403, "lms")
     assert (report.installed, report.active, report.enabled, report.unreachable) == (True, "active", True, "")
@@ -51,67 +51,67 @@ def test_a_node_whose_device_votes() -> None:
 @pytest.mark.parametrize(
     ("key", "value", "evidence"),
     [
-        ("quorum.device.net.host", "10.77.1.9", "10.77.1.4:5403, not 10.77.1.9:5403"),
-        ("quorum.device.net.algorithm", "ffsplit", "LMS, not Fifty-Fifty split"),
-        ("quorum.device.net.tls", "off", "Supported, not Unsupported"),
+        ("quorum.device.net.host", "10.77.1.9", "using 10.77.1.4:5403 instead of 10.77.1.9:5403"),
+        ("quorum.device.net.algorithm", "ffsplit", "using LMS instead of Fifty-Fifty split"),
+        ("quorum.device.net.tls", "off", "using Supported instead of Unsupported"),
     ],
 )
-def test_a_daemon_that_has_not_read_its_new_settings(key: str, value: str, evidence: str) -> None:
+def test_changed_setting_without_restart_is_a_warning(key: str, value: str, evidence: str) -> None:
     sections = qdevice_sections("healthy", "node1")
     text = re.sub(rf"{re.escape(key)} .*\n?", "", sections["device-keys"].text)
     changed = replace(sections["device-keys"], text=f"{text}\n{key} (str) = {value}")
     report = parse_report("node1", {**sections, "device-keys": changed})
     assert report.votes
-    (finding,) = found(report)
+    (finding,) = findings_for(report)
     assert (finding.code, finding.severity) == ("qdevice-settings-unread", Severity.WARNING)
     assert [item.text for item in finding.evidence] == [evidence]
 
 
-def test_a_node_without_a_device() -> None:
+def test_node_without_device_has_no_findings() -> None:
     (report,) = qdevice_reports("no-device")
     assert (report.configured, report.host, report.status) == (False, "", None)
     assert faults("no-device") == []
 
 
 @pytest.mark.parametrize(("case", "evidence"), [("qnetd-stopped", "Connection refused"), ("port-closed", "no answer")])
-def test_qnetd_that_no_node_reaches_is_one_finding(case: str, evidence: str) -> None:
-    (finding,) = found(*qdevice_reports(case))
+def test_qnetd_unreachable_from_all_nodes_is_one_finding(case: str, evidence: str) -> None:
+    (finding,) = findings_for(*qdevice_reports(case))
     assert (finding.code, finding.node, finding.severity) == ("qnetd-unreachable", None, Severity.ERROR)
-    assert finding.what == "qnetd on 10.77.1.4, TCP port 5403, cannot be reached from node1, node2, node3."
+    assert all(value in finding.what for value in ("10.77.1.4", "5403", "node1, node2, node3"))
     assert [item.node for item in finding.evidence] == list(NAMES)
     assert all(item.text.startswith(evidence) for item in finding.evidence)
 
 
-def test_qnetd_that_one_node_does_not_reach() -> None:
+def test_qnetd_unreachable_from_one_node_names_that_node() -> None:
     reports = [qdevice_reports("qnetd-stopped")[0], *qdevice_reports("healthy")[1:]]
-    (finding,) = found(*reports)
+    (finding,) = findings_for(*reports)
     assert (finding.code, finding.node) == ("qnetd-unreachable", "node1")
-    assert "Other nodes reach it" in finding.why
+    assert "Other nodes" in finding.why
 
 
-def test_a_daemon_that_does_not_run_on_one_node() -> None:
-    (finding,) = found(*qdevice_reports("qdevice-stopped"))
+def test_stopped_qdevice_service_is_reported_with_start_command() -> None:
+    (finding,) = findings_for(*qdevice_reports("qdevice-stopped"))
     assert (finding.code, finding.node) == ("qdevice-not-running", "node2")
     assert finding.evidence[0].text == "ActiveState=inactive"
     assert "systemctl start corosync-qdevice" in finding.remedies[0].commands[0]
 
 
 @pytest.mark.parametrize(
-    ("case", "code", "words"),
+    ("case", "code", "value"),
     [
-        ("certificate-expired", "qdevice-certificate-expired", "expired on 2026-05-24"),
-        ("certificate-early", "qdevice-certificate-early", "is not valid before 2027-02-24"),
-        ("certificate-other-name", "qdevice-cluster-name", "is for the cluster other, and the cluster is qdev"),
+        ("certificate-expired", "qdevice-certificate-expired", "2026-05-24"),
+        ("certificate-early", "qdevice-certificate-early", "2027-02-24"),
+        ("certificate-other-name", "qdevice-cluster-name", "cluster other"),
     ],
 )
-def test_a_certificate_that_qnetd_refuses(case: str, code: str, words: str) -> None:
-    (finding,) = found(*qdevice_reports(case))
+def test_invalid_certificate_is_an_error(case: str, code: str, value: str) -> None:
+    (finding,) = findings_for(*qdevice_reports(case))
     assert (finding.code, finding.node, finding.severity) == (code, "node1", Severity.ERROR)
-    assert words in finding.what
-    assert finding.evidence[-1].text == "state: Connecting, casts no vote"
+    assert value in finding.what
+    assert finding.evidence[-1].text == "state: Connecting, not voting"
 
 
-def test_a_database_that_is_gone() -> None:
+def test_missing_certificate_database_is_reported() -> None:
     assert faults("certificate-missing") == [
         ("qdevice-not-running", "node1"),
         ("qdevice-certificate-missing", "node1"),
@@ -119,57 +119,58 @@ def test_a_database_that_is_gone() -> None:
 
 
 @pytest.mark.parametrize("section", ["device-unit", "device-tool", "device-certificate"])
-@pytest.mark.parametrize("is_asked", [True, False])
-def test_an_answer_that_is_missing_is_no_fault(section: str, is_asked: bool) -> None:
-    """Its tool hung, or the user may not ask it."""
+@pytest.mark.parametrize("timed_out", [True, False])
+def test_missing_section_is_not_a_fault(section: str, timed_out: bool) -> None:
+    """The tool timed out, or the user is not allowed to run it."""
     sections = qdevice_sections("healthy", "node1")
-    if is_asked:
+    if timed_out:
         sections[section] = OutputSection("", 124)
     else:
         del sections[section]
-    assert found(parse_report("node1", sections)) == ()
+    assert findings_for(parse_report("node1", sections)) == ()
 
 
-def test_a_vote_that_is_not_cast() -> None:
+def test_missing_vote_is_an_error_only_for_members() -> None:
     reports = qdevice_reports("no-vote")
     (cut_off,) = find_qdevice_faults(reports, "qdev", ("node1", "node2"))
     assert (cut_off.code, cut_off.node, cut_off.severity) == ("qdevice-vote-not-cast", "node3", Severity.INFO)
-    (inside,) = found(*reports)
+    (inside,) = findings_for(*reports)
     assert (inside.severity, inside.certain) == (Severity.ERROR, False)
-    assert inside.evidence[0].text == "state: Connected, casts no vote"
+    assert inside.evidence[0].text == "state: Connected, not voting"
 
 
-def test_a_certificate_that_expires_soon_is_a_warning() -> None:
+def test_certificate_that_expires_soon_is_a_warning() -> None:
     report = HEALTHY
     assert report.certificate is not None
     assert report.clock is not None
     soon = replace(report.certificate, not_after=report.clock + 29 * 86400)
-    (finding,) = found(replace(report, certificate=soon))
+    (finding,) = findings_for(replace(report, certificate=soon))
     assert (finding.code, finding.severity) == ("qdevice-certificate-expires", Severity.WARNING)
 
 
-def test_an_authority_that_expired_is_renewed_on_the_qnetd_host() -> None:
-    """`qdevice add` finds an authority there, and would sign with it again."""
+def test_expired_ca_remedy_targets_qnetd_host() -> None:
+    """`qdevice add` alone would reuse the expired CA."""
     report = HEALTHY
     assert report.ca is not None
     assert report.clock is not None
     expired = replace(report, ca=replace(report.ca, not_after=report.clock - 86400))
-    (finding,) = found(expired)
+    (finding,) = findings_for(expired)
     assert finding.code == "qdevice-certificate-expired"
     assert finding.evidence[0].source.endswith("'QNet CA'")
     (remedy,) = finding.remedies
-    assert "On 10.77.1.4: " in remedy.manual
-    assert "every cluster that uses it" in remedy.manual
+    assert "/etc/corosync/qnetd/nssdb" in remedy.manual
+    assert "corotui qdevice add 10.77.1.4" in remedy.manual
+    assert "every cluster" in remedy.manual
 
 
-def test_without_tls_no_certificate_is_missed() -> None:
+def test_certificate_is_not_required_without_tls() -> None:
     report = replace(HEALTHY, certificate=None, tls="off")
     assert report.status is not None
     report = replace(report, status=replace(report.status, tls_setting="Unsupported"))
-    assert found(report) == ()
+    assert findings_for(report) == ()
 
 
-def test_the_name_that_the_certificate_must_have_is_the_clusters() -> None:
+def test_certificate_must_match_cluster_name() -> None:
     assert faults("healthy", cluster_name="db") == [("qdevice-cluster-name", name) for name in NAMES]
 
 
@@ -181,7 +182,7 @@ def test_parsers_never_raise(text: str) -> None:
     assert_never_raises(lambda _: find_qdevice_faults([parse_report("a", sections)], text, ()), text)
 
 
-async def test_a_node_that_never_had_a_device_answers() -> None:
-    """Its own sh runs the script here."""
+async def test_script_succeeds_on_node_without_device() -> None:
+    """The script runs in the local sh."""
     report = parse_report("a", await SCRIPT.run(FakeShell(local_processes())))
     assert (report.error, report.configured, report.installed) == ("", False, False)

@@ -1,4 +1,4 @@
-"""Whether a ring is ready for corosync 3.2, and the file that makes it so."""
+"""Checking and converting a cluster for corosync 3.2."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ NAMES = ("node1", "node2", "node3")
 
 
 @pytest.mark.parametrize("name", configurations())
-def test_a_ring_is_made_ready_by_what_its_daemons_run_with(name: str) -> None:
+def test_need_follows_running_settings_and_conversion_satisfies_it(name: str) -> None:
     conf = configurations()[name]
     settings = summarise(conf, build("3.1.9")).cmap
-    ring = merge_views([replace(node_view(each), settings=settings) for each in NAMES], ExpectedRing(NAMES))
+    ring = merge_views([replace(node_view(node), settings=settings) for node in NAMES], ExpectedRing(NAMES))
     assert ring_need(ring) is NEEDS.get(name, Need.KNET if "ud" in name else Need.ENCRYPTION)
     ready = make_ready(parse(conf))
     assert make_ready(ready).data == ready.data
@@ -33,13 +33,13 @@ def test_a_ring_is_made_ready_by_what_its_daemons_run_with(name: str) -> None:
         assert refusals(ready, release) == []
 
 
-def test_an_older_release_and_a_silent_ring() -> None:
+def test_old_release_needs_corosync_3_and_unknown_settings_give_none() -> None:
     old = [replace(node_view(name), corosync_version="1.4.2") for name in NAMES]
     assert ring_need(merge_views(old, ExpectedRing(NAMES))) is Need.COROSYNC_3
     assert ring_need(merge_views([node_view(name) for name in NAMES], ExpectedRing(NAMES))) is None
 
 
-def test_two_rings_of_an_older_release_become_links_of_nodes_with_names() -> None:
+def test_redundant_rings_convert_to_links_with_named_nodes() -> None:
     ring = "interface {{\nringnumber: {0}\nbindnetaddr: 10.7{0}.0.0\nmember {{\nmemberaddr: 10.7{0}.0.1\n}}\n}}\n"
     old = f"totem {{\nversion: 2\ntransport: udpu\nrrp_mode: passive\n{ring.format(0)}{ring.format(1)}}}\n".encode()
     ready = make_ready(parse(old), {"10.70.0.1": "node1"})

@@ -1,4 +1,4 @@
-"""An orderly restart is "left" and "joined", however late and in whatever order the nodes report it."""
+"""A clean restart emits "left" and "joined", regardless of the delay and order of the nodes' reports."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring, RingEvent
 from tests.support.changing_rings import outlines
 
 Timeline = list[tuple[float, NodeView]]
-"""Views, each with the time from which it is true, or at which it arrives."""
+"""Views, each with the time at which it takes effect or arrives."""
 SIZES = (2, 3, 5)
 
 
@@ -65,10 +65,10 @@ class Cluster:
         return merge_views(tuple(views.values()), self.expected)
 
 
-def restart(cluster: Cluster, restarted: str, rings: int, chance: random.Random) -> dict[str, Timeline]:
-    """Return the states through which each node passes. `rings`: the memberships that each daemon had before."""
-    started = 10 + chance.uniform(0.1, 3)
-    joined = started + chance.uniform(0.1, 2)
+def restart(cluster: Cluster, restarted: str, rings: int, rng: random.Random) -> dict[str, Timeline]:
+    """Return the states that each node passes through. `rings` is each daemon's membership count before the restart."""
+    started = 10 + rng.uniform(0.1, 3)
+    joined = started + rng.uniform(0.1, 2)
     rest = cluster.without(restarted)
     timelines = {
         name: [
@@ -85,15 +85,15 @@ def restart(cluster: Cluster, restarted: str, rings: int, chance: random.Random)
     return timelines
 
 
-def arrivals(timelines: Mapping[str, Timeline], chance: random.Random) -> Timeline:
-    """Return the views as a watch receives them: late, in order only per node, and some states not at all."""
+def arrivals(timelines: Mapping[str, Timeline], rng: random.Random) -> Timeline:
+    """Return the views as a watch receives them: delayed, ordered only per node, and with some states missing."""
     arrived: Timeline = []
     for timeline in timelines.values():
-        delay = chance.choice((0.05, 1.0, 8.0))
+        delay = rng.choice((0.05, 1.0, 8.0))
         latest = 0.0
         for since, view in timeline:
-            if view is timeline[-1][1] or chance.random() < 0.6:
-                latest = max(latest + 0.01, since + chance.uniform(0, delay))
+            if view is timeline[-1][1] or rng.random() < 0.6:
+                latest = max(latest + 0.01, since + rng.uniform(0, delay))
                 arrived.append((latest, view))
     return sorted(arrived, key=lambda arrival: arrival[0])
 
@@ -122,10 +122,10 @@ def left_and_joined(cluster: Cluster, name: str) -> list[str]:
 def test_watched_restart_is_left_and_joined(size: int) -> None:
     cluster = Cluster.of(size)
     for seed in range(120):
-        chance = random.Random(seed)
-        restarted = chance.choice(cluster.names)
-        rings = chance.choice((2, 3, 9))
-        events = watch(cluster, cluster.healthy(rings), arrivals(restart(cluster, restarted, rings, chance), chance))
+        rng = random.Random(seed)
+        restarted = rng.choice(cluster.names)
+        rings = rng.choice((2, 3, 9))
+        events = watch(cluster, cluster.healthy(rings), arrivals(restart(cluster, restarted, rings, rng), rng))
         assert outlines(events) == left_and_joined(cluster, restarted), f"seed {seed}"
 
 
@@ -137,8 +137,8 @@ def test_restart_without_membership_counters_is_not_a_split() -> None:
 
     first = {name: without_counters(view) for name, view in cluster.healthy().items()}
     for seed in range(120):
-        chance = random.Random(seed)
-        arrived = arrivals(restart(cluster, chance.choice(cluster.names), 2, chance), chance)
+        rng = random.Random(seed)
+        arrived = arrivals(restart(cluster, rng.choice(cluster.names), 2, rng), rng)
         events = watch(cluster, first, [(at, without_counters(view)) for at, view in arrived])
         kinds = [event.kind for event in events]
         # If no report shows the node missing, only the new ring ID is known.
@@ -149,12 +149,12 @@ def test_restart_without_membership_counters_is_not_a_split() -> None:
 def test_partition_is_never_an_orderly_departure(size: int) -> None:
     cluster = Cluster.of(size)
     for seed in range(40):
-        chance = random.Random(seed)
-        alone = chance.choice(cluster.names)
+        rng = random.Random(seed)
+        alone = rng.choice(cluster.names)
         rest = cluster.without(alone)
         views = [*(cluster.view(name, rest, 13, 3) for name in rest), cluster.view(alone, [alone], 13, 3)]
         timelines = {view.name: [(10.0, replace(view, token_losses=1))] for view in views}
-        (event,) = watch(cluster, cluster.healthy(), arrivals(timelines, chance))
+        (event,) = watch(cluster, cluster.healthy(), arrivals(timelines, rng))
         assert (event.node, event.severity) == (alone, Severity.WARNING), f"seed {seed}"
         assert event.kind in (EventKind.CLUSTER_SPLIT, EventKind.NODE_LOST)
 
@@ -175,11 +175,11 @@ def test_quick_restart_after_a_kill_is_a_warning() -> None:
     assert (event.kind, event.severity) == (EventKind.MEMBERSHIP_REFORMED, Severity.WARNING)
 
 
-def journal(before: NodeView, timeline: Timeline, chance: random.Random) -> list[LoggedLine]:
+def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[LoggedLine]:
     """Return what a node logs for its states, slowly and with a clock that is slightly off."""
     lines: list[LoggedLine] = []
-    offset = chance.uniform(-1, 1)
-    slowness = chance.choice((0.01, 0.5, 2.0))
+    offset = rng.uniform(-1, 1)
+    slowness = rng.choice((0.01, 0.5, 2.0))
     for since, view in timeline:
         texts = ["[SERV  ] Unloading all Corosync service engines."]
         if view.running:
@@ -189,7 +189,7 @@ def journal(before: NodeView, timeline: Timeline, chance: random.Random) -> list
                 texts.append(f"[QUORUM] This node is within the {'' if view.quorate else 'non-'}primary component")
             texts.append(f"[QUORUM] Members[{len(view.members)}]: {' '.join(name[-1] for name in view.members)}")
         for text in texts:
-            at = max(lines[-1].at if lines else 0.0, since + offset) + chance.uniform(0.001, slowness)
+            at = max(lines[-1].at if lines else 0.0, since + offset) + rng.uniform(0.001, slowness)
             lines.append(LoggedLine(at, view.name, text))
         before = view
     return lines
@@ -200,10 +200,10 @@ def test_replayed_restart_is_left_and_joined(size: int) -> None:
     cluster = Cluster.of(size)
     healthy = cluster.healthy()
     for seed in range(150):
-        chance = random.Random(seed)
-        restarted = chance.choice(cluster.names)
-        timelines = restart(cluster, restarted, 2, chance)
-        journals = {name: journal(healthy[name], timeline, chance) for name, timeline in timelines.items()}
+        rng = random.Random(seed)
+        restarted = rng.choice(cluster.names)
+        timelines = restart(cluster, restarted, 2, rng)
+        journals = {name: journal(healthy[name], timeline, rng) for name, timeline in timelines.items()}
         events, ring = replay(cluster.ring(healthy), journals, cluster.expected, until=100.0)
         assert outlines(events) == left_and_joined(cluster, restarted), f"seed {seed}"
         assert ring.members == cluster.names

@@ -1,6 +1,6 @@
-"""What a node tells by itself, and the watch and the log that live on it.
+"""Pushed reports, and the watch and log following that are built on them.
 
-The node's part runs on this machine, with stand-ins for corosync's tools.
+The node script runs locally, with fake corosync tools.
 """
 
 from __future__ import annotations
@@ -35,20 +35,20 @@ from tests.support.ssh.processes import running, wait_until_gone
 
 LINK = "stats.knet.node2.link0"
 LATENCY = f"{LINK}.latency_ave"
-RESENT = "stats.srp.mcast_retx"
+RETRANSMITS = "stats.srp.mcast_retx"
 NODE = Node("node1", "localhost")
 FIRST = parse_report("node1", sections_317(), 0.0)
 NO_CHANGE = sections_317()["quorumtool"].text + "\n\n"
-STAND_INS = {
+FAKE_TOOLS = {
     "corosync-quorumtool": f'cat <<END\n{NO_CHANGE}END\nexec cat "$NEWS"\n',
     "corosync-cmapctl": 'case $* in -m*) exec cat "$STATS" ;; *) exec cat ;; esac',
 }
-DAEMONS = "daemon_pids() { echo 1; }\ncorosync_journal() { exec sleep 60; }\n"
+FAKE_FUNCTIONS = "daemon_pids() { echo 1; }\ncorosync_journal() { exec sleep 60; }\n"
 
 
-def write_statistics(path: Path, *, latency: int, pings: int = 100, pongs: int = 100, resent: int = 0) -> None:
-    """What corosync-cmapctl says from now on."""
-    values = {f"{LINK}.connected": 1, LATENCY: latency, f"{LINK}.tx_ping_packets": pings, RESENT: resent}
+def write_statistics(path: Path, *, latency: int, pings: int = 100, pongs: int = 100, retransmits: int = 0) -> None:
+    """Set the statistics that the fake corosync-cmapctl prints."""
+    values = {f"{LINK}.connected": 1, LATENCY: latency, f"{LINK}.tx_ping_packets": pings, RETRANSMITS: retransmits}
     lines = [f"{key} (u32) = {value}\n" for key, value in {**values, f"{LINK}.rx_pong_packets": pongs}.items()]
     path.with_suffix(".new").write_text("".join(lines))
     path.with_suffix(".new").rename(path)
@@ -57,17 +57,17 @@ def write_statistics(path: Path, *, latency: int, pings: int = 100, pongs: int =
 FOLLOWS_UNTIL_ENDED = 'case $* in *-t*) exec tail -f /dev/null "$NEWS.cmap" ;; *) exec cat "$STATS" ;; esac'
 
 
-def write_tool(news: Path, name: str, text: str) -> None:
-    """Puts a stand-in for a tool beside the pipe. Its daemon runs, whatever /proc/net/unix says."""
+def write_tool(quorum_pipe: Path, name: str, text: str) -> None:
+    """Create a fake tool next to the pipe, and a fake grep that always finds the daemon's socket."""
     for tool, script in {name: text, "grep": "exit 0"}.items():
-        (news.parent / tool).write_text(f"#!/bin/sh\n{script}\n")
-        (news.parent / tool).chmod(0o755)
+        (quorum_pipe.parent / tool).write_text(f"#!/bin/sh\n{script}\n")
+        (quorum_pipe.parent / tool).chmod(0o755)
 
 
 @pytest.fixture
-def news(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """A pipe whose lines the quorumtool of this machine prints. Its daemon runs, and signs of life come each second."""
-    for name, text in STAND_INS.items():
+def quorum_pipe(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Return a pipe whose lines the fake quorumtool prints. The daemon is running, and heartbeats come every second."""
+    for name, text in FAKE_TOOLS.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}")
         (tmp_path / name).chmod(0o755)
     pipe = tmp_path / "news"
@@ -76,7 +76,7 @@ def news(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setenv("NEWS", str(pipe))
     monkeypatch.setenv("STATS", str(tmp_path / "stats"))
     write_statistics(tmp_path / "stats", latency=777)
-    monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{DAEMONS}{text}"))
+    monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{FAKE_FUNCTIONS}{text}"))
     monkeypatch.setattr(stream, "BEAT", 1)
     monkeypatch.setattr(stream, "SAMPLE", 1)
     stream.node_part.cache_clear()
@@ -85,8 +85,8 @@ def news(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 
 @pytest.fixture
-def asked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The nodes that were asked for a report, one for each time."""
+def fetched(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Return a list to which each report fetch appends its node."""
     nodes: list[str] = []
 
     async def fetch(shell: Shell, purpose: Purpose) -> NodeReport:
@@ -99,38 +99,38 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 @asynccontextmanager
 async def reports() -> AsyncIterator[AsyncIterator[NodeReport]]:
-    async with asyncio.timeout(30), aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as happening:
-        yield happening
+    async with asyncio.timeout(30), aclosing(stream.pushed_reports(LocalShell(NODE), FIRST)) as updates:
+        yield updates
 
 
-async def first_with(happening: AsyncIterator[NodeReport], key: str, value: str) -> NodeReport:
-    """The next report in which a statistic has this value."""
-    return await anext(report async for report in happening if report.stats[key] == value)
+async def first_with(updates: AsyncIterator[NodeReport], key: str, value: str) -> NodeReport:
+    """Return the next report in which a statistic has this value."""
+    return await anext(report async for report in updates if report.stats[key] == value)
 
 
-async def test_a_node_tells_changes_and_latencies_and_leaves_nothing_behind(news: Path, asked: list[str]) -> None:
-    async with reports() as happening:
-        await first_with(happening, LATENCY, "777")
-        before = len(asked)
-        with news.open("w") as pipe:
+async def test_quorum_change_triggers_fetch_and_script_cleans_up(quorum_pipe: Path, fetched: list[str]) -> None:
+    async with reports() as updates:
+        await first_with(updates, LATENCY, "777")
+        before = len(fetched)
+        with quorum_pipe.open("w") as pipe:
             pipe.write(NO_CHANGE)
             pipe.flush()
-            while len(asked) == before:
-                await anext(happening)
-            assert running(str(news))
-    await wait_until_gone(str(news))
+            while len(fetched) == before:
+                await anext(updates)
+            assert running(str(quorum_pipe))
+    await wait_until_gone(str(quorum_pipe))
 
 
-async def test_a_node_tells_what_its_links_measure(news: Path, asked: list[str]) -> None:
-    async with reports() as happening:
-        await first_with(happening, LATENCY, "777")
-        write_statistics(news.parent / "stats", latency=800, pings=140, pongs=130, resent=5)
-        report = await first_with(happening, LATENCY, "800")
-        assert (report.stats[f"{LINK}.loss"], report.stats[RESENT]) == ("25", "5")
+async def test_stream_reports_packet_loss_and_retransmits(quorum_pipe: Path, fetched: list[str]) -> None:
+    async with reports() as updates:
+        await first_with(updates, LATENCY, "777")
+        write_statistics(quorum_pipe.parent / "stats", latency=800, pings=140, pongs=130, retransmits=5)
+        report = await first_with(updates, LATENCY, "800")
+        assert (report.stats[f"{LINK}.loss"], report.stats[RETRANSMITS]) == ("25", "5")
 
 
-async def test_a_link_that_the_log_tells_of_is_down_before_the_report_says_it(
-    news: Path, asked: list[str], monkeypatch: pytest.MonkeyPatch
+async def test_logged_link_pause_and_token_events_are_pushed(
+    quorum_pipe: Path, fetched: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     logged = """corosync_journal() {
         while [ ! -e "$STATS.down" ]; do sleep 0.1; done
@@ -140,65 +140,65 @@ async def test_a_link_that_the_log_tells_of_is_down_before_the_report_says_it(
         exec sleep 60
     }
     """
-    monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{DAEMONS}{logged}{text}"))
-    async with reports() as happening:
-        assert (await anext(happening)).stats[f"{LINK}.connected"] == "1"
-        (news.parent / "stats.down").touch()
-        report = await first_with(happening, f"{LINK}.connected", "0")
+    monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{FAKE_FUNCTIONS}{logged}{text}"))
+    async with reports() as updates:
+        assert (await anext(updates)).stats[f"{LINK}.connected"] == "1"
+        (quorum_pipe.parent / "stats.down").touch()
+        report = await first_with(updates, f"{LINK}.connected", "0")
         while report.late_token is None:
-            report = await anext(happening)
+            report = await anext(updates)
         assert report.late_token[1] == 1.237
         assert last_pause(report.stats) == (1797743791150, 2.202)
 
 
-@pytest.mark.parametrize("trouble", ["PATH=/nowhere", "exit 2", "exec sleep 60"])
-async def test_a_node_that_cannot_tell_is_left_to_be_polled(
-    news: Path, asked: list[str], monkeypatch: pytest.MonkeyPatch, trouble: str
+@pytest.mark.parametrize("failure", ["PATH=/nowhere", "exit 2", "exec sleep 60"])
+async def test_stream_ends_if_script_cannot_start(
+    quorum_pipe: Path, fetched: list[str], monkeypatch: pytest.MonkeyPatch, failure: str
 ) -> None:
-    monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{DAEMONS}{trouble}\n{text}"))
-    monkeypatch.setattr(stream, "_START", 1.0)
-    async with reports() as happening:
-        assert [report async for report in happening] == []
-    assert asked == []
+    monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{FAKE_FUNCTIONS}{failure}\n{text}"))
+    monkeypatch.setattr(stream, "_START_TIMEOUT", 1.0)
+    async with reports() as updates:
+        assert [report async for report in updates] == []
+    assert fetched == []
 
 
-@pytest.mark.parametrize("answer", ["echo; echo 'Quorum is not configured - cannot monitor'", "exit 1"])
-async def test_a_node_whose_corosync_tells_no_quorum_is_left_to_be_polled(
-    news: Path, asked: list[str], answer: str
+@pytest.mark.parametrize("script_body", ["echo; echo 'Quorum is not configured - cannot monitor'", "exit 1"])
+async def test_stream_ends_if_quorum_cannot_be_monitored(
+    quorum_pipe: Path, fetched: list[str], script_body: str
 ) -> None:
-    write_tool(news, "corosync-quorumtool", answer)
-    write_tool(news, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
-    async with reports() as happening:
-        async for _ in happening:
-            assert len(running(f"{news}.cmap")) <= 1
-    assert len(asked) < 10
-    await wait_until_gone(f"{news}.cmap")
+    write_tool(quorum_pipe, "corosync-quorumtool", script_body)
+    write_tool(quorum_pipe, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
+    async with reports() as updates:
+        async for _ in updates:
+            assert len(running(f"{quorum_pipe}.cmap")) <= 1
+    assert len(fetched) < 10
+    await wait_until_gone(f"{quorum_pipe}.cmap")
 
 
-async def test_a_daemon_that_ends_again_and_again_leaves_no_tool_behind(news: Path, asked: list[str]) -> None:
-    write_tool(news, "corosync-quorumtool", f"sleep 0.5; cat <<END\n{NO_CHANGE}END")
-    write_tool(news, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
-    async with reports() as happening:
-        while len(asked) < 4:
-            await anext(happening)
-            assert len(running(f"{news}.cmap")) <= 1
-    await wait_until_gone(f"{news}.cmap")
+async def test_repeated_daemon_exits_leak_no_processes(quorum_pipe: Path, fetched: list[str]) -> None:
+    write_tool(quorum_pipe, "corosync-quorumtool", f"sleep 0.5; cat <<END\n{NO_CHANGE}END")
+    write_tool(quorum_pipe, "corosync-cmapctl", FOLLOWS_UNTIL_ENDED)
+    async with reports() as updates:
+        while len(fetched) < 4:
+            await anext(updates)
+            assert len(running(f"{quorum_pipe}.cmap")) <= 1
+    await wait_until_gone(f"{quorum_pipe}.cmap")
 
 
-async def test_a_node_without_statistics_is_asked_with_each_sample(news: Path, asked: list[str]) -> None:
-    """2.x has none, and a quorum device there is no reason to trust them."""
-    write_tool(news, "corosync-qdevice", "exit 0")
-    (news.parent / "stats").write_text("")
-    async with reports() as happening:
-        while len(asked) < 4:
-            await anext(happening)
+async def test_node_without_statistics_is_fetched_on_each_sample(quorum_pipe: Path, fetched: list[str]) -> None:
+    """corosync 2.x has no statistics map, whether or not a quorum device is installed."""
+    write_tool(quorum_pipe, "corosync-qdevice", "exit 0")
+    (quorum_pipe.parent / "stats").write_text("")
+    async with reports() as updates:
+        while len(fetched) < 4:
+            await anext(updates)
 
 
 DOWN = OutputSection("Failed to initialize the cmap API. Error CS_ERR_LIBRARY", 1)
 
 
 class Nodes:
-    """A Source whose nodes answer what `states` says now: "up", "stopped" or "gone"."""
+    """Fake connections to nodes that respond according to `states`: "up", "stopped" or "gone"."""
 
     def __init__(self, **states: str) -> None:
         self.states = states
@@ -215,14 +215,14 @@ class Nodes:
 
 
 async def follow(nodes: Nodes, script: dict[int, tuple[str, str]], until: str) -> tuple[list[Ring], list[RingEvent]]:
-    """Follows until an event with that outline; `script`: number of rings seen -> (node, new state)."""
+    """Watch until an event has the outline `until`. `script` maps a count of states to a (node, new state) change."""
     rings: list[Ring] = []
     events: list[RingEvent] = []
     async with (
         asyncio.timeout(20),
-        aclosing(watch(nodes, ExpectedRing(tuple(nodes.states), {1: "node1"}), interval=0.05)) as happening,
+        aclosing(watch(nodes, ExpectedRing(tuple(nodes.states), {1: "node1"}), interval=0.05)) as updates,
     ):
-        async for item in happening:
+        async for item in updates:
             if isinstance(item, RingEvent):
                 events.append(item)
                 if outline(item) == until:
@@ -234,12 +234,12 @@ async def follow(nodes: Nodes, script: dict[int, tuple[str, str]], until: str) -
     return rings, events
 
 
-async def test_a_stopped_daemon_is_reported() -> None:
+async def test_watch_reports_stopped_daemon() -> None:
     _, events = await follow(Nodes(node1="up"), {2: ("node1", "stopped")}, "corosync-stopped node1")
     assert [event.node for event in events] == ["node1"]
 
 
-async def test_a_lost_node_keeps_its_last_view_and_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_lost_node_keeps_last_view_and_reconnects(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ring.events.ring_timers", lambda views: RingTimers())
     nodes = Nodes(node1="up", other="stopped")
     rings, events = await follow(nodes, {2: ("node1", "gone"), 5: ("node1", "up")}, "node-reachable node1")
@@ -250,14 +250,14 @@ async def test_a_lost_node_keeps_its_last_view_and_comes_back(monkeypatch: pytes
     assert outlines(events) == ["node-unreachable node1", "node-reachable node1"]
 
 
-async def test_the_first_ring_holds_every_node() -> None:
-    async with aclosing(watch(Nodes(node1="up", node2="gone"), ExpectedRing(("node1", "node2")))) as happening:
-        first = await anext(happening)
+async def test_first_state_includes_every_node() -> None:
+    async with aclosing(watch(Nodes(node1="up", node2="gone"), ExpectedRing(("node1", "node2")))) as updates:
+        first = await anext(updates)
     assert isinstance(first, Ring)
     assert [(node.name, node.reachable) for node in first.nodes] == [("node1", True), ("node2", False)]
 
 
-async def test_the_first_ring_does_not_wait_for_a_node_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_first_state_does_not_wait_for_hung_node(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ring_watch, "_FIRST_ANSWERS", 60.0)
     monkeypatch.setattr(ring_watch, "_LAST_ANSWERS", 0.01)
 
@@ -268,61 +268,58 @@ async def test_the_first_ring_does_not_wait_for_a_node_that_hangs(monkeypatch: p
             return await super().shell(name)
 
     nodes = OneHangs(node1="up", node2="up")
-    async with asyncio.timeout(20), aclosing(watch(nodes, ExpectedRing(("node1", "node2", "node3")))) as happening:
-        first = await anext(happening)
+    async with asyncio.timeout(20), aclosing(watch(nodes, ExpectedRing(("node1", "node2", "node3")))) as updates:
+        first = await anext(updates)
     assert isinstance(first, Ring)
     assert [node.reachable for node in first.nodes] == [True, True, False]
 
 
-async def test_what_changes_between_two_watches_is_told() -> None:
-    nodes, known = Nodes(node1="up"), ChangeTracker(patient=True)
+async def test_shared_tracker_reports_change_between_two_watches() -> None:
+    nodes = Nodes(node1="up")
+    known = ChangeTracker(patient=True)
     expected = ExpectedRing(("node1",), {1: "node1"})
-    async with asyncio.timeout(20), aclosing(watch(nodes, expected, interval=0.05, changes=known)) as happening:
-        await anext(happening)
-        await anext(happening)  # the first ring is compared with none
+    async with asyncio.timeout(20), aclosing(watch(nodes, expected, interval=0.05, changes=known)) as updates:
+        await anext(updates)
+        await anext(updates)  # resume the generator so that the tracker sees the first state
     nodes.states["node1"] = "stopped"
-    async with asyncio.timeout(20), aclosing(watch(nodes, expected, interval=0.05, changes=known)) as happening:
-        assert (
-            await anext(item.text async for item in happening if isinstance(item, RingEvent))
-            == "corosync stopped on node1"
-        )
+    async with asyncio.timeout(20), aclosing(watch(nodes, expected, interval=0.05, changes=known)) as updates:
+        event = await anext(item async for item in updates if isinstance(item, RingEvent))
+        assert outline(event) == "corosync-stopped node1"
 
 
-async def test_closing_ends_the_tasks() -> None:
+async def test_closing_watch_ends_its_tasks() -> None:
     before = len(asyncio.all_tasks())
-    async with aclosing(watch(Nodes(node1="up"), ExpectedRing(("node1",)))) as happening:
-        await anext(happening)
+    async with aclosing(watch(Nodes(node1="up"), ExpectedRing(("node1",)))) as updates:
+        await anext(updates)
         assert len(asyncio.all_tasks()) > before
     assert len(asyncio.all_tasks()) == before
 
 
-async def test_a_defect_is_raised() -> None:
+async def test_poller_bug_propagates_from_watch() -> None:
     class Broken:
         async def shell(self, name: str) -> Shell:
             raise ZeroDivisionError
 
     async with asyncio.timeout(20):
-        happening = watch(Broken(), ExpectedRing(("node1",)), interval=0.05)
+        updates = watch(Broken(), ExpectedRing(("node1",)), interval=0.05)
         with pytest.raises(ZeroDivisionError):
-            async for _ in happening:
+            async for _ in updates:
                 pass
 
 
-async def test_nothing_to_watch() -> None:
+async def test_watch_without_nodes_raises() -> None:
     with pytest.raises(ValueError):
         await anext(watch(Nodes(), ExpectedRing(())))
 
 
 class ThisMachine:
-    """Every node is this machine."""
+    """Fake connections that run every node's commands locally."""
 
     async def shell(self, name: str) -> Shell:
         return LocalShell(Node(name, "localhost"))
 
 
-async def test_lines_come_as_they_are_logged_and_nothing_is_left_behind(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_follow_logs_yields_new_lines_and_cleans_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     journal = tmp_path / "journal"
     journal.write_text(f"{time.time() - 60:.6f} n1 corosync[7]:   [TOTEM ] Retransmit List: 5\n")
     (tmp_path / "journalctl").write_text(f"#!/bin/sh\nexec tail -n +1 -f {journal}\n")
@@ -340,5 +337,5 @@ async def test_lines_come_as_they_are_logged_and_nothing_is_left_behind(
         assert second.text == "Stopped corosync.service."
         assert 50 < second.at - first.at < 90
         names.append("node2")
-        assert (await anext(lines)).node == "node2", "it joined"
+        assert (await anext(lines)).node == "node2", "a new node is followed too"
     await wait_until_gone(str(journal))

@@ -1,4 +1,4 @@
-"""Rings of three nodes to which something happens, and what is told of them."""
+"""States of a three-node cluster, and helpers that turn them into events."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ TIMERS = {
     "runtime.config.totem.consensus": "1200",
     "runtime.config.totem.interface.0.knet_ping_interval": "250",
 }
-"""A new ring forms after at most 5.3 s, and all ends of a link notice its loss within 0.5 s."""
+"""With these timers a membership forms within 5.3 s, and all ends of a link detect its loss within 0.5 s."""
 
 
 def ring(*views: NodeView) -> Ring:
     return merge_views(views, ExpectedRing(EXPECTED))
 
 
-def whole() -> Ring:
+def healthy_ring() -> Ring:
     return ring(*(node_view(name) for name in EXPECTED))
 
 
@@ -37,9 +37,9 @@ def without_node3(third: NodeView, *, token_losses: int = 1) -> Ring:
 
 
 def between(*rings: Ring) -> tuple[RingEvent, ...]:
-    """The events of rings of which each is compared with the one before, with nothing to come."""
+    """Return the events between consecutive states, without delaying any event."""
     changes = ChangeTracker()
-    return tuple(event for number, one in enumerate(rings) for event in changes.update(one, float(number)))
+    return tuple(event for number, state in enumerate(rings) for event in changes.update(state, float(number)))
 
 
 def outline(event: RingEvent) -> str:
@@ -55,7 +55,7 @@ def outlines(events: Iterable[RingEvent]) -> list[str]:
 
 
 def linked(name: str, *down: tuple[int, str], **changes: Any) -> NodeView:
-    """A node with two links to each other one; `down`: number and peer of those that are not connected."""
+    """Return a view with two links to each peer. `down` lists the disconnected links as (number, peer)."""
     links = tuple(
         LinkView(link, peer, (link, peer) not in down, down_count=0)
         for link in (0, 1)

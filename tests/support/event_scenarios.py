@@ -16,7 +16,17 @@ from corotui.ring.events import ChangeTracker
 from corotui.ring.history.store import changes_in_gap
 from corotui.ring.model import DeviceView, Ring, RingEvent
 from corotui.ring.pacemaker import Origin, Pacemaker, Resource, Standing
-from tests.support.changing_rings import EXPECTED, GONE, REST, TIMERS, between, linked, ring, whole, without_node3
+from tests.support.changing_rings import (
+    EXPECTED,
+    GONE,
+    REST,
+    TIMERS,
+    between,
+    healthy_ring,
+    linked,
+    ring,
+    without_node3,
+)
 from tests.support.ring_outputs import node_view
 
 Scenario = tuple[str, tuple[RingEvent, ...]]
@@ -47,20 +57,20 @@ def _membership() -> Iterator[Scenario]:
     minority = [node_view(name, others, ring_id="2.d", quorate=False, down=("node1",)) for name in others]
     crashed = ring(node_view("node1"), node_view("node2"), GONE)
     reformed = ring(*(node_view(name, ring_id="1.d") for name in EXPECTED))
-    yield "left", between(whole(), without_node3(GONE, token_losses=0), whole())
-    yield "two left", between(whole(), ring(replace(first_alone, token_losses=0), *stopped), whole())
-    yield "crashed", between(whole(), without_node3(GONE))
-    yield "silent", between(whole(), without_node3(node_view("node3", reachable=False)))
-    yield "split", between(whole(), without_node3(third_alone), whole())
-    yield "split of two", between(whole(), ring(replace(first_alone, quorate=True), *minority), whole())
-    yield "majority crashed", between(whole(), ring(first_alone, *stopped), whole())
-    yield "majority silent", between(whole(), ring(first_alone, *silent), whole())
-    yield "quorum", between(whole(), _all(quorate=False), whole())
+    yield "left", between(healthy_ring(), without_node3(GONE, token_losses=0), healthy_ring())
+    yield "two left", between(healthy_ring(), ring(replace(first_alone, token_losses=0), *stopped), healthy_ring())
+    yield "crashed", between(healthy_ring(), without_node3(GONE))
+    yield "silent", between(healthy_ring(), without_node3(node_view("node3", reachable=False)))
+    yield "split", between(healthy_ring(), without_node3(third_alone), healthy_ring())
+    yield "split of two", between(healthy_ring(), ring(replace(first_alone, quorate=True), *minority), healthy_ring())
+    yield "majority crashed", between(healthy_ring(), ring(first_alone, *stopped), healthy_ring())
+    yield "majority silent", between(healthy_ring(), ring(first_alone, *silent), healthy_ring())
+    yield "quorum", between(healthy_ring(), _all(quorate=False), healthy_ring())
     unsure = ring(node_view("node1", ("node1",)), *silent)
     yield "quorum unknown", between(unsure, ring(replace(first_alone, ring_id="1.9"), *silent), unsure)
-    yield "reformed", between(whole(), reformed)
-    yield "reformed after a crash", between(whole(), crashed, reformed)
-    yield "gap", changes_in_gap(whole(), without_node3(GONE, token_losses=0), 5.0)
+    yield "reformed", between(healthy_ring(), reformed)
+    yield "reformed after a crash", between(healthy_ring(), crashed, reformed)
+    yield "gap", changes_in_gap(healthy_ring(), without_node3(GONE, token_losses=0), 5.0)
 
 
 def _nodes() -> Iterator[Scenario]:
@@ -111,7 +121,7 @@ def _pacemaker() -> Iterator[Scenario]:
     def running(*nodes: str, origins: tuple[str, ...] = (), **changes: Any) -> Ring:
         resource = Resource("db", nodes=nodes, **changes)
         set_by = {setting: Origin(1.0, "alice with crm_attribute on node2") for setting in origins}
-        return replace(whole(), pacemaker=Pacemaker(Standing.KNOWN, resources=(resource,), origins=set_by))
+        return replace(healthy_ring(), pacemaker=Pacemaker(Standing.KNOWN, resources=(resource,), origins=set_by))
 
     yield "moved", between(running("node1"), running("node2", changes={"node1": 8.0, "node2": 30.0}), running("node3"))
     yield "resource failed", between(running("node1"), running(), running("node1"))

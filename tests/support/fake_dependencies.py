@@ -1,4 +1,4 @@
-"""Doubles of what a workflow calls to reach the nodes."""
+"""Test doubles for the functions through which a workflow reaches the nodes."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ from tests.support.fake_shell import FakeShell, Reply
 
 
 class FakeConnections:
-    """Connections that open at once: to `shells`, else to shells that answer nothing. It is its own factory."""
+    """Connections that open immediately, to `shells` or to shells with empty output. Also acts as its own factory."""
 
     def __init__(self, shells: Mapping[str, Shell] | None = None, *, down: Iterable[str] = ()) -> None:
         self.shells = shells
         self.down = frozenset(down)
-        """Names of the nodes that do not answer."""
+        """Names of the unreachable nodes."""
         self.made = 0
-        """How often connections were made."""
+        """The number of times that the factory was called."""
         self.known: set[str] = set()
-        """Names of the nodes for which they were made."""
+        """Names of the nodes that the connections were created for."""
         self.report: EventSink = ignore_event
-        """Takes what happens on the nodes, as the workflow gave it."""
+        """The event sink that the workflow passed in."""
 
     def __call__(
         self, cluster: Cluster, *, known_hosts: Path, prompter: Prompter, report: EventSink
@@ -56,7 +56,7 @@ class FakeConnections:
 
 
 def gatherer(facts_of: Callable[[str], NodeFacts]) -> Callable[..., Awaitable[NodeResults[NodeFacts]]]:
-    """A gatherer of facts that asks no node."""
+    """Return a replacement for `gather_all` that queries no nodes."""
 
     async def gather(shells: Shells, *, names: Sequence[str]) -> NodeResults[NodeFacts]:
         return NodeResults({**shells.errors, **{name: facts_of(name) for name in shells.ok}})
@@ -64,23 +64,23 @@ def gatherer(facts_of: Callable[[str], NodeFacts]) -> Callable[..., Awaitable[No
     return gather
 
 
-_PLACES = {
+_TARGETS = {
     "connect": "corotui.workflow.node_shells.Connections",
     "gather_facts": "corotui.workflow.nodes.gather_all",
     "probe": "corotui.workflow.nodes.observe",
     "examine": "corotui.workflow.doctor.examine",
     "install_from_source": "corotui.workflow.builds.install",
 }
-"""What a workflow calls to reach the nodes."""
+"""The import path of each dependency that can be replaced."""
 _replaced = pytest.MonkeyPatch()
 
 
 def use(**doubles: object) -> None:
-    """Puts doubles in the place of what every workflow calls, until the test ends."""
+    """Replace dependencies of every workflow with test doubles until the test ends."""
     for name, double in doubles.items():
-        _replaced.setattr(_PLACES[name], double)
+        _replaced.setattr(_TARGETS[name], double)
 
 
 def use_real_ones() -> None:
-    """Takes all doubles away."""
+    """Restore the real dependencies."""
     _replaced.undo()

@@ -136,7 +136,7 @@ def _metrics() -> Iterator[tuple[str, str]]:
 
 def ring_events() -> list[RingEvent]:
     """Return the events of the usual changes of a three-node cluster."""
-    whole, both = rings.whole(), ("node2", "node3")
+    whole, both = rings.healthy_ring(), ("node2", "node3")
     alone = node_view("node3", ("node3",), ring_id="3.d", quorate=False, down=rings.REST)
     lost = (node_view(name, both, ring_id="2.d", quorate=False, down=("node1",)) for name in both)
     first = node_view("node1", ("node1",), ring_id="1.d", token_losses=1, down=both)
@@ -182,7 +182,7 @@ def _files() -> dict[str, object]:
     with tempfile.TemporaryDirectory() as folder:
         (hooks := Path(folder, "hooks.toml")).write_text(HOOKS_TOML)
         Path(folder, "cluster.toml").write_text(CLUSTER_TOML)
-        (event,) = rings.between(rings.whole(), rings.without_node3(rings.GONE))
+        (event,) = rings.between(rings.healthy_ring(), rings.without_node3(rings.GONE))
         return {
             "cluster.toml": json.loads(json.dumps(asdict(Directory(Path(folder)).read_cluster()))),
             "file of hooks": [json.loads(json.dumps(asdict(hook))) for hook in read_hooks(hooks)],

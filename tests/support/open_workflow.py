@@ -1,4 +1,4 @@
-"""A real workflow whose nodes are doubles."""
+"""A real workflow on fake nodes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.states import facts
 
 
 def opened(directory: Directory, shells: Mapping[str, Shell] | None = None, **doubles: object) -> Workflow:
-    """A loaded workflow with healthy nodes behind `shells`, else behind shells that answer nothing. See `use`."""
+    """Return a loaded workflow with healthy nodes, on `shells` or on shells with empty output. See `use`."""
     use(**{"connect": FakeConnections(shells), "gather_facts": gatherer(facts), **doubles})
     workflow = Workflow(directory, prompter=NonInteractive())
     workflow.load()

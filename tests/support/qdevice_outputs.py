@@ -1,4 +1,4 @@
-"""Recorded answers of nodes about their quorum device."""
+"""Quorum device output recorded on real nodes."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ NAMES = ("node1", "node2", "node3")
 
 
 def qdevice_sections(case: str, node: str) -> dict[str, OutputSection]:
-    """The sections that a node printed, by name."""
+    """Return the sections that a node printed, by name."""
     recorded = json.loads((FOLDER / f"{case}.json").read_text())[node]
     return {name: OutputSection(text, code) for name, (code, text) in recorded.items()}
 
 
 def qdevice_reports(case: str) -> list[QdeviceReport]:
-    """What each recorded node reports."""
+    """Return the report of each recorded node."""
     nodes = json.loads((FOLDER / f"{case}.json").read_text())
     return [parse_report(node, qdevice_sections(case, node)) for node in nodes]

@@ -1,4 +1,4 @@
-"""Recorded outputs and doubles for the tests of the ring."""
+"""Recorded tool output and test doubles for the ring package."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def recorded(name: str) -> str:
 
 
 def sections_317() -> dict[str, OutputSection]:
-    """What the script prints on the recorded node n1."""
+    """Return the output of the ring script on the recorded node n1."""
     return {
         "version": OutputSection("Corosync Cluster Engine, version '3.1.7'\nCopyright (c) 2006-2018 Red Hat, Inc.", 0),
         "cmap": OutputSection(recorded("3.1.7-cmapctl"), 0),
@@ -38,7 +38,7 @@ def framed(sections: Mapping[str, OutputSection], mark: str) -> str:
 
 
 def ring_shell(node: str, answer: Callable[[str], str] | CorotuiError) -> FakeShell:
-    """A shell that answers the ring's script with `answer(mark)`, or raises it."""
+    """Return a shell that responds to the ring script with `answer(mark)`, or raises `answer` if it is an error."""
 
     def handle(request: Request) -> Reply:
         if isinstance(answer, CorotuiError):
@@ -64,7 +64,7 @@ def node_view(
     token_losses: int | None = 0,
     down_count: int | None = None,
 ) -> NodeView:
-    """A node of a ring of three; `down`: peers to which its only link is disconnected; `down_count`: knet has one."""
+    """Return a view of three nodes with one link. `down` lists disconnected peers; `down_count` implies knet."""
     peers = [peer for peer in NAMES.values() if peer != name]
     return NodeView(
         name=name,

@@ -1,4 +1,4 @@
-"""States of a workflow with three nodes. tests/support/console_states.py has those of whole screens."""
+"""Workflow states with three nodes. tests/support/console_states.py has the states for complete screens."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ CLUSTER = Cluster("db", NODES)
 def facts(
     name: str, *, corosync: str = "3.1.7", running: int = 0, conf: str | None = None, age: float = 4.0
 ) -> NodeFacts:
-    """A healthy Debian node in 10.77.0.0/24 that was asked `age` seconds ago."""
+    """Return the facts of a healthy Debian node in 10.77.0.0/24, gathered `age` seconds ago."""
     address = Address(ip_address(f"10.77.0.{name[-1]}"), 24)
     file = None if conf is None else File(CONF_PATH, len(conf), 0o644, "root", "root")
     return NodeFacts(
@@ -52,9 +52,9 @@ def link(
     usable: bool | None = None,
     recommended: bool | None = None,
 ) -> LinkProposal:
-    """10.77.0.0/24, or 10.(77 + NUMBER).0.0/24, with an address on each of the first `nodes` nodes.
+    """Return the link 10.(77 + NUMBER).0.0/24, with an address on each of the first `nodes` nodes.
 
-    Usable if all nodes have it, and recommended if it is the first, unless said otherwise.
+    By default, the link is usable if all nodes have an address, and recommended if it is also the first link.
     """
     usable = nodes == len(NAMES) if usable is None else usable
     return LinkProposal(
@@ -79,14 +79,14 @@ def finding(code: str = "host-firewall", node: str = "node2", *, commands: tuple
 
 
 def plan(*, empty: bool = False, summary: tuple[str, ...] = (), failed_checks: tuple[Refusal, ...] = ()) -> Plan:
-    """corosync.conf is written on every node, or nothing happens at all where it is `empty`."""
+    """Return a plan that writes corosync.conf on every node, or that changes nothing if `empty` is set."""
     action = ConfAction.KEEP if empty else ConfAction.WRITE
     nodes = tuple(NodePlan(name, version="3.1.7", conf_action=action) for name in NAMES)
     return Plan("db", b"", "", nodes, summary=summary, failed_checks=failed_checks)
 
 
 def workflow_state(*, live: bool = True, corosync: str = "3.1.7", known: bool = True) -> WorkflowState:
-    """Three nodes; `known`: their facts are there."""
+    """Return a state with three nodes, which have facts if `known` is set."""
     nodes = tuple(
         NodeStatus(
             name,
@@ -108,10 +108,10 @@ def workflow_state(*, live: bool = True, corosync: str = "3.1.7", known: bool = 
 
 
 def at(step: Step, /, **changes: Any) -> WorkflowState:
-    """The same at another step, with other fields replaced."""
+    """Return the default state at the given step, with these fields replaced."""
     return replace(workflow_state(), step=step, **changes)
 
 
 def step_states(state: WorkflowState) -> dict[Step, StepState]:
-    """How far each step is."""
+    """Return the state of each step."""
     return {status.step: status.state for status in step_statuses(state)}

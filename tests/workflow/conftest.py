@@ -1,4 +1,4 @@
-"""Three machines and a cluster directory, as in the tests of a rollout."""
+"""Fixtures with three fake machines and a cluster directory, shared with the rollout tests."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ __all__ = ["directory", "machines", "run"]
 
 @pytest.fixture
 def workflow(directory: Directory, machines: dict[str, Machine]) -> Workflow:
-    """A workflow on the machines, on which nothing runs yet."""
+    """Return a workflow on machines that are not running corosync yet."""
     return opened(directory, machines)
 
 
 @pytest.fixture
 async def ring(workflow: Workflow) -> Workflow:
-    """The same after its first rollout."""
+    """Return the workflow after its first rollout."""
     assert (await rolled_out(workflow)).healthy
     return workflow

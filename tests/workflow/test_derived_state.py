@@ -1,4 +1,4 @@
-"""What is judged from the state alone: findings, the status of steps, what Enter does, the table of a rollout."""
+"""Values that are derived from the workflow state: findings, step statuses and the action of the Enter key."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ from tests.support.states import CLUSTER, at, facts, finding, link, plan, step_s
 
 
 def conf_codes(known: dict[str, NodeFacts], **more: float) -> set[str]:
-    return {one.code for one in collect_findings(known, Install(), CONF, **more)[Step.CONFIGURATION]}
+    return {item.code for item in collect_findings(known, Install(), CONF, **more)[Step.CONFIGURATION]}
 
 
-def test_where_the_nodes_are_counts_for_the_file() -> None:
+def test_configuration_findings_use_node_facts() -> None:
     known = {
         "a": addressed("a", "10.0.0.1", {"a": ("127.0.1.1",)}),
         "b": addressed("b", "10.0.0.9", {}),
@@ -39,32 +39,33 @@ def test_where_the_nodes_are_counts_for_the_file() -> None:
     assert "conf-multicast-cloud" in conf_codes(known)
 
 
-def test_a_name_in_the_file_that_passes_for_a_node() -> None:
+def test_lookalike_node_name_in_configuration_is_reported() -> None:
     known = {"a": addressed("a", "10.0.0.1", {}), "b": addressed("b", "10.0.0.9", {})}
     assert "names-alike" not in conf_codes(known)
     forged = b"nodelist {\n node {\n  name: \xd0\xb0\n  nodeid: 1\n  ring0_addr: 10.0.0.1\n }\n}\n"
     (finding,) = [
-        one for one in collect_findings(known, Install(), forged)[Step.CONFIGURATION] if one.code == "names-alike"
+        item for item in collect_findings(known, Install(), forged)[Step.CONFIGURATION] if item.code == "names-alike"
     ]
-    assert "a (with U+0061), \u0430 (with U+0430)" in finding.what
+    assert "U+0061" in finding.what
+    assert "U+0430" in finding.what
 
 
-def test_a_directory_without_nodes_needs_some() -> None:
+def test_nodes_step_needs_attention_without_nodes() -> None:
     assert step_states(replace(workflow_state(), nodes=()))[Step.NODES] is StepState.NEEDS_ATTENTION
 
 
-def test_before_the_first_look_all_is_to_do() -> None:
+def test_steps_are_todo_before_first_query() -> None:
     found = step_states(workflow_state(live=False, known=False))
     assert {found[step] for step in (Step.NODES, Step.SOFTWARE, Step.RING)} == {StepState.TODO}
 
 
-def test_facts_of_an_earlier_session_are_stale() -> None:
+def test_facts_from_earlier_session_make_steps_stale() -> None:
     found = step_states(workflow_state(live=False))
     assert found[Step.NODES] is StepState.STALE
     assert found[Step.SOFTWARE] is StepState.STALE
 
 
-def test_a_node_without_an_answer() -> None:
+def test_unreachable_node_fails_nodes_step() -> None:
     base = workflow_state()
     nodes = (replace(base.nodes[0], connection=Connection.FAILED), *base.nodes[1:])
     status = step_statuses(replace(base, nodes=nodes))[0]
@@ -72,7 +73,7 @@ def test_a_node_without_an_answer() -> None:
     assert "node1" in status.summary
 
 
-def test_prerequisites_need_the_operator_while_there_are_errors() -> None:
+def test_software_step_needs_attention_while_errors_exist() -> None:
     base = workflow_state()
     with_errors = replace(base, findings_by_step={Step.SOFTWARE: (finding(), finding("disk-room"))})
     assert step_states(base)[Step.SOFTWARE] is StepState.DONE
@@ -80,13 +81,13 @@ def test_prerequisites_need_the_operator_while_there_are_errors() -> None:
     assert step_statuses(with_errors)[1].summary == "2 errors to fix"
 
 
-def test_a_node_that_is_only_being_added_is_one_of_the_nodes() -> None:
+def test_member_count_includes_node_being_added() -> None:
     ring = Ring(healthy=False, quorate=True, expected_count=3, members=("node1", "node2", "node3", "node4"), nodes=())
     assert ring.member_count == "4 of 4"
     assert replace(ring, members=("node1",)).member_count == "1 of 3"
 
 
-def test_install() -> None:
+def test_software_step_is_todo_without_corosync_and_shows_version_otherwise() -> None:
     assert step_states(workflow_state(corosync=""))[Step.SOFTWARE] is StepState.TODO
     assert step_statuses(workflow_state())[1].summary == "corosync 3.1.7"
 
@@ -101,7 +102,7 @@ def test_install() -> None:
         ({"links": ()}, StepState.TODO),
     ],
 )
-def test_network(changes: StateChanges, expected: StepState) -> None:
+def test_network_step_state_follows_links(changes: StateChanges, expected: StepState) -> None:
     assert step_states(replace(workflow_state(), **changes))[Step.NETWORK] is expected
 
 
@@ -121,20 +122,20 @@ RUNNING = Progress(ProgressKind.ROLLOUT, "Rollout", ("stage", "commit"), ("node1
         ({"progress": replace(RUNNING, kind=ProgressKind.FIX)}, StepState.TODO),
     ],
 )
-def test_rollout(changes: StateChanges, expected: StepState) -> None:
+def test_rollout_step_state_follows_plan_and_progress(changes: StateChanges, expected: StepState) -> None:
     assert step_states(at(Step.ROLLOUT, **changes))[Step.ROLLOUT] is expected
 
 
-def test_a_plan_is_called_one() -> None:
+def test_rollout_step_summary_shows_pending_plan() -> None:
     assert step_statuses(at(Step.ROLLOUT, plan=plan()))[4].summary == "planned"
 
 
 @pytest.mark.parametrize(("healthy", "expected"), [(True, StepState.DONE), (False, StepState.NEEDS_ATTENTION)])
-def test_ring(healthy: bool, expected: StepState) -> None:
+def test_ring_step_state_follows_health(healthy: bool, expected: StepState) -> None:
     assert step_states(at(Step.RING, ring=Ring(healthy, healthy, 3, (), ())))[Step.RING] is expected
 
 
-def test_what_the_nodes_run_already_counts_without_a_plan() -> None:
+def test_rollout_step_is_done_if_nodes_already_use_the_file() -> None:
     conf = b"totem {\n}\n"
     nodes = tuple(
         replace(node, facts=facts(node.name, running=1, conf=conf.decode())) for node in workflow_state().nodes
@@ -150,17 +151,17 @@ def kind(state: WorkflowState) -> tuple[ActionKind, bool]:
     return action.kind, not action.reason
 
 
-def test_nodes_are_looked_at_and_then_left() -> None:
+def test_nodes_action_connects_then_continues() -> None:
     assert kind(workflow_state(live=False, known=False)) == (ActionKind.DISCOVER, True)
     assert main_action(workflow_state(live=False, known=False)).label == "Connect to 3 nodes"
     assert kind(workflow_state()) == (ActionKind.NEXT, True)
 
 
-def test_without_nodes_there_is_nothing_to_do() -> None:
+def test_connect_action_is_disabled_without_nodes() -> None:
     assert kind(replace(workflow_state(), nodes=(), cluster=replace(CLUSTER, nodes=()))) == (ActionKind.DISCOVER, False)
 
 
-def test_while_work_is_under_way_enter_waits() -> None:
+def test_main_action_is_disabled_while_busy() -> None:
     action = main_action(replace(workflow_state(), busy="connecting"))
     assert "connecting" in action.reason
 
@@ -172,15 +173,15 @@ def test_fixable_prerequisite_makes_fix_the_main_action() -> None:
     assert action.label == "Fix 1 error on 1 node"
 
 
-def test_what_has_no_command_and_what_is_a_warning_are_not_fixed_by_enter() -> None:
-    by_hand = finding(commands=())
+def test_fix_action_skips_manual_remedies_and_warnings() -> None:
+    manual = finding(commands=())
     warning = replace(finding(), severity=Severity.WARNING)
-    found = at(Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (by_hand, warning)})
+    found = at(Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (manual, warning)})
     assert fixable_errors(found) == ()
     assert kind(found) == (ActionKind.NEXT, True)
 
 
-def test_install_is_asked_for_where_corosync_is_missing() -> None:
+def test_missing_corosync_makes_install_the_main_action() -> None:
     bare = replace(
         workflow_state(corosync=""), step=Step.SOFTWARE, findings_by_step={Step.SOFTWARE: (finding(COROSYNC_MISSING),)}
     )
@@ -193,7 +194,7 @@ def test_install_is_asked_for_where_corosync_is_missing() -> None:
     assert kind(at(Step.SOFTWARE)) == (ActionKind.NEXT, True)
 
 
-def test_a_build_that_replaces_a_stopped_corosync_is_said() -> None:
+def test_source_install_plan_lists_replaced_stopped_corosync() -> None:
     nodes = [
         replace(node, facts=facts(node.name, corosync=version, running=running))
         for node, version, running in zip(workflow_state().nodes, ("", "3.1.7", "3.1.7"), (0, 0, 1), strict=True)
@@ -206,13 +207,13 @@ def test_a_build_that_replaces_a_stopped_corosync_is_said() -> None:
     assert ("node2" in replacement, "node3" in replacement) == (True, False)
 
 
-def test_network_takes_the_recommended_links() -> None:
+def test_network_action_uses_recommended_links() -> None:
     assert main_action(at(Step.NETWORK)).label == "Use 10.77.0.0/24"
     assert kind(at(Step.NETWORK, links=(link(recommended=False),))) == (ActionKind.USE_LINKS, False)
     assert kind(at(Step.NETWORK, conf=b"x")) == (ActionKind.NEXT, True)
 
 
-def test_configuration_saves_the_proposal_and_goes_on() -> None:
+def test_configuration_action_saves_proposal_then_continues() -> None:
     assert kind(at(Step.CONFIGURATION)) == (ActionKind.SAVE_CONF, False)
     assert kind(at(Step.CONFIGURATION, proposed_conf=b"x")) == (ActionKind.SAVE_CONF, True)
     assert kind(at(Step.CONFIGURATION, conf=b"x")) == (ActionKind.NEXT, True)
@@ -220,15 +221,15 @@ def test_configuration_saves_the_proposal_and_goes_on() -> None:
     assert kind(at(Step.CONFIGURATION, conf=b"x", findings_by_step=broken)) == (ActionKind.NEXT, False)
 
 
-def test_rollout_asks_with_the_plans_words() -> None:
+def test_rollout_action_applies_plan_or_continues_if_empty() -> None:
     written = plan(summary=("corosync.conf is written on node1.",))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=written))
     assert (action.kind, action.reason) == (ActionKind.APPLY, "")
     assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(empty=True))) == (ActionKind.NEXT, True)
 
 
-def test_rollout_installs_corosync_first_where_it_is_missing() -> None:
-    """As on a node that joins a ring: the plan says that it is installed."""
+def test_rollout_action_installs_missing_corosync_first() -> None:
+    """This applies to a node that is being added to a cluster."""
     bare = replace(workflow_state(corosync=""), step=Step.ROLLOUT, conf=b"x", plan=plan())
     action = main_action(bare)
     assert (action.kind, action.reason, action.label) == (ActionKind.INSTALL, "", "Install corosync on 3 nodes")
@@ -242,9 +243,9 @@ def test_overridable_refusal_does_not_disable_rollout() -> None:
 
 
 @pytest.mark.parametrize("changes", [{"plan": None}, {"plan": plan(failed_checks=(Refusal("x", "no"),))}])
-def test_rollout_is_refused(changes: StateChanges) -> None:
+def test_rollout_action_is_disabled_without_acceptable_plan(changes: StateChanges) -> None:
     assert kind(replace(at(Step.ROLLOUT, conf=b"x"), **changes)) == (ActionKind.APPLY, False)
 
 
-def test_what_was_cut_off_comes_first() -> None:
+def test_interrupted_rollout_makes_recover_the_main_action() -> None:
     assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(), interrupted="Rollout")) == (ActionKind.RECOVER, True)

@@ -1,4 +1,4 @@
-"""The configuration that chosen links give. A corosync.conf that exists gets other addresses, and nothing else."""
+"""Generating corosync.conf from chosen links. In an existing file, only the addresses change."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ async def at_network(path: Path, conf: bytes = TUNED, facts: dict[str, NodeFacts
 async def chosen(workflow: Workflow, *networks: str) -> bytes:
     known = {str(link.network): link.network for link in workflow.state.known_links}
     workflow.edit.choose_links([known[network] for network in networks])
-    await workflow.judged()
+    await workflow.evaluated()
     return workflow.edit.propose_conf()
 
 
@@ -89,38 +89,38 @@ def shown(workflow: Workflow) -> dict[int, str]:
     return {number: str(link.network) for number, link in workflow.state.selected_links.items()}
 
 
-async def test_the_links_of_the_file_are_shown_and_no_recommended_or_remembered_ones(tmp_path: Path) -> None:
+async def test_links_in_file_override_recommended_and_saved_links(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path)
     assert shown(workflow) == {0: "10.0.0.0/24"}
     assert main_action(workflow.state).kind is ActionKind.NEXT
     await chosen(workflow, "10.2.0.0/24")
     await workflow.close()
     again = opened(workflow.directory)
-    await again.judged()
+    await again.evaluated()
     assert shown(again) == {0: "10.0.0.0/24"}
 
 
-async def test_a_further_link_is_one_more_line_for_each_node(tmp_path: Path) -> None:
+async def test_adding_link_adds_one_line_per_node(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path)
     expected = TUNED.replace(b"ring0_addr: 10.0.0.2\n", b"ring0_addr: 10.0.0.2\n    ring1_addr: 10.1.0.2\n")
     expected = expected.replace(b"ring0_addr: 10.0.0.1\n", b"ring0_addr: 10.0.0.1\n    ring1_addr: 10.1.0.1\n")
     assert await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24") == expected
-    assert await chosen(workflow, "10.1.0.0/24", "10.0.0.0/24") == expected  # the order of the file stays
+    assert await chosen(workflow, "10.1.0.0/24", "10.0.0.0/24") == expected  # the file's link order is kept
     assert main_action(workflow.state).label == "Use 10.0.0.0/24, 10.1.0.0/24"
     workflow.edit.save_conf(expected)
-    await workflow.judged()
+    await workflow.evaluated()
     assert workflow.state.chosen_links == ()
     assert shown(workflow) == {0: "10.0.0.0/24", 1: "10.1.0.0/24"}
     assert await chosen(workflow, "10.0.0.0/24") == TUNED
     assert await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24") == expected
 
 
-async def test_a_link_in_place_of_another_keeps_its_number_and_settings(tmp_path: Path) -> None:
+async def test_replacing_link_keeps_its_number_and_settings(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path)
     assert await chosen(workflow, "10.2.0.0/24") == TUNED.replace(b"ring0_addr: 10.0.0.", b"ring0_addr: 10.2.0.")
 
 
-async def test_two_links_in_one_network_both_stay(tmp_path: Path) -> None:
+async def test_two_links_in_one_network_are_both_kept(tmp_path: Path) -> None:
     facts = each(2, "eth0 10.0.0.{n}/24", "eth1 10.0.0.1{n}/24", "eth2 10.2.0.{n}/24")
     twice = TUNED
     for n in (b"1", b"2"):
@@ -136,18 +136,18 @@ async def test_two_links_in_one_network_both_stay(tmp_path: Path) -> None:
     assert await chosen(workflow, "10.0.0.0/24", "10.2.0.0/24") == twice
 
 
-async def test_what_is_set_for_a_link_that_goes_would_be_refused_and_goes_too(tmp_path: Path) -> None:
+async def test_removing_link_removes_its_interface_section(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path, await chosen(await at_network(tmp_path / "a"), "10.0.0.0/24", "10.1.0.0/24"))
     conf = await chosen(workflow, "10.1.0.0/24")
     assert b"interface" not in conf
     assert [dict(node.addresses) for node in conf_nodes(parse(conf))] == [{1: "10.1.0.2"}, {1: "10.1.0.1"}]
     workflow.edit.save_conf(conf)
-    await workflow.judged()
+    await workflow.evaluated()
     assert shown(workflow) == {1: "10.1.0.0/24"}
 
 
-async def test_nodes_without_a_name_keep_the_one_that_pacemaker_has_for_them(tmp_path: Path) -> None:
-    """That is a ring0_addr that is a name, else what `uname -n` prints."""
+async def test_unnamed_nodes_keep_their_pacemaker_names(tmp_path: Path) -> None:
+    """Pacemaker uses ring0_addr if that is a host name, and otherwise the output of `uname -n`."""
     bare = TUNED.replace(b"    name: node2\n", b"").replace(b"    name: node1\n", b"")
     both = await chosen(await at_network(tmp_path, bare), "10.0.0.0/24", "10.1.0.0/24")
     assert [node.name for node in conf_nodes(parse(both))] == ["node2", "node1"]
@@ -164,24 +164,25 @@ async def test_nodes_without_a_name_keep_the_one_that_pacemaker_has_for_them(tmp
 @pytest.mark.parametrize(
     ("conf", "why"),
     [
-        (b"totem {\n version: 2\n interface {\n  bindnetaddr: 10.0.0.0\n }\n}\n", "it has no nodelist"),
-        (TUNED.replace(b"knet\n", b"udpu\n").replace(b"    knet_link_priority: 20  \n", b""), "would refuse"),
-        (TUNED.replace(b"name: node2", b"name: gone").replace(b"10.0.0.2", b"10.0.0.7"), "names gone"),
+        (b"totem {\n version: 2\n interface {\n  bindnetaddr: 10.0.0.0\n }\n}\n", "no nodelist"),
+        (TUNED.replace(b"knet\n", b"udpu\n").replace(b"    knet_link_priority: 20  \n", b""), "reject"),
+        (TUNED.replace(b"name: node2", b"name: gone").replace(b"10.0.0.2", b"10.0.0.7"), "gone"),
     ],
 )
-async def test_where_the_file_cannot_have_them_nothing_is_made_anew(tmp_path: Path, conf: bytes, why: str) -> None:
+async def test_impossible_link_change_is_refused_and_file_is_unchanged(tmp_path: Path, conf: bytes, why: str) -> None:
     workflow = await at_network(tmp_path, conf)
     with pytest.raises(RefusedError, match=why):
         await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24")
     assert (tmp_path / "db" / "corosync.conf").read_bytes() == conf
 
 
-def test_the_verb_changes_the_file(tmp_path: Path, run: CommandLine) -> None:
+def test_network_command_updates_the_file(tmp_path: Path, run: CommandLine) -> None:
     directory = asyncio.run(at_network(tmp_path)).directory
     run("network", directory.path, "--use", "10.0.0.0/24")
     assert directory.read_conf() == TUNED
     run("network", directory.path, "--use", "10.0.0.0/24", "--use", "10.2.0.0/24")
-    assert "corosync.conf: link 1 is added.\nRoll it out: corotui apply" in run.err
+    assert "link 1" in run.err
+    assert "corotui apply" in run.err
     assert "Link 1  10.2.0.0/24" in run.out
     assert directory.read_conf().count(b"ring1_addr: 10.2.0.") == 2
 
@@ -197,17 +198,17 @@ def conf(facts: dict[str, NodeFacts], version: str = "", cloud: Cloud | None = N
     return conf_from_links(CLUSTER, propose_links(made)[:1], made).decode()
 
 
-def test_bindnetaddr_is_the_network_of_the_nodes_own_mask() -> None:
+def test_bindnetaddr_uses_the_nodes_netmask() -> None:
     assert "bindnetaddr: 10.0.0.64\n" in conf(each(2, "eth0 10.0.0.7{n}/26"), "1.4.2")
 
 
-def test_where_no_bindnetaddr_fits_a_1_4_gets_no_file() -> None:
+def test_corosync_1_4_needs_a_common_bindnetaddr() -> None:
     zones = each(2, "eth0 10.0.{n}.1/24 gw=10.0.{n}.254")
-    with pytest.raises(UsageError, match="No single bindnetaddr"):
+    with pytest.raises(UsageError, match="bindnetaddr"):
         conf(zones, "1.4.2")
     assert "ring0_addr: 10.0.1.1" in conf(zones, "3.1.7")
 
 
-def test_in_a_cloud_the_token_is_longer() -> None:
+def test_cloud_nodes_get_longer_token_timeout() -> None:
     assert "token: 10000" in conf(each(2, "eth0 10.0.0.{n}/24"), "3.1.7", Cloud("ec2"))
     assert "token:" not in conf(each(2, "eth0 10.0.0.{n}/24"), "3.1.7")

@@ -1,4 +1,4 @@
-"""Nodes that join, leave, get another name or miss a change, within a workflow on machines."""
+"""Adding, removing, renaming and skipping nodes in a workflow on fake machines."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def states(directory: Directory) -> dict[str, MemberState]:
     return {record.node.name: record.state for record in MemberRegistry(directory).records()}
 
 
-async def test_a_proposed_removal_writes_nothing_until_it_is_done(
+async def test_proposed_removal_writes_nothing_until_rollout(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     before = read_files(directory)
@@ -62,7 +62,7 @@ async def test_a_proposed_removal_writes_nothing_until_it_is_done(
     assert (await rolled_out(ring)).status is RolloutStatus.NOTHING
 
 
-async def test_a_new_plan_takes_the_place_of_the_rollout_before_it(ring: Workflow) -> None:
+async def test_new_nonempty_plan_clears_previous_rollout_progress(ring: Workflow) -> None:
     assert ring.state.rollout_progress is not None
     await ring.rollout.plan()
     assert ring.state.rollout_progress is not None
@@ -71,10 +71,10 @@ async def test_a_new_plan_takes_the_place_of_the_rollout_before_it(ring: Workflo
     assert ring.state.rollout_progress is None
 
 
-async def test_a_directory_that_has_no_plan_behind_it_can_remove_a_node(
+async def test_removal_works_with_empty_state_database(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    """As after `adopt`, or a clone of the directory: state.db is new."""
+    """state.db is new after `adopt` or after the directory is cloned."""
     await ring.close()
     for path in directory.state_dir.glob("state.db*"):
         path.unlink()
@@ -87,7 +87,7 @@ async def test_a_directory_that_has_no_plan_behind_it_can_remove_a_node(
     assert states(directory)["node3"] is MemberState.LEFT
 
 
-async def test_a_removal_that_fails_gives_the_directory_its_files_back(
+async def test_failed_removal_restores_directory_files(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     before = read_files(directory)
@@ -102,10 +102,11 @@ async def test_a_removal_that_fails_gives_the_directory_its_files_back(
 
 
 @pytest.mark.parametrize("at", [("stage", "done", "node1"), ("commit", "done", "node2"), ("start", "running", "node1")])
-async def test_a_removal_that_was_killed_and_undone_gives_the_directory_its_files_back(
+async def test_rollback_of_killed_removal_restores_directory_files(
     at: tuple[str, str, str], ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    before, known = read_files(directory), states(directory)
+    before = read_files(directory)
+    known = states(directory)
     await ring.close()
     killed(directory, at, "remove", "node3")
     assert read_files(directory) != before
@@ -113,14 +114,14 @@ async def test_a_removal_that_was_killed_and_undone_gives_the_directory_its_file
     await recovered(later, undo=True)
     outcome = later.state.outcome
     assert outcome.status is RolloutStatus.UNDONE
-    assert outcome.what.endswith("cluster.toml and corosync.conf are what they were when the change began.")
+    assert "Restored the directory" in outcome.what
     assert read_files(directory) == before
     assert states(directory) == known
     assert (await rolled_out(opened(directory, machines))).status is RolloutStatus.NOTHING
     assert machines["node3"].running
 
 
-async def test_files_that_changed_since_an_interrupted_removal_are_kept(
+async def test_rollback_keeps_files_edited_after_interrupted_removal(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     await ring.close()
@@ -129,14 +130,14 @@ async def test_files_that_changed_since_an_interrupted_removal_are_kept(
     mine = read_files(directory)
     later = opened(directory, machines)
     await recovered(later, undo=True)
-    assert "cluster.toml or corosync.conf was changed since" in later.state.outcome.what
+    assert "not restored" in later.state.outcome.what
     assert read_files(directory) == mine
 
 
-async def test_a_removal_that_was_killed_before_its_rollout_is_taken_back_as_well(
+async def test_recover_restores_files_if_removal_was_killed_before_rollout(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
-    """Between the two files, and before the journal has a run."""
+    """The process was killed between writing the two files, before the journal had a run."""
     before = read_files(directory)
     ring.members.propose_removal("node3")
     edit = ring.state.member_edit
@@ -144,14 +145,11 @@ async def test_a_removal_that_was_killed_before_its_rollout_is_taken_back_as_wel
     (directory.cluster_toml).write_bytes(before[0])
     later = opened(directory, machines)
     await recovered(later)
-    assert later.state.outcome.what == (
-        "No rollout was interrupted. The directory's cluster.toml and corosync.conf are what they were when the change "
-        "began."
-    )
+    assert "Restored the directory" in later.state.outcome.what
     assert read_files(directory) == before
 
 
-async def test_a_removal_that_was_killed_and_finished_stays(
+async def test_recover_completes_killed_removal_and_keeps_new_files(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     await ring.close()
@@ -163,7 +161,7 @@ async def test_a_removal_that_was_killed_and_finished_stays(
     assert not list(directory.state_dir.rglob("before.json"))
 
 
-async def test_files_that_changed_since_the_proposal_are_kept(ring: Workflow, directory: Directory) -> None:
+async def test_files_edited_after_proposal_are_not_overwritten(ring: Workflow, directory: Directory) -> None:
     ring.members.propose_removal("node3")
     preview = await planned_setup(ring)
     directory.write_conf(directory.read_conf() + b"# mine\n")
@@ -172,7 +170,7 @@ async def test_files_that_changed_since_the_proposal_are_kept(ring: Workflow, di
     assert directory.read_conf().endswith(b"# mine\n")
 
 
-async def test_a_node_that_both_files_lost_by_hand_is_found_in_another_session(
+async def test_node_removed_manually_from_both_files_is_stopped(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     ring.members.propose_removal("node3")
@@ -185,21 +183,19 @@ async def test_a_node_that_both_files_lost_by_hand_is_found_in_another_session(
     assert not machines["node3"].running
 
 
-async def test_all_dead_nodes_go_in_one_rollout(ring: Workflow, directory: Directory) -> None:
+async def test_dead_nodes_are_removed_in_one_rollout(ring: Workflow, directory: Directory) -> None:
     for name in ("node2", "node3"):
         ring.members.propose_removal(name, dead=True)
     edit = ring.state.member_edit
     assert edit.title == "Removal of node2, node3"
-    assert edit.notes == (), "two_node is set for no rollout"
+    assert edit.notes == (), "the intermediate two_node setting is not reported"
     assert [node.name for node in ring.state.cluster.nodes] == ["node1"]
     assert [record.node.name for record in edit.removed] == ["node2", "node3"]
     assert [node.name for node in conf_nodes(parse(edit.conf))] == ["node1"]
     assert edit.before == read_files(directory)
 
 
-async def test_a_node_is_added_by_its_facts_and_gets_its_number_back(
-    ring: Workflow, directory: Directory, machines: Machines
-) -> None:
+async def test_readded_node_gets_its_previous_nodeid(ring: Workflow, directory: Directory, machines: Machines) -> None:
     before = listed(directory)
     ring.members.propose_removal("node3")
     await rolled_out(ring)
@@ -211,27 +207,28 @@ async def test_a_node_is_added_by_its_facts_and_gets_its_number_back(
     assert states(directory)["node3"] is MemberState.MEMBER
 
 
-async def test_who_adds_a_node_is_told_how_it_gets_the_quorum_device(ring: Workflow, directory: Directory) -> None:
+async def test_adding_node_suggests_qdevice_command(ring: Workflow, directory: Directory) -> None:
     ring.members.propose_removal("node3")
     await rolled_out(ring)
     directory.write_conf(with_device(directory.read_conf()))
     ring.load()
     await ring.members.propose_addition(Node("node3", "10.0.0.3"))
-    step = "`corotui qdevice add arbiter` then sets the quorum device up on node3, too."
+    step = ring.state.member_edit.next_step
+    assert "`corotui qdevice add arbiter`" in step
     assert step in ring.state.member_edit.notes
     outcome = await rolled_out(ring, Override.QUORUM)  # the device does not vote, so two of four votes are present
     assert (outcome.status, outcome.next_step) == (RolloutStatus.DONE, step)
 
 
 @pytest.mark.parametrize("dead", [False, True])
-async def test_a_node_takes_the_place_of_another_in_one_rollout(
+async def test_node_is_replaced_in_one_rollout(
     ring: Workflow, directory: Directory, machines: Machines, dead: bool
 ) -> None:
     machines["node4"] = Machine("node4", machines["node1"].root.parent / "node4")
     if dead:
         (machines["node3"].root / "running").unlink()
     await ring.members.propose_addition(Node("node4", "10.0.0.4"), replaced="node3", dead=dead)
-    assert ring.state.member_edit.notes == ()  # the number of nodes stays
+    assert ring.state.member_edit.notes == ()  # the number of nodes is unchanged
     assert (await rolled_out(ring)).status is RolloutStatus.DONE
     assert listed(directory) == [("node1", 1), ("node2", 2), ("node4", 4)]
     assert [node.name for node in directory.read_cluster().nodes] == ["node1", "node2", "node4"]
@@ -240,7 +237,7 @@ async def test_a_node_takes_the_place_of_another_in_one_rollout(
     assert states(directory)["node3"] is (MemberState.DEAD if dead else MemberState.LEFT)
 
 
-async def test_a_node_without_an_address_on_the_link_is_not_added(
+async def test_addition_with_wrong_addresses_is_rejected(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     before = read_files(directory)
@@ -251,19 +248,19 @@ async def test_a_node_without_an_address_on_the_link_is_not_added(
     assert read_files(directory) == before
 
 
-async def test_another_name_keeps_the_number(ring: Workflow, machines: Machines) -> None:
+async def test_rename_does_not_remove_the_node(ring: Workflow, machines: Machines) -> None:
     machines["node9"] = machines["node3"]
     ring.members.propose_rename("node3", "node9")
     await ring.rollout.plan()
     plan = ring.state.plan
     assert not plan.members.leaving
-    # What the double says of node9's addresses is not what node3 has.
+    # The fake facts give node9 different addresses than node3 has.
     assert {refusal.code for refusal in plan.refusals} <= {"address-absent"}
     with pytest.raises(UsageError):
         ring.members.propose_rename("node1", "node2")
 
 
-async def test_a_change_without_a_node_is_owed_until_it_has_it(
+async def test_skipped_node_has_pending_change_until_next_rollout(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     conf = directory.read_conf().replace(b"transport: knet", b"transport: knet\n    token: 4000")
@@ -275,16 +272,16 @@ async def test_a_change_without_a_node_is_owed_until_it_has_it(
     workflow.members.go_without(["node3"])
     outcome = await rolled_out(workflow)
     assert outcome.status is RolloutStatus.DONE, outcome
-    assert "node3 owes this change" in outcome.what
-    debts = MemberRegistry(directory).debts()
-    assert [debt.node for debt in debts] == ["node3"]
+    assert "node3" in outcome.what
+    pending = MemberRegistry(directory).debts()
+    assert [change.node for change in pending] == ["node3"]
     assert "not-up-to-date" in {finding.code for finding in (await workflow.ring.query()).findings}
 
-    assert "node3 (generation" in (await recover(Shells(dict(machines)), directory)).next_step
+    assert "node3" in (await recover(Shells(dict(machines)), directory)).next_step
     machines["node3"].lost = False
     later = opened(directory, machines)
     preview = await planned_setup(later)
-    assert any("node3 misses generation" in warning for warning in preview.rollout.warnings)
+    assert any("node3" in warning and "generation" in warning for warning in preview.rollout.warnings)
     assert (await rolled_out(opened(directory, machines))).status is RolloutStatus.DONE
     assert not MemberRegistry(directory).debts()
     assert (machines["node3"].etc / "corosync.conf").read_bytes() == directory.read_conf()

@@ -18,13 +18,13 @@ from tests.support.open_workflow import opened
 
 
 class SilentNode(FakeConnections):
-    """A node that accepts connections and says nothing."""
+    """A node that accepts TCP connections but never responds."""
 
     attempts = 0
 
     async def shell(self, name: str) -> Shell:
         self.attempts += 1
-        raise NodeUnreachableError("it said nothing", node=name, stage="connect")
+        raise NodeUnreachableError("no response", node=name, stage="connect")
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def directory(tmp_path: Path) -> Directory:
     return directory
 
 
-async def test_a_node_that_says_nothing_is_waited_for_once(directory: Directory) -> None:
+async def test_connection_error_is_cached_across_operations(directory: Directory) -> None:
     connections = SilentNode()
     workflow = opened(directory, connect=connections)
     await workflow.nodes.connect()
@@ -45,7 +45,7 @@ async def test_a_node_that_says_nothing_is_waited_for_once(directory: Directory)
     assert workflow.state.nodes[0].connection is Connection.FAILED
 
 
-async def test_who_connects_again_is_not_put_off(directory: Directory) -> None:
+async def test_explicit_reconnect_retries_failed_node(directory: Directory) -> None:
     connections = SilentNode()
     workflow = opened(directory, connect=connections)
     for _ in range(2):
@@ -53,8 +53,8 @@ async def test_who_connects_again_is_not_put_off(directory: Directory) -> None:
     assert connections.attempts == 2
 
 
-async def test_a_node_that_ran_nothing_is_not_waited_for_again(directory: Directory) -> None:
-    """`check --prove` took 23 s, and called such a node reached."""
+async def test_node_that_cannot_run_commands_is_not_retried_by_probe(directory: Directory) -> None:
+    """Such a node must count as unreachable, or `check --prove` would wait for it a second time."""
     error = NodeUnreachableError("the login shell ran no command", node="one", stage="run")
     probed: list[Shells] = []
 

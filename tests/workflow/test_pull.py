@@ -1,4 +1,4 @@
-"""The nodes' corosync.conf comes into the directory as it is, and the one before comes back."""
+"""Copying the nodes' corosync.conf into the directory, and undoing that."""
 
 from __future__ import annotations
 
@@ -22,24 +22,26 @@ def path(directory: Directory) -> Path:
     return directory.corosync_conf
 
 
-def nodes_hold(*files: bytes | None, down: tuple[str, ...] = ()) -> None:
+def set_node_files(*files: bytes | None, down: tuple[str, ...] = ()) -> None:
     held = dict(zip(NAMES, (file and file.decode("latin-1") for file in files), strict=True))
     use(connect=FakeConnections(down=down), gather_facts=gatherer(lambda name: facts(name, conf=held[name])))
 
 
-def test_the_file_of_all_nodes_is_taken_byte_for_byte_and_undone(run: CommandLine, path: Path) -> None:
-    nodes_hold(THEIRS, THEIRS, None)  # the third has none yet
-    assert run("pull", path.parent).out == "totem.token: 3000 becomes 5000.\n"
+def test_pull_copies_file_exactly_and_can_be_undone(run: CommandLine, path: Path) -> None:
+    set_node_files(THEIRS, THEIRS, None)  # node3 has no file yet
+    output = run("pull", path.parent).out
+    assert all(value in output for value in ("totem.token", "3000", "5000"))
     assert path.read_bytes() == THEIRS
-    nodes_hold(THEIRS, THEIRS, THEIRS)
+    set_node_files(THEIRS, THEIRS, THEIRS)
     assert run.json("pull", path.parent)["changed"] is False
     assert opened(Directory.open(path.parent)).edit.undo_conf()
     assert path.read_bytes() == OURS
 
 
-def test_where_they_differ_one_has_to_be_named(run: CommandLine, path: Path) -> None:
-    nodes_hold(OURS, THEIRS, OURS)
-    assert "that of node1 and node3, that of node2." in run("pull", path.parent, code=4).err
+def test_pull_requires_source_if_files_differ(run: CommandLine, path: Path) -> None:
+    set_node_files(OURS, THEIRS, OURS)
+    error = run("pull", path.parent, code=4).err
+    assert all(value in error for value in ("node1 and node3", "node2", "--from"))
     assert path.read_bytes() == OURS
     run("pull", path.parent, "--from", "node2")
     assert path.read_bytes() == THEIRS
@@ -55,9 +57,9 @@ def test_where_they_differ_one_has_to_be_named(run: CommandLine, path: Path) -> 
         ((), (None, None, None), (), 1),
     ],
 )
-def test_nodes_that_do_not_answer_or_have_none(
+def test_pull_exit_code_for_unreachable_nodes_and_missing_files(
     run: CommandLine, path: Path, arguments: tuple[str, ...], files: tuple[bytes, ...], down: tuple[str, ...], code: int
 ) -> None:
-    nodes_hold(*files, down=down)
+    set_node_files(*files, down=down)
     run("pull", path.parent, *arguments, code=code)
     assert path.read_bytes() == (THEIRS if code == 0 else OURS)

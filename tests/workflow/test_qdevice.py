@@ -1,4 +1,4 @@
-"""What comes of a change of the quorum device that fails or is stopped."""
+"""Rollback of a quorum device change that fails or is stopped."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ ARBITER = Node("arbiter", "10.0.0.9")
 
 @pytest.fixture
 async def workflow(machines: dict[str, Machine], directory: Directory, monkeypatch: pytest.MonkeyPatch) -> Workflow:
-    """A cluster that runs, with a plan for a device whose steps do nothing."""
+    """Return a workflow on a running cluster, with a device plan whose steps do nothing."""
     shells = {**machines, "arbiter": Machine("arbiter", directory.path.parent / "arbiter")}
-    made = opened(directory, shells)
-    await rolled_out(made)
+    created = opened(directory, shells)
+    await rolled_out(created)
     before = directory.read_conf()
     conf = before.replace(b"config_version: 1", b"config_version: 2\n    token: 5000")
     names = tuple(machines)
@@ -37,7 +37,7 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
     host = QnetdHost("arbiter", NodeFacts("arbiter", 1.0))
 
     async def planned(action: str, request: DeviceRequest) -> QdevicePlan:
-        rollout = await made.rollout.plan_request(ConfRequest(conf))
+        rollout = await created.rollout.plan_request(ConfRequest(conf))
         return QdevicePlan(action, "db", "10.0.0.9", names, conf, request=request, rollout=rollout)
 
     async def plan_adding(*_: object) -> tuple[QdevicePlan, QnetdHost]:
@@ -58,7 +58,7 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
     steps = ("prepare", "make_certificates", "start_device", "stop_device")
     for name in (*steps, "end_certificates"):
         monkeypatch.setattr(execute, name, nothing)
-    return made
+    return created
 
 
 def failing(error: Exception, before: Callable[[], None] = lambda: None) -> Callable[..., Awaitable[None]]:
@@ -69,7 +69,7 @@ def failing(error: Exception, before: Callable[[], None] = lambda: None) -> Call
     return fail
 
 
-async def test_a_stop_does_not_stop_the_way_back(
+async def test_stop_request_does_not_interrupt_rollback(
     workflow: Workflow, machines: dict[str, Machine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(execute, "wait_for_vote", failing(WorkError("no vote", changed=""), workflow.stop))
@@ -82,7 +82,7 @@ async def test_a_stop_does_not_stop_the_way_back(
 
 
 @pytest.mark.parametrize("undone", [True, False])
-async def test_each_error_says_what_came_of_the_undo(
+async def test_every_error_includes_rollback_result(
     undone: bool, workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     errors = [WorkError("no", node="node1", next_step="Look there."), WorkError("no", node="node2")]
@@ -92,8 +92,8 @@ async def test_each_error_says_what_came_of_the_undo(
         monkeypatch.setattr(execute, "make_certificates", began_certificates)
     with pytest.raises(ExceptionGroup) as raised:
         await changed_device(workflow, ARBITER)
-    said = "It was undone: " if undone else "It could not be undone: node3: no space."
-    assert [error.changed.startswith(said) for error in known_errors(raised.value)] == [True, True]
+    expected = "It was undone: " if undone else "It could not be undone: node3: no space."
+    assert [error.changed.startswith(expected) for error in known_errors(raised.value)] == [True, True]
     advice = "" if undone else "`corotui qdevice remove` takes out what is left."
     assert [error.next_step for error in known_errors(raised.value)] == ["Look there.", advice]
 
@@ -103,7 +103,7 @@ async def began_certificates(run: JournaledRun, *_: object) -> None:
 
 
 @pytest.mark.parametrize("undone", [True, False])
-async def test_a_refusal_says_it_only_where_something_is_left(
+async def test_refusal_mentions_rollback_only_if_it_failed(
     undone: bool, workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     refusal = RefusedError("the port is closed", changed="Nothing of the ring was changed.", next_step="Open it.")
@@ -113,11 +113,11 @@ async def test_a_refusal_says_it_only_where_something_is_left(
         monkeypatch.setattr(execute, "end_certificates", failing(WorkError("no space", node="node3", changed="")))
     with pytest.raises(RefusedError) as caught:
         await changed_device(workflow, ARBITER)
-    said = "Nothing of the ring was changed." if undone else "It could not be undone: node3: no space."
-    assert (caught.value.changed, caught.value.next_step) == (said, "Open it.")
+    expected = "Nothing of the ring was changed." if undone else "It could not be undone: node3: no space."
+    assert (caught.value.changed, caught.value.next_step) == (expected, "Open it.")
 
 
-async def test_a_removal_that_fails_starts_the_device_again_under_the_locks(
+async def test_failed_removal_restarts_device_while_holding_locks(
     workflow: Workflow, machines: dict[str, Machine], directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     locked: list[bool] = []

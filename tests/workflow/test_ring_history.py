@@ -1,4 +1,4 @@
-"""The watch of the ring writes the history, and begins with what it holds."""
+"""The workflow's watch records the history and starts with its recent events."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from tests.support.ring_outputs import framed, node_view, ring_shell, sections_3
 
 @pytest.fixture
 def workflow(tmp_path: Path) -> Workflow:
-    """A cluster of node1; node2 answers, too."""
+    """Return a workflow whose cluster has only node1; node2 is reachable too."""
     directory = Directory.create(tmp_path / "db", "db")
     directory.add_node(Node("node1", "10.77.0.1"))
     shells = {name: ring_shell(name, lambda mark: framed(sections_317(), mark)) for name in ("node1", "node2")}
@@ -39,7 +39,7 @@ def workflow(tmp_path: Path) -> Workflow:
 
 
 async def until(workflow: Workflow, condition: Callable[[WorkflowState], object]) -> None:
-    """Waits for a new state that is so."""
+    """Wait for a new state that meets the condition."""
     reached = asyncio.Event()
     workflow.subscribe(lambda state: condition(state) and reached.set())
     await reached.wait()
@@ -47,7 +47,7 @@ async def until(workflow: Workflow, condition: Callable[[WorkflowState], object]
 
 @asynccontextmanager
 async def watching(workflow: Workflow) -> AsyncGenerator[None, None]:
-    """The watch of the console, which is cancelled when it closes."""
+    """Run the console's watch, and cancel it on exit."""
     watch = asyncio.create_task(workflow.ring.watch())
     try:
         async with asyncio.timeout(30):
@@ -58,7 +58,7 @@ async def watching(workflow: Workflow) -> AsyncGenerator[None, None]:
             await watch
 
 
-async def test_only_a_recorded_watch_writes(workflow: Workflow) -> None:
+async def test_watch_writes_history_only_if_recording(workflow: Workflow) -> None:
     directory = workflow.directory
     for record in (False, True):
         async with aclosing(workflow.ring.changes(0.1, record=record)) as changes:
@@ -70,8 +70,8 @@ async def test_only_a_recorded_watch_writes(workflow: Workflow) -> None:
     assert [view["members"] for view in sample.state["nodes"]] == [list(seen.nodes[0].members)]
 
 
-async def test_the_watch_follows_the_nodes_of_the_cluster(workflow: Workflow) -> None:
-    """Else a node that was removed while the console was open is missed in the ring until it is opened again."""
+async def test_watch_drops_removed_node(workflow: Workflow) -> None:
+    """Otherwise a node that was removed while the console is open would be reported as missing."""
     workflow.edit.add_node(Node("node2", "10.77.0.2"))
     async with watching(workflow):
         await until(workflow, lambda state: state.ring and len(state.ring.nodes) == 2)
@@ -79,14 +79,14 @@ async def test_the_watch_follows_the_nodes_of_the_cluster(workflow: Workflow) ->
         await until(workflow, lambda state: len(state.ring.nodes) == 1)
 
 
-async def test_the_console_follows_what_others_do_with_the_directory(workflow: Workflow) -> None:
-    """Else it blames a node that another corotui took into the ring."""
+async def test_watch_reloads_directory_after_other_process_unlocks_it(workflow: Workflow) -> None:
+    """Otherwise a node that another corotui process added would be reported as unexpected."""
     directory = workflow.directory
     counts = asyncio.Queue[int]()
     workflow.subscribe(lambda state: counts.put_nowait(len(state.ring.nodes)) if state.ring else None)
     async with watching(workflow):
         await counts.get()
-        with directory.lock("rollout"):  # until its work has ended, the ring is not what the files say
+        with directory.lock("rollout"):  # the files do not describe the cluster until the rollout has ended
             directory.add_node(Node("node2", "10.77.0.2"))
             directory.write_conf(b"totem {\n}\n")
             for _ in range(5):
@@ -97,7 +97,7 @@ async def test_the_console_follows_what_others_do_with_the_directory(workflow: W
     await workflow.close()
 
 
-async def test_a_long_watch_follows_what_others_do_with_the_directory(workflow: Workflow) -> None:
+async def test_watch_survives_invalid_cluster_toml_and_sees_new_node(workflow: Workflow) -> None:
     directory = workflow.directory
     async with asyncio.timeout(30), aclosing(workflow.ring.changes(0.1)) as changes:
         await anext(changes)
@@ -111,10 +111,10 @@ async def test_a_long_watch_follows_what_others_do_with_the_directory(workflow: 
                 break
 
 
-async def test_what_changed_in_a_pause_of_the_watch_is_told_once(
+async def test_event_during_monitoring_gap_is_reported_once(
     workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The watch notices it when the machine wakes up; the nodes' journals say when it was."""
+    """The watch notices the change when this machine resumes, and the journals provide the real time."""
     left = legacy_event(time.time() - 60, "node3 left", detail=f"2 members, {RELEASED_SOURCES[EventSource.JOURNAL]}")
     in_journals = [(left,), (), ()]  # there was no gap before the watch
 
@@ -136,7 +136,9 @@ async def test_what_changed_in_a_pause_of_the_watch_is_told_once(
     assert workflow.state.ring_events == (left,)
 
 
-async def test_a_change_after_a_slow_login_was_seen(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_event_after_slow_login_is_not_marked_as_inferred(
+    workflow: Workflow, monkeypatch: pytest.MonkeyPatch
+) -> None:
     left = legacy_event(time.time(), "node3 left", detail="2 members")
 
     async def watch_ring(*_: object, **__: object) -> AsyncGenerator[Ring | RingEvent, None]:
@@ -151,7 +153,7 @@ async def test_a_change_after_a_slow_login_was_seen(workflow: Workflow, monkeypa
     assert workflow.state.ring_events == (left,)
 
 
-async def test_a_console_that_opens_knows_what_happened_before(workflow: Workflow) -> None:
+async def test_watch_starts_with_recent_history(workflow: Workflow) -> None:
     now = time.time()
     events = tuple(legacy_event(now - hours * 3600, f"{hours} hours ago") for hours in (20, 2, 1))
     with RingHistory(workflow.directory) as history:
@@ -165,7 +167,7 @@ AT = 1_797_717_000.0
 LEFT = "node1 corosync[7]:   [QUORUM] Members[2]: 1 2"
 
 
-async def test_ids_of_the_logs_are_names_of_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_past_diagnosis_maps_node_ids_to_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def past_logs(shells: Shells, since: float, until: float) -> Mapping[str, tuple[str, ...]]:
         return {"node1": (f"{datetime.fromtimestamp(AT, UTC).isoformat()} {LEFT}",)}
 

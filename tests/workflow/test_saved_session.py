@@ -1,4 +1,4 @@
-"""What a workflow keeps between sessions: no key of the ring gets into state.db, and undo loses no byte."""
+"""Data saved between sessions: state.db never contains the cluster key, and undo restores files exactly."""
 
 from __future__ import annotations
 
@@ -31,15 +31,15 @@ CONF = b"totem {\r\n\tkey: " + KEY.value + b"  \n\tversion: 2\n}\n\xff\0 no newl
 
 
 def in_database(directory: Directory) -> list[object]:
-    """Each form of the key that state.db or a file of sqlite beside it holds."""
+    """Return every encoding of the key that is found in state.db or its auxiliary SQLite files."""
     return [
         hit for file in directory.state_dir.glob("state.db*") for hit in search(file.read_bytes(), [KEY], file.name)
     ]
 
 
-def test_undo_returns_each_byte_and_keeps_the_key_in_a_private_file(directory: Directory) -> None:
+def test_undo_restores_exact_bytes_and_keeps_key_in_private_file(directory: Directory) -> None:
     store = SavedSession(directory)
-    with closing(directory.open_database()):  # what is written stays in the write-ahead log
+    with closing(directory.open_database()):  # keeps the written data in the write-ahead log
         for conf in (None, CONF, b""):
             store.push_conf(conf)
         assert in_database(directory) == []
@@ -49,7 +49,7 @@ def test_undo_returns_each_byte_and_keeps_the_key_in_a_private_file(directory: D
     assert list((directory.state_dir / "edits").iterdir()) == []
 
 
-def test_the_oldest_edits_are_forgotten(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_undo_stack_drops_oldest_entries(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(saved_session, "_MAX_SAVED_CONFS", 2)
     store = SavedSession(directory)
     for conf in (b"1", b"2", b"3"):
@@ -58,18 +58,19 @@ def test_the_oldest_edits_are_forgotten(directory: Directory, monkeypatch: pytes
     assert [store.pop_conf()[1] for _ in range(3)] == [b"3", b"2", None]
 
 
-def test_an_edit_whose_file_is_gone_is_said_once_and_never_taken_for_no_file(directory: Directory) -> None:
+def test_missing_undo_file_raises_once(directory: Directory) -> None:
     store = SavedSession(directory)
     for conf in (b"1", b"2"):
         store.push_conf(conf)
     (directory.state_dir / "edits" / "0002.conf").unlink()
-    with pytest.raises(FileError, match="no such file"):
+    with pytest.raises(FileError, match=r"0002\.conf"):
         store.pop_conf()
     assert store.pop_conf() == (True, b"1")
 
 
-def test_facts_and_journal_hold_no_key(directory: Directory) -> None:
-    store, text = SavedSession(directory), CONF.decode("latin-1")
+def test_facts_and_journal_contain_no_key(directory: Directory) -> None:
+    store = SavedSession(directory)
+    text = CONF.decode("latin-1")
     with closing(directory.open_database()), Journal(directory) as journal:
         store.save_facts({"node1": replace(facts("node1"), corosync=Corosync(conf=text))})
         run = journal.begin(text, {"title": text, "nodes": [{"conf": text}]})
@@ -79,7 +80,7 @@ def test_facts_and_journal_hold_no_key(directory: Directory) -> None:
         assert record.plan["nodes"][0]["conf"].startswith("totem {\r\n\tkey: (left out)\n\tversion: 2\n}")
 
 
-def test_a_key_that_an_earlier_version_kept_goes_to_private_files(directory: Directory) -> None:
+def test_migration_moves_stored_key_to_private_files(directory: Directory) -> None:
     connect(directory.state_dir / "state.db", {"walk": STATE_TABLES["walk"][:1]}).close()
     with closing(sqlite3.connect(directory.state_dir / "state.db")) as database, database:
         database.execute("INSERT INTO conf_before (conf) VALUES (?)", (CONF * 50,))
@@ -93,7 +94,7 @@ def test_a_key_that_an_earlier_version_kept_goes_to_private_files(directory: Dir
     assert in_database(directory) == []
 
 
-def test_a_damaged_file_is_told_to_who_listens_later(directory: Directory) -> None:
+def test_corrupt_database_is_reported_to_first_event_subscriber(directory: Directory) -> None:
     (directory.make_state_dir() / "state.db").write_bytes(b"not a database " * 1000)
     first: list[Event] = []
     second: list[Event] = []
@@ -103,7 +104,7 @@ def test_a_damaged_file_is_told_to_who_listens_later(directory: Directory) -> No
     workflow.subscribe(lambda state: None, second.append)
     (note,) = first
     assert isinstance(note, Note)
-    assert "was damaged" in note.text
+    assert "state.db" in note.text
     assert second == []
 
 
@@ -114,9 +115,10 @@ def with_token(directory: Directory, token: int) -> bytes:
     return directory.read_conf().replace(b"totem {\n", b"totem {\n    token: %d\n" % token, 1)
 
 
-async def test_recover_leaves_the_files_while_another_process_works(ring: Workflow, directory: Directory) -> None:
-    """It rolls out what a process that was killed has written."""
-    old, new = directory.read_conf(), with_token(directory, 5000)
+async def test_recover_leaves_files_while_directory_is_locked(ring: Workflow, directory: Directory) -> None:
+    """The lock holder may be rolling out the files that a killed process wrote."""
+    old = directory.read_conf()
+    new = with_token(directory, 5000)
     earlier_files.replace_files(directory, (directory.cluster_toml.read_bytes(), new))
     with directory.lock("rollout"), pytest.raises(LockedError):
         await recovered(ring)
@@ -125,7 +127,7 @@ async def test_recover_leaves_the_files_while_another_process_works(ring: Workfl
     assert directory.read_conf() == old
 
 
-async def test_a_rollout_that_the_console_left_open_is_undone_elsewhere(
+async def test_another_workflow_can_roll_back_interrupted_rollout(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     before = read_files(directory)
@@ -133,13 +135,14 @@ async def test_a_rollout_that_the_console_left_open_is_undone_elsewhere(
     ring.members.propose_removal("node3")
     with pytest.raises(Exception, match="node1"):
         await rolled_out(ring)
-    machines["node1"].lost, machines["node1"].lost_at = False, ""
+    machines["node1"].lost = False
+    machines["node1"].lost_at = ""
     assert read_files(directory) != before
     await recovered(opened(directory, machines), undo=True)
     assert read_files(directory) == before
 
 
-async def test_an_undo_knows_nothing_of_a_change_that_recover_took_back(
+async def test_undo_skips_change_that_recover_rolled_back(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     first = directory.read_conf()

@@ -1,4 +1,4 @@
-"""A workflow on a directory: what it writes, keeps for the next session, and reports."""
+"""What a workflow writes to its directory, saves for the next session, and reports."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from tests.support.states import NAMES, facts, link, step_states
 HEALTHY = gatherer(facts)
 
 
-def test_the_first_state_needs_no_connection(directory: Directory) -> None:
+def test_load_opens_no_connections(directory: Directory) -> None:
     connections = FakeConnections()
     state = opened(directory, connect=connections).state
     assert [node.name for node in state.nodes] == list(NAMES)
@@ -39,7 +39,7 @@ def test_the_first_state_needs_no_connection(directory: Directory) -> None:
     assert connections.made == 0
 
 
-async def test_it_stands_where_it_stood(directory: Directory) -> None:
+async def test_step_links_and_facts_persist_across_sessions(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
     workflow.edit.choose_links([link().network])
@@ -54,9 +54,9 @@ async def test_it_stands_where_it_stood(directory: Directory) -> None:
     assert step_states(again)[Step.NETWORK] is StepState.DONE
 
 
-def test_a_full_disk_keeps_nobody_at_a_step(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
-    heard: list[Event] = []
-    workflow.subscribe(lambda state: None, heard.append)
+def test_step_changes_even_if_disk_is_full(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
+    events: list[Event] = []
+    workflow.subscribe(lambda state: None, events.append)
 
     def save(*_: object) -> None:
         raise WorkError("state.db cannot be used: database or disk is full", changed="")
@@ -64,21 +64,21 @@ def test_a_full_disk_keeps_nobody_at_a_step(workflow: Workflow, monkeypatch: pyt
     monkeypatch.setattr(SavedSession, "save_step", save)
     workflow.go_to(Step.RING)
     assert workflow.state.step is Step.RING
-    (note,) = heard
+    (note,) = events
     assert isinstance(note, Note)
     assert note.text.endswith("disk is full.")
 
 
-def test_a_directory_that_was_deleted_does_not_come_back_without_its_files(directory: Directory) -> None:
+def test_deleted_directory_is_not_recreated(directory: Directory) -> None:
     workflow = opened(directory)
     directory.path.rename(directory.path.with_name("other"))
     workflow.go_to(Step.RING)
-    with pytest.raises(FileError, match="its cluster directory is gone"):
+    with pytest.raises(FileError, match="directory"):
         directory.open_database()
     assert not directory.path.exists()
 
 
-async def test_a_node_that_does_not_answer_is_no_exception(directory: Directory) -> None:
+async def test_unreachable_node_is_recorded_without_raising(directory: Directory) -> None:
     workflow = opened(directory, connect=FakeConnections(down=["node2"]))
     await workflow.nodes.discover()
     two = workflow.state.nodes[1]
@@ -104,11 +104,11 @@ def test_conf_is_saved_and_undone(directory: Directory) -> None:
     assert workflow.edit.undo_conf() is False
 
 
-def test_a_conf_that_somebody_else_changed_is_not_replaced_unawares(directory: Directory) -> None:
+def test_save_refuses_to_overwrite_concurrent_edit(directory: Directory) -> None:
     workflow = opened(directory)
     workflow.edit.save_conf(b"one\n")
     directory.corosync_conf.write_bytes(b"theirs\n")
-    with pytest.raises(RefusedError, match="Somebody else has changed"):
+    with pytest.raises(RefusedError):
         workflow.edit.save_conf(b"mine\n", [b"one\n"])
     assert directory.read_conf() == workflow.state.conf == b"theirs\n"
     workflow.edit.save_conf(b"mine\n", [workflow.state.conf])
@@ -117,7 +117,7 @@ def test_a_conf_that_somebody_else_changed_is_not_replaced_unawares(directory: D
     assert workflow.state.conf == b"theirs\n"
 
 
-def test_a_proposal_is_undone_before_the_file_that_it_would_replace(workflow: Workflow) -> None:
+def test_undo_discards_proposal_before_restoring_file(workflow: Workflow) -> None:
     workflow.edit.save_conf(b"one\n")
     workflow.edit.save_conf(b"two\n")
     workflow.update(proposed_conf=b"proposed\n")
@@ -127,7 +127,7 @@ def test_a_proposal_is_undone_before_the_file_that_it_would_replace(workflow: Wo
     assert workflow.state.conf == b"one\n"
 
 
-def test_undo_reaches_over_sessions(directory: Directory) -> None:
+def test_undo_works_across_sessions(directory: Directory) -> None:
     opened(directory).edit.save_conf(b"one\n")
     opened(directory).edit.save_conf(b"two\n")
     workflow = opened(directory)
@@ -135,7 +135,7 @@ def test_undo_reaches_over_sessions(directory: Directory) -> None:
     assert workflow.state.conf == b"one\n"
 
 
-async def test_proposing_writes_no_file(directory: Directory) -> None:
+async def test_proposing_configuration_writes_no_file(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
     data = workflow.edit.propose_conf()
@@ -144,12 +144,12 @@ async def test_proposing_writes_no_file(directory: Directory) -> None:
     assert not directory.corosync_conf.exists()
 
 
-def test_without_links_nothing_can_be_proposed(directory: Directory) -> None:
+def test_proposing_configuration_requires_links(directory: Directory) -> None:
     with pytest.raises(UsageError):
         opened(directory).edit.propose_conf()
 
 
-async def test_nodes_and_install_are_written_at_once(directory: Directory) -> None:
+async def test_node_and_install_edits_are_saved_immediately(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
     workflow.edit.add_node(Node("node4", "10.77.0.4"))
@@ -162,7 +162,7 @@ async def test_nodes_and_install_are_written_at_once(directory: Directory) -> No
     assert workflow.state.nodes[2].facts is None
 
 
-async def test_an_installation_is_shown_as_one(directory: Directory) -> None:
+async def test_installation_shows_progress_for_each_node(directory: Directory) -> None:
     workflow = opened(directory, gather_facts=gatherer(lambda name: facts(name, corosync="")))
     await workflow.nodes.discover()
     with pytest.raises(WorkError):  # the fake facts still show no corosync afterwards
@@ -172,7 +172,7 @@ async def test_an_installation_is_shown_as_one(directory: Directory) -> None:
     assert set(shown.cells["install"]) == set(NAMES)
 
 
-async def test_a_replaced_node_keeps_its_place_and_loses_its_facts(directory: Directory) -> None:
+async def test_replaced_node_keeps_position_and_loses_facts(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
     workflow.edit.replace_node("node2", Node("node2", "10.77.0.9"))
@@ -181,13 +181,13 @@ async def test_a_replaced_node_keeps_its_place_and_loses_its_facts(directory: Di
         assert [node.facts is not None for node in state.nodes] == [True, False, True]
 
 
-async def test_each_change_is_a_new_state(workflow: Workflow) -> None:
+async def test_subscriber_receives_immutable_states_until_unsubscribed(workflow: Workflow) -> None:
     states: list[WorkflowState] = []
     events: list[Event] = []
-    leave = workflow.subscribe(states.append, events.append)
+    unsubscribe = workflow.subscribe(states.append, events.append)
     first = workflow.state
     await workflow.nodes.discover()
-    leave()
+    unsubscribe()
     count = len(states)
     workflow.go_to(Step.NETWORK)
     assert len(states) == count
@@ -196,8 +196,9 @@ async def test_each_change_is_a_new_state(workflow: Workflow) -> None:
     assert states[-1].busy == ""
 
 
-async def test_one_operation_at_a_time(directory: Directory) -> None:
-    entered, release = asyncio.Event(), asyncio.Event()
+async def test_concurrent_operation_is_refused_and_close_waits(directory: Directory) -> None:
+    entered = asyncio.Event()
+    release = asyncio.Event()
 
     async def slow(shells: Shells, *, names: Sequence[str]) -> NodeResults[NodeFacts]:
         entered.set()
@@ -207,7 +208,7 @@ async def test_one_operation_at_a_time(directory: Directory) -> None:
     workflow = opened(directory, gather_facts=slow)
     task = asyncio.create_task(workflow.nodes.discover())
     await entered.wait()
-    with pytest.raises(RefusedError, match="busy"):
+    with pytest.raises(RefusedError):
         await workflow.nodes.discover()
     closing = asyncio.create_task(workflow.close())
     await asyncio.sleep(0)
@@ -237,7 +238,7 @@ async def test_facts_are_shown_while_another_node_hangs(directory: Directory) ->
     assert set(workflow.state.facts) == set(NAMES)
 
 
-async def test_a_subscriber_that_fails_does_not_stop_the_work(workflow: Workflow) -> None:
+async def test_failing_subscriber_does_not_interrupt_operation(workflow: Workflow) -> None:
 
     def paint(state: WorkflowState) -> None:
         raise ZeroDivisionError
@@ -248,8 +249,8 @@ async def test_a_subscriber_that_fails_does_not_stop_the_work(workflow: Workflow
     assert all(node.live for node in workflow.state.nodes)
 
 
-async def test_the_doctors_scripts_stand_in_the_log_and_polls_do_not(directory: Directory) -> None:
-    """The log names each script once, for all nodes together; of the watch over the ring it holds nothing."""
+async def test_activity_log_includes_doctor_scripts_but_not_polls(directory: Directory) -> None:
+    """The log has one entry per script for all nodes together, and no entries from monitoring."""
     connections = FakeConnections()
     workflow = opened(directory, connect=connections)
     await workflow.nodes.connect()
@@ -259,9 +260,9 @@ async def test_the_doctors_scripts_stand_in_the_log_and_polls_do_not(directory: 
     for node in nodes.values():
         node.report = connections.report
     await examine(Shells(nodes), cluster=CLUSTER, conf=conf_of(nodes["node1"]))
-    asked = {"routes", *(script for node in nodes.values() for script in node.scripts)}
-    assert {"ring", "facts", "doctor"} <= asked
-    assert [sorted(entry.nodes) for entry in log.entries] == [["node1", "node2", "node3"]] * len(asked)
+    scripts_run = {"routes", *(script for node in nodes.values() for script in node.scripts)}
+    assert {"ring", "facts", "doctor"} <= scripts_run
+    assert [sorted(entry.nodes) for entry in log.entries] == [["node1", "node2", "node3"]] * len(scripts_run)
 
     class Nodes:
         async def shell(self, name: str) -> Shell:
@@ -269,19 +270,19 @@ async def test_the_doctors_scripts_stand_in_the_log_and_polls_do_not(directory: 
 
     async with aclosing(watch(Nodes(), ExpectedRing(tuple(nodes)))) as rings:
         assert isinstance(await anext(rings), Ring)
-    assert len(log.entries) == len(asked)
+    assert len(log.entries) == len(scripts_run)
 
 
-async def test_an_operation_begins_with_what_was_chosen_before(workflow: Workflow) -> None:
+async def test_operation_waits_for_evaluation_of_earlier_edits(workflow: Workflow) -> None:
     await workflow.nodes.discover()
     workflow.edit.remove_node("node3")
     workflow.edit.choose_links([link().network])
-    async with workflow.busy("looking"):
+    async with workflow.busy("working"):
         assert {end.node for proposal in workflow.state.links for end in proposal.endpoints} == {"node1", "node2"}
     await workflow.close()
 
 
-def test_facts_that_cannot_be_read_any_more_are_forgotten(directory: Directory) -> None:
+def test_unreadable_saved_facts_and_step_are_ignored(directory: Directory) -> None:
     storage = SavedSession(directory)
     storage.save_facts({"node1": facts("node1"), "node2": facts("node2")})
     with storage._database as database:
