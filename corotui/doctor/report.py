@@ -138,6 +138,10 @@ def _read_node(document: Mapping[str, Any]) -> NodeEvidence:
     node = decode(NodeEvidence, {**fields, "report": None})
     node = replace(node, facts=replace(node.facts, ports=tuple(map(_upgrade_port_use, node.facts.ports))))
     node = replace(node, view=with_error_reason(node.view))
+    if pauses := document.get("pauses"):
+        # Older reports list the scheduling pauses beside the view, newest first.
+        last_pause = (int(pauses[0]["at"]), float(pauses[0]["delay_ms"]) / 1000)
+        node = replace(node, view=replace(node.view, last_pause=last_pause))
     if (raw_report := document["report"]) is None:
         return node
     sections = {name: decode(OutputSection, section) for name, section in raw_report["sections"].items()}

@@ -18,8 +18,10 @@ import pytest
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.redaction import LEFT_OUT
-from corotui.doctor import examine, past_events
-from corotui.doctor.past_events import ArchivedNode, is_archive, judge_archive, judge_past
+from corotui.doctor import archives as archive_reader
+from corotui.doctor import bounded_tar, examine, past_events
+from corotui.doctor.archives import ArchivedNode, is_archive
+from corotui.doctor.past_events import judge_archive, judge_past
 from corotui.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError
 from corotui.messages import find_message
@@ -163,7 +165,7 @@ def archive(files: Mapping[str, str | bytes], mode: str = "w:xz") -> bytes:
 
 
 def read_archive(data: bytes, path: str) -> tuple[ArchivedNode, ...]:
-    return past_events.read_archive(io.BytesIO(data), path)
+    return archive_reader.read_archive(io.BufferedReader(io.BytesIO(data)), path)
 
 
 def sos(node: RecordedNode, log: str = "") -> bytes:
@@ -265,6 +267,43 @@ def test_large_log_is_truncated_in_bounded_memory() -> None:
         tracemalloc.stop()
     assert len(node.log) == 20_000
     assert (len(node.log[-2]), node.log[-1]) == (600, "last")
+
+
+def test_log_without_line_breaks_is_read_in_bounded_memory() -> None:
+    data = archive({"x/var/log/cluster/corosync.log": b"x" * (40 << 20)}, "w:gz")
+    tracemalloc.start()
+    try:
+        (node,) = read_archive(data, "x")
+        assert tracemalloc.get_traced_memory()[1] < 10 << 20
+    finally:
+        tracemalloc.stop()
+    assert len(node.log) == 1
+
+
+@pytest.mark.parametrize(
+    ("module", "limit", "value"),
+    [
+        (bounded_tar, "MAX_MEMBERS", 2),
+        (bounded_tar, "MAX_UNPACKED", 100_000),
+        (archive_reader, "MAX_NODES", 2),
+        (archive_reader, "MAX_KEPT", 100_000),
+    ],
+)
+def test_archive_over_a_limit_is_refused(monkeypatch, module, limit, value) -> None:
+    data = archive(
+        {f"report/node{number}/sysinfo.txt": "x" * 50_000 for number in range(3)} | {"r/n/corosync.conf": "x"}
+    )
+    assert read_archive(data, "x")
+    monkeypatch.setattr(module, limit, value)
+    with pytest.raises(FileError) as raised:
+        read_archive(data, "x")
+    assert isinstance(raised.value.__cause__, bounded_tar.ArchiveLimitError)
+
+
+def test_archive_with_oversized_header_is_refused() -> None:
+    with pytest.raises(FileError) as raised:
+        read_archive(archive({"x" * (9 << 20): "x"}, "w:gz"), "x")
+    assert isinstance(raised.value.__cause__, bounded_tar.ArchiveLimitError)
 
 
 def test_conf_file_is_not_an_archive() -> None:

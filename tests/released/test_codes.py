@@ -35,7 +35,6 @@ WITHOUT_INPUT = {
 SUPERSEDED = {
     ("fba7141e", "apply plan", "config-version"): "The file is refused as `conf`.",
     ("fba7141e", "doctor", "link-down"): "The finding is `unknown`.",
-    ("fba7141e", "doctor", "scheduling-pause"): "The field `pauses` of the report is not read.",
     ("fba7141e", "doctor", "tool-hung"): "It is reported as part of `daemon-hung`.",
     ("fba7141e", "member plan", "pacemaker"): "The plan is not refused; the snapshot has no Pacemaker resources.",
     ("fba7141e", "network", "link-is-routed"): "The finding is `no-common-network`.",

@@ -20,7 +20,8 @@ from corotui.cluster.phrasing import format_count, format_moment, parse_past
 from corotui.directory import Directory
 from corotui.directory.files import write_private
 from corotui.doctor import CAUSE_COUNT
-from corotui.doctor.past_events import is_archive, judge_archive, read_archive
+from corotui.doctor.archives import is_archive, read_archive
+from corotui.doctor.past_events import judge_archive
 from corotui.doctor.remedies import with_needed
 from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
