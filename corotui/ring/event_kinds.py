@@ -8,7 +8,7 @@ from typing import Final
 
 
 class EventKind(StrEnum):
-    """What happened. guide/watching.md lists the fields of each kind."""
+    """What happened. guide/monitoring.md lists the fields of each kind."""
 
     NODE_JOINED = "node-joined"
     NODE_LEFT = "node-left"

@@ -57,7 +57,7 @@ def test_in_a_pipe_it_is_the_source_of_the_page(run: CommandLine) -> None:
 
 
 def test_the_guide_has_the_same_table_of_exit_codes() -> None:
-    page = (Path(__file__).parents[2] / "corotui/guide/verbs.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "corotui/guide/commands.md").read_text(encoding="utf-8")
     rows = dict(re.findall(r"^\| (\d+) \| (.*) \|$", page, re.MULTILINE))
     assert rows == {str(code): meaning for code, meaning in exit_codes.MEANINGS.items()}
 

@@ -89,5 +89,5 @@ def test_unrecognized_sentence_is_kept_with_kind_unknown() -> None:
 
 
 def test_guide_lists_every_kind() -> None:
-    guide = (Path(corotui.__file__).parent / "guide/watching.md").read_text()
+    guide = (Path(corotui.__file__).parent / "guide/monitoring.md").read_text()
     assert set(EventKind) <= set(re.findall(r"`([a-z-]+)`", guide))
