@@ -1,4 +1,4 @@
-"""Practice clusters for tests: one that they share, and others on demand."""
+"""Fixtures for practice clusters: one shared cluster, and a factory for others."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.nodes.ring_setup import form_ring, has_own_conf, members
 
 @pytest.fixture(scope="session", autouse=True)
 def possible() -> None:
-    """Tests on nodes are skipped where no namespaces can be had, but not in CI: there that is a failure."""
+    """Skip the node tests if this host cannot run practice nodes. In CI, fail instead."""
     reasons = host_requirements.unmet_requirements()
     if reasons and os.environ.get("CI"):
         pytest.fail(" ".join(reasons))
@@ -27,17 +27,17 @@ def possible() -> None:
 
 
 @pytest.fixture(scope="package", autouse=True)
-def _archives_asked_once() -> Iterator[None]:
-    """apt takes a second to name this machine's archives, for each cluster."""
+def _cache_apt_archives() -> Iterator[None]:
+    """Cache the host's apt archives. Listing them takes a second per cluster."""
     with patch.object(image, "spec_of_this_machine", cache(image.spec_of_this_machine)):
         yield
 
 
 @pytest.fixture(scope="package")
 def practice(possible: None) -> Iterator[PracticeCluster]:
-    """Three nodes, one link, corosync's package installed and nothing configured; shared by the tests on nodes.
+    """A shared cluster of three nodes with one link. corosync is installed but not configured.
 
-    A test leaves it as good as it found it: nodes up, no fault in force.
+    Tests must leave all nodes running and no fault active.
     """
     with shared_cluster("all", Shape(installed=True)) as shared:
         yield shared
@@ -45,7 +45,7 @@ def practice(possible: None) -> Iterator[PracticeCluster]:
 
 @pytest.fixture
 def ring(practice: PracticeCluster) -> Iterator[PracticeCluster]:
-    """The shared cluster with one ring of all its nodes; faults that the test put into force are taken out."""
+    """The shared cluster with corosync running on all nodes. Injected faults are removed after the test."""
     names = [node.name for node in practice.nodes]
     if not has_own_conf(practice) or any(members(practice, name) != len(names) for name in names):
         form_ring(practice)
@@ -55,10 +55,10 @@ def ring(practice: PracticeCluster) -> Iterator[PracticeCluster]:
 
 @pytest.fixture
 def practice_factory(possible: None) -> Iterator[PracticeFactory]:
-    """Practice clusters of other shapes. Each has a name and networks of its own."""
+    """A factory for practice clusters of other shapes. Each cluster has its own name and networks."""
     names: list[str] = []
 
-    def bring_up(
+    def start_cluster(
         *,
         nodes: int = 3,
         links: int = 1,
@@ -75,7 +75,7 @@ def practice_factory(possible: None) -> Iterator[PracticeFactory]:
         return made if bare or release else lighten(made)
 
     try:
-        yield bring_up
+        yield start_cluster
     finally:
         for name in names:
             practice_clusters.down(name)

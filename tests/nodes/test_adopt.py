@@ -1,4 +1,4 @@
-"""`corotui new` and `corotui adopt` against a ring that runs."""
+"""Tests for `corotui new` and `corotui adopt` against a running cluster."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ def adopt(ring: PracticeCluster, where: Path, *words: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
-def test_a_running_cluster_becomes_a_directory(ring: PracticeCluster, tmp_path: Path) -> None:
+def test_adopt_creates_directory_from_running_cluster(ring: PracticeCluster, tmp_path: Path) -> None:
     where = tmp_path / "adopted"
-    code, said = adopt(ring, where, "--accept-new-host-keys")
-    assert code == 0, said
+    code, stderr = adopt(ring, where, "--accept-new-host-keys")
+    assert code == 0, stderr
     digest = hashlib.sha256((where / "corosync.conf").read_bytes()).hexdigest()
     assert inside(ring, "node1", "sha256sum /etc/corosync/corosync.conf").split()[0] == digest
     written = tomllib.loads((where / "cluster.toml").read_text())
@@ -36,25 +36,25 @@ def test_a_running_cluster_becomes_a_directory(ring: PracticeCluster, tmp_path: 
     assert again["empty"], again
 
 
-def test_without_a_yes_to_the_host_key_nothing_is_made(ring: PracticeCluster, tmp_path: Path) -> None:
-    code, said = adopt(ring, tmp_path / "adopted")
+def test_adopt_with_unconfirmed_host_key_creates_nothing(ring: PracticeCluster, tmp_path: Path) -> None:
+    code, stderr = adopt(ring, tmp_path / "adopted")
     assert code == 4
-    assert "SHA256:" in said
+    assert "SHA256:" in stderr
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_directory_in_use_is_left_alone(ring: PracticeCluster, tmp_path: Path) -> None:
+def test_adopt_refuses_nonempty_directory(ring: PracticeCluster, tmp_path: Path) -> None:
     (tmp_path / "mine").write_text("kept")
-    code, said = adopt(ring, tmp_path, "--accept-new-host-keys")
+    code, stderr = adopt(ring, tmp_path, "--accept-new-host-keys")
     assert code == 4
-    assert "not empty" in said
+    assert tmp_path.name in stderr
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
 
 
-def test_a_new_directory_reaches_its_nodes(ring: PracticeCluster, tmp_path: Path) -> None:
+def test_new_directory_connects_to_its_nodes(ring: PracticeCluster, tmp_path: Path) -> None:
     where = tmp_path / "db"
     words = [f"{node.name}=ec2-user@{node.host}" for node in ring.nodes]
     assert corotui("new", where, *words, "--sudo").returncode == 0
     done = corotui("facts", where, "--accept-new-host-keys", "--json")
-    assert done.returncode == 3  # the practice key is not among the operator's own
+    assert done.returncode == 3  # the practice key is not one of the operator's default keys
     assert "ec2-user" in done.stderr + done.stdout

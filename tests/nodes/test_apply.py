@@ -1,14 +1,17 @@
-"""`corotui apply` on real nodes: all of them or none, whatever comes between."""
+"""Tests for `corotui apply` on real nodes: it changes either all nodes or none."""
 
 from __future__ import annotations
 
 import base64
+import re
 from pathlib import Path
 
 import pytest
 
 from corotui.practice import PracticeCluster, execute
 from tests.support.nodes.cli_runner import (
+    PASSWORD_PROMPT,
+    assert_nothing_to_apply,
     at_terminal,
     configured,
     corotui,
@@ -17,10 +20,12 @@ from tests.support.nodes.cli_runner import (
     fingerprint,
     healthy,
     on_all,
+    printed_error,
+    printed_plan,
     wipe,
 )
 from tests.support.nodes.practice_factory import PracticeFactory
-from tests.support.nodes.ring_setup import inside
+from tests.support.nodes.ring_setup import inside, members
 
 pytestmark = pytest.mark.nodes
 
@@ -49,18 +54,18 @@ quorum {
 
 @pytest.fixture
 def clean(practice: PracticeCluster, tmp_path: Path) -> Path:
-    """The shared nodes with nothing configured, and a cluster directory for them."""
+    """A cluster directory for the shared nodes, which are not configured."""
     wipe(practice)
     return directory(practice, tmp_path / "db")
 
 
 @pytest.fixture
 def quick(practice: PracticeCluster, tmp_path: Path) -> Path:
-    """The same, with a corosync.conf whose short token makes rings form fast."""
+    """Like `clean`, with a corosync.conf whose short token timeout lets the cluster form quickly."""
     return configured(practice, tmp_path / "db")
 
 
-def test_from_a_bare_directory_to_a_ring_and_again(clean: Path, practice: PracticeCluster) -> None:
+def test_apply_forms_cluster_and_is_idempotent(clean: Path, practice: PracticeCluster) -> None:
     done = corotui("apply", clean, "--yes", "--json")
     assert done.returncode == 0, done.stderr
     last = document(done)
@@ -73,44 +78,42 @@ def test_from_a_bare_directory_to_a_ring_and_again(clean: Path, practice: Practi
     assert len(set(keys.values())) == 1
     assert "400 root:root" in keys["node1"]
     for node in practice.nodes:
-        there = execute(practice.name, node.name, ["cat", "/etc/corosync/corosync.conf"]).stdout
-        assert there == conf
+        node_conf = execute(practice.name, node.name, ["cat", "/etc/corosync/corosync.conf"]).stdout
+        assert node_conf == conf
     assert set(on_all(practice, "systemctl is-enabled corosync").values()) == {"enabled"}
     leftovers = on_all(practice, "ls -A /etc/corosync")
     assert set(leftovers.values()) == {"authkey\ncorosync.conf"}
 
-    rings = on_all(practice, "corosync-quorumtool -s | grep 'Ring ID'; pidof corosync")
-    again = corotui("apply", clean, "--yes")
-    assert again.returncode == 0
-    assert "Nothing to change." in again.stderr
-    assert on_all(practice, "corosync-quorumtool -s | grep 'Ring ID'; pidof corosync") == rings
+    ring_ids = on_all(practice, "corosync-quorumtool -s | grep 'Ring ID'; pidof corosync")
+    assert_nothing_to_apply(clean)
+    assert on_all(practice, "corosync-quorumtool -s | grep 'Ring ID'; pidof corosync") == ring_ids
 
 
-def test_the_key_is_nowhere_on_the_operators_side(quick: Path, practice: PracticeCluster) -> None:
+def test_apply_keeps_authkey_out_of_output_and_directory(quick: Path, practice: PracticeCluster) -> None:
     done = corotui("apply", quick, "--yes", "--json")
     assert done.returncode == 0, done.stderr
     key = execute(practice.name, "node1", ["cat", "/etc/corosync/authkey"]).stdout
     assert len(key) == 256
-    said = (done.stdout + done.stderr).encode()
+    output = (done.stdout + done.stderr).encode()
     written = [path.read_bytes() for path in quick.rglob("*") if path.is_file()]
     for part in (key, key[:24], key[100:124], key[-24:]):
         for form in (part, part.hex().encode(), base64.b64encode(part)[:-4], repr(part).encode()[2:-1]):
-            assert all(form not in data for data in [said, *written])
+            assert all(form not in data for data in [output, *written])
 
 
-def test_a_node_that_is_off_leaves_the_others_untouched(clean: Path, practice: PracticeCluster) -> None:
+def test_apply_with_unreachable_node_changes_nothing(clean: Path, practice: PracticeCluster) -> None:
     inside(practice, "node3", "systemctl stop ssh.socket 2>/dev/null; systemctl stop ssh")
     try:
         before = fingerprint(practice)
-        done = corotui("apply", clean, "--yes")
+        done = corotui("apply", clean, "--yes", "--json")
         assert done.returncode == 3
-        assert "node3" in done.stderr.splitlines()[-1]
+        assert printed_error(done)["node"] == "node3"
         assert fingerprint(practice) == before
     finally:
         inside(practice, "node3", "systemctl start ssh")
 
 
-def test_a_wrong_host_key_is_refused(clean: Path, practice: PracticeCluster) -> None:
+def test_apply_refuses_changed_host_key(clean: Path, practice: PracticeCluster) -> None:
     known = clean / ".corotui" / "known_hosts"
     lines = known.read_text().splitlines()
     one, three = (next(line for line in lines if line.startswith(practice.node(n).host)) for n in ("node1", "node3"))
@@ -124,14 +127,14 @@ def test_a_wrong_host_key_is_refused(clean: Path, practice: PracticeCluster) -> 
     assert fingerprint(practice) == before
 
 
-def test_an_unknown_host_key_needs_more_than_yes(clean: Path, practice: PracticeCluster) -> None:
+def test_yes_does_not_accept_unknown_host_key(clean: Path, practice: PracticeCluster) -> None:
     (clean / ".corotui" / "known_hosts").write_text("")
     assert corotui("apply", clean, "--yes").returncode == 4
     done = corotui("plan", clean, "--accept-new-host-keys")
     assert done.returncode == 0, done.stderr
 
 
-def test_without_yes_and_without_a_terminal_nothing_happens(clean: Path, practice: PracticeCluster) -> None:
+def test_apply_without_yes_or_terminal_changes_nothing(clean: Path, practice: PracticeCluster) -> None:
     before = fingerprint(practice)
     done = corotui("apply", clean)
     assert done.returncode == 4
@@ -139,20 +142,20 @@ def test_without_yes_and_without_a_terminal_nothing_happens(clean: Path, practic
     assert not (clean / "corosync.conf").exists()
 
 
-def test_a_test_that_fails_on_one_node_changes_none(clean: Path, practice: PracticeCluster) -> None:
+def test_failed_config_test_on_one_node_changes_nothing(clean: Path, practice: PracticeCluster) -> None:
     bad = "mkdir -p /etc/corosync/uidgid.d; printf 'uidgid {\\n gid: nobodys\\n}\\n' >/etc/corosync/uidgid.d/bad"
     inside(practice, "node2", bad)
     before = fingerprint(practice)
-    done = corotui("apply", clean, "--yes")
+    done = corotui("apply", clean, "--yes", "--json")
     assert done.returncode == 4
-    last = done.stderr.splitlines()[-1]
-    assert last.startswith("node2: ")
-    assert "The 'nobodys' group is not found" in last
+    error = printed_error(done)
+    assert error["node"] == "node2"
+    assert "The 'nobodys' group is not found" in error["what"]
     assert fingerprint(practice) == before
 
 
-def test_a_reason_that_goes_to_the_log_only_is_found(clean: Path, practice: PracticeCluster) -> None:
-    """A node whose name and addresses are not in the nodelist: with to_stderr off the daemon tells nobody."""
+def test_config_test_error_is_read_from_log(clean: Path, practice: PracticeCluster) -> None:
+    """node3 is not in the nodelist. With to_stderr off, corosync reports that only in its log."""
     corotui("plan", clean)
     text = document(corotui("plan", clean, "--json"))["proposed"]
     assert isinstance(text, str)
@@ -166,7 +169,7 @@ def test_a_reason_that_goes_to_the_log_only_is_found(clean: Path, practice: Prac
     assert fingerprint(practice) == before
 
 
-def test_a_conf_with_mistakes_is_refused_before_the_nodes(clean: Path, practice: PracticeCluster) -> None:
+def test_apply_refuses_invalid_conf_without_changing_nodes(clean: Path, practice: PracticeCluster) -> None:
     (clean / "corosync.conf").write_text("totem {\n    version: 2\n")
     before = fingerprint(practice)
     done = corotui("apply", clean, "--yes")
@@ -177,16 +180,19 @@ def test_a_conf_with_mistakes_is_refused_before_the_nodes(clean: Path, practice:
     assert fingerprint(practice) == before
 
 
-def test_a_running_foreign_cluster_is_refused_without_consent(quick: Path, practice: PracticeCluster) -> None:
+def test_replacing_foreign_cluster_requires_take_over(quick: Path, practice: PracticeCluster) -> None:
     foreign = FOREIGN.replace("ADDRESS", practice.node("node2").host)
     inside(practice, "node2", "cat >/etc/corosync/corosync.conf; systemctl start corosync", stdin=foreign)
     before = fingerprint(practice)
     done = corotui("apply", quick, "--yes")
     assert done.returncode == 4
-    assert "node2" in done.stderr.splitlines()[-1]
-    assert "other" in done.stderr.splitlines()[-1]
+    assert "--take-over" in done.stderr
     assert fingerprint(practice) == before
-    assert corotui("plan", quick).returncode == 4
+    planned = corotui("plan", quick, "--json")
+    assert planned.returncode == 4
+    (refusal,) = (found for found in printed_plan(planned)["refusals"] if found["code"] == "running-cluster")
+    assert refusal["node"] == "node2"
+    assert "other" in refusal["what"]  # the name of the foreign cluster
 
     taken = corotui("apply", quick, "--yes", "--take-over")
     assert taken.returncode == 0, taken.stderr
@@ -194,7 +200,7 @@ def test_a_running_foreign_cluster_is_refused_without_consent(quick: Path, pract
     assert inside(practice, "node2", "cat /etc/corosync/corosync.conf.corotui-previous") == foreign.strip()
 
 
-def test_bare_nodes_with_two_links_as_root(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_apply_as_root_sets_up_bare_nodes_with_two_links(practice_factory: PracticeFactory, tmp_path: Path) -> None:
     made = practice_factory(nodes=3, links=2, bare=True, user="root")
     path = directory(made, tmp_path / "two")
     done = corotui("apply", path, "--yes", timeout=600)
@@ -204,18 +210,18 @@ def test_bare_nodes_with_two_links_as_root(practice_factory: PracticeFactory, tm
     assert "ring1_addr" in (path / "corosync.conf").read_text()
 
 
-def test_a_sudo_that_asks_for_a_password(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_sudo_password_is_prompted_once_and_not_echoed(practice_factory: PracticeFactory, tmp_path: Path) -> None:
     made = practice_factory(nodes=2, bare=False, password_sudo=True)
-    path = directory(made, tmp_path / "asks")
+    path = directory(made, tmp_path / "db")
     assert corotui("apply", path, "--yes").returncode == 3
-    answers = {"sudo password": made.password, "too? [Y/n]": "y"}
-    said = at_terminal(["apply", str(path), "--yes"], answers)
-    assert "One ring of 2 nodes, quorate." in said
-    assert said.count("sudo password of") == 1
-    assert said.count("Use it on node2 too?") + said.count("Use it on node1 too?") == 1
-    healthy_words = at_terminal(["status", str(path)], answers)
-    assert "healthy" in healthy_words
-    assert made.password not in said
+    answers = {PASSWORD_PROMPT: made.password, "[Y/n]": "y"}
+    output = at_terminal(["apply", str(path), "--yes"], answers)
+    assert [members(made, node.name) for node in made.nodes] == [2, 2], output
+    assert len(PASSWORD_PROMPT.findall(output)) == 1, output
+    assert output.count("[Y/n]") == 1, output
+    status_output = at_terminal(["status", str(path)], answers)
+    assert re.search(r"\bhealthy\b", status_output), status_output
+    assert made.password not in output
 
 
 @pytest.mark.parametrize("setting", ["window_size: 20000", "netmtu: 10"])

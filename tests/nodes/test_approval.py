@@ -1,4 +1,4 @@
-"""No command runs a plan that went out of date between its prompt and the answer."""
+"""Tests that no command runs a plan that became outdated while the confirmation prompt was open."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def nodes() -> Iterator[PracticeCluster]:
 
 @pytest.fixture(scope="module")
 def db(nodes: PracticeCluster, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A running cluster with two generations."""
+    """The directory of a running cluster with two generations."""
     path = directory(nodes, tmp_path_factory.mktemp("approval") / "db")
     for join in (50, 60):
         (path / "corosync.conf").write_text(conf_text(nodes).replace("totem {", f"totem {{\n    join: {join}", 1))

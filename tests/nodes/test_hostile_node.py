@@ -1,9 +1,10 @@
-"""A node whose tools answer without end, in escape sequences or not at all: the answers of the others stay whole."""
+"""Tests for a node whose tools print endless output, print escape sequences or hang. Other nodes are unaffected."""
 
 from __future__ import annotations
 
 import json
 import re
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,7 +18,7 @@ pytestmark = pytest.mark.nodes
 EVIL = (
     r"\x1b]0;hostile\x07\x1b[31m\x1b]52;c;aG9zdGlsZQ==\x07\x1bP1;2|x\x1b\\\x9b7m\xc2\x9b7m\xe2\x80\xae\x08\x7f\x1b[2J"
 )
-"""Escape sequences, C1 as a byte and as UTF-8, and text from right to left, as printf writes them."""
+"""Escape sequences, a C1 control as a byte and as UTF-8, and a right-to-left override, in printf notation."""
 BODIES = {
     "endless": "exec /usr/bin/yes 'stats.knet.node1.link0.connected (u8) = 1'",
     "escapes": f"printf '%b' '{EVIL}\\n'; printf '%b' '{EVIL}' >&2",
@@ -34,20 +35,26 @@ def directory(practice: PracticeCluster, tmp_path_factory: pytest.TempPathFactor
 
 @pytest.fixture(params=BODIES)
 def hostile(request: pytest.FixtureRequest, practice: PracticeCluster, directory: Path) -> Iterator[None]:
-    """node3 has such programs before its own ones, and its login shell talks."""
-    folder, rc = "/usr/local/sbin", "/home/ec2-user/.bashrc"
-    kept = f"cp {rc} /run/bashrc; printf '%s\\n' \"printf '%b' '{EVIL}'\" | cat - /run/bashrc > {rc}"
+    """Shadow the tools on node3 with a hostile program, and make its login shell print escape sequences."""
+    folder = "/usr/local/sbin"
+    rc = "/home/ec2-user/.bashrc"
+    edit_bashrc = f"cp {rc} /run/bashrc; printf '%s\\n' \"printf '%b' '{EVIL}'\" | cat - /run/bashrc > {rc}"
     script = (
         f"cat > {folder}/evil; chmod 755 {folder}/evil; for t in {' '.join(TOOLS)}; do ln -s evil {folder}/$t; done"
     )
-    execute(practice.name, "node3", ["sh", "-c", f"{script}; {kept}"], stdin=f"#!/bin/sh\n{BODIES[request.param]}\n")
+    execute(
+        practice.name, "node3", ["sh", "-c", f"{script}; {edit_bashrc}"], stdin=f"#!/bin/sh\n{BODIES[request.param]}\n"
+    )
     yield
     files = " ".join(f"{folder}/{tool}" for tool in (*TOOLS, "evil"))
     execute(practice.name, "node3", ["/bin/sh", "-c", f"rm -f {files}; cat /run/bashrc > {rc}; pkill -9 -x evil; true"])
 
 
 @pytest.mark.usefixtures("hostile")
-def test_what_a_hostile_node_says_is_bounded_and_harmless(directory: Path) -> None:
+def test_hostile_output_is_bounded_and_sanitized(
+    directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))  # an internal error writes its traceback to a file here
     status = corotui("status", directory, "--json")
     ring = json.loads(status.stdout)
     assert not ring["healthy"]
@@ -55,8 +62,8 @@ def test_what_a_hostile_node_says_is_bounded_and_harmless(directory: Path) -> No
     assert [(nodes[name]["reachable"], len(nodes[name]["members"])) for name in ("node1", "node2")] == [(True, 3)] * 2
     for words in (("status",), ("facts",), ("plan",), ("doctor",)):
         done = corotui(*words, directory)
-        said = done.stdout + done.stderr
-        assert done.returncode in (0, 1, 3, 4), said[-500:]
-        assert "defect" not in said, said[-500:]
-        assert not CONTROL.search(said), words
-        assert len(said) < 200_000, words
+        output = done.stdout + done.stderr
+        assert done.returncode in (0, 1, 3, 4), output[-500:]
+        assert not list(tmp_path.glob("corotui-*.txt")), output[-500:]
+        assert not CONTROL.search(output), words
+        assert len(output) < 200_000, words

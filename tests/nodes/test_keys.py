@@ -1,8 +1,9 @@
-"""Whose key and whose permissions hold after `apply` on real nodes, for root and for a user with sudo."""
+"""Tests for the authkey and file permissions after `apply`, logged in as root and as a sudo user."""
 
 from __future__ import annotations
 
 import hashlib
+import re
 import secrets
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,6 +18,8 @@ from tests.support.nodes.cli_runner import (
     fingerprint,
     healthy,
     on_all,
+    printed_error,
+    refusal_codes,
     rolled_out,
     without_ringids,
 )
@@ -32,13 +35,13 @@ NOTES = "/etc/site-notes"
 REFUSED = 4
 
 
-# What files are made with depends on who logs in; what is compared and asked does not.
+# The login user affects the permissions of new files, but not how keys are compared.
 AS_BOTH = pytest.mark.parametrize("nodes", ["sudo", "root"], indirect=True, scope="module")
 
 
 @pytest.fixture(scope="module")
 def nodes(request: pytest.FixtureRequest, possible: None) -> Iterator[PracticeCluster]:
-    """The shared nodes, which corotui enters as a user with sudo; with `AS_BOTH` also nodes that it enters as root."""
+    """The shared nodes with a sudo user. With `AS_BOTH`, the test also runs on nodes with a root login."""
     if getattr(request, "param", "sudo") == "sudo":
         yield request.getfixturevalue("practice")
         return
@@ -56,12 +59,12 @@ def with_keyfile(path: Path, keyfile: str) -> None:
     conf.write_text(conf.read_text().replace("totem {\n", f"totem {{\n\tkeyfile: {keyfile}\n", 1))
 
 
-def give(nodes: PracticeCluster, path: str, contents: dict[str, bytes]) -> None:
+def write_files(nodes: PracticeCluster, path: str, contents: dict[str, bytes]) -> None:
     for name, data in contents.items():
         inside(nodes, name, f"umask 077; rm -f {path}; cat >{path}; chmod 0400 {path}", stdin=data)
 
 
-def short(data: bytes) -> str:
+def short_digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()[:12]
 
 
@@ -73,32 +76,32 @@ def permissions(nodes: PracticeCluster, path: str) -> dict[str, str]:
     return on_all(nodes, f"stat -c '%a %U:%G' {path}")
 
 
-def test_a_file_that_is_no_key_is_asked_about_with_all_hashes(quick: Path, nodes: PracticeCluster) -> None:
+def test_unrecognized_key_file_is_refused_with_all_digests(quick: Path, nodes: PracticeCluster) -> None:
     notes = {node.name: f"what the site of {node.name} is for\n".encode() * 6 for node in nodes.nodes}
-    give(nodes, NOTES, notes)
+    write_files(nodes, NOTES, notes)
     with_keyfile(quick, NOTES)
     try:
         before = fingerprint(nodes)
-        for consent in ((), ("--accept-key-file", AUTHKEY), ("--key-from", "node2")):
-            done = corotui("apply", quick, "--yes", *consent)
+        for options in ((), ("--accept-key-file", AUTHKEY), ("--key-from", "node2")):
+            done = corotui("apply", quick, "--yes", *options)
             assert done.returncode == REFUSED, done.stderr
             for data in notes.values():
-                assert f"sha256 {short(data)}" in done.stderr
-            assert "is outside /etc/corosync" in done.stderr
+                assert short_digest(data) in done.stderr
+            assert "key-file" in refusal_codes("apply", quick, *options)
             assert fingerprint(nodes) == before
         accepted = corotui("apply", quick, "--yes", "--accept-key-file", NOTES)
         assert accepted.returncode == REFUSED, accepted.stderr
-        assert "different keys" in accepted.stderr
-        said = at_terminal(["apply", str(quick), "--yes"], {f"Is {NOTES} the key": "n"})
+        assert "keys-differ" in refusal_codes("apply", quick, "--accept-key-file", NOTES)
+        output = at_terminal(["apply", str(quick), "--yes"], {"[y/N]": "n"})
         for data in notes.values():
-            assert short(data) in said
+            assert short_digest(data) in output
         assert fingerprint(nodes) == before
     finally:
         on_all(nodes, f"rm -f {NOTES}")
 
 
 @AS_BOTH
-def test_a_key_in_a_missing_directory_gets_one_for_root_only(quick: Path, nodes: PracticeCluster) -> None:
+def test_missing_key_directory_is_created_for_root_only(quick: Path, nodes: PracticeCluster) -> None:
     folder = "/etc/corosync/keys/db"
     with_keyfile(quick, f"{folder}/authkey")
     done = corotui("apply", quick, "--yes")
@@ -109,7 +112,7 @@ def test_a_key_in_a_missing_directory_gets_one_for_root_only(quick: Path, nodes:
     assert len(set(sums(nodes, f"{folder}/authkey").values())) == 1
 
 
-def test_a_directory_made_for_the_key_goes_with_a_rollout_that_failed(quick: Path, nodes: PracticeCluster) -> None:
+def test_rollback_removes_created_key_directory(quick: Path, nodes: PracticeCluster) -> None:
     with_keyfile(quick, "/etc/corosync/keys/db/authkey")
     with start_fails(nodes, "node2"):
         before = fingerprint(nodes)
@@ -120,7 +123,7 @@ def test_a_directory_made_for_the_key_goes_with_a_rollout_that_failed(quick: Pat
 
 
 @AS_BOTH
-def test_no_file_gets_wider_permissions(quick: Path, nodes: PracticeCluster) -> None:
+def test_apply_never_widens_permissions(quick: Path, nodes: PracticeCluster) -> None:
     modes = {"node1": "600", "node2": "640", "node3": "666"}
     for name, mode in modes.items():
         inside(nodes, name, f"printf 'totem {{\\n}}\\n' >{CONF}; chgrp adm {CONF}; chmod {mode} {CONF}")
@@ -135,22 +138,25 @@ def test_no_file_gets_wider_permissions(quick: Path, nodes: PracticeCluster) -> 
     assert permissions(nodes, CONF) == expected
 
 
-def test_a_key_placed_by_hand_on_one_node_is_not_overwritten_in_silence(nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_differing_key_is_replaced_only_with_key_from(nodes: PracticeCluster, tmp_path: Path) -> None:
     quick = rolled_out(nodes, tmp_path / "db")
     shared = sums(nodes, AUTHKEY)["node1"]
     placed = secrets.token_bytes(256)
-    give(nodes, AUTHKEY, {"node2": placed})
+    write_files(nodes, AUTHKEY, {"node2": placed})
     before = fingerprint(nodes)
-    done = corotui("apply", quick, "--yes")
+    done = corotui("apply", quick, "--yes", "--json")
     assert done.returncode == REFUSED, done.stderr
-    assert f"node1, node3: sha256 {shared}, of 20" in done.stderr
-    assert f"node2: sha256 {short(placed)}, of 20" in done.stderr
+    sentences = printed_error(done)["what"].split(". ")
+    for digest, holders in ((shared, ["node1", "node3"]), (short_digest(placed), ["node2"])):
+        (sentence,) = (sentence for sentence in sentences if digest in sentence)
+        assert re.findall(r"node\d", sentence) == holders
+        assert re.search(r"\d{4}-\d\d-\d\d", sentence)  # when the key was written
     assert fingerprint(nodes) == before
-    said = at_terminal(["apply", str(quick), "--yes"], {})
-    assert shared in said
-    assert short(placed) in said
+    output = at_terminal(["apply", str(quick), "--yes"], {})
+    assert shared in output
+    assert short_digest(placed) in output
     assert fingerprint(nodes) == before
-    chosen = corotui("apply", quick, "--yes", "--key-from", "node2")
+    chosen = corotui("apply", quick, "--yes", "--key-from", "node2", "--allow-quorum-loss")
     assert chosen.returncode == 0, chosen.stderr
-    assert set(sums(nodes, AUTHKEY).values()) == {short(placed)}
+    assert set(sums(nodes, AUTHKEY).values()) == {short_digest(placed)}
     healthy(quick)

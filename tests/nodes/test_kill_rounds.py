@@ -1,4 +1,4 @@
-"""A sample of the rounds of `tests/bench/kill_rounds.py`: kill -9 at chosen commands, then `recover`."""
+"""Run a few rounds of `tests/bench/kill_rounds.py`: kill a rollout at selected commands, then run `recover`."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from corotui.practice import PracticeCluster
 pytestmark = pytest.mark.nodes
 
 
-def test_after_a_kill_all_nodes_have_one_generation_and_a_healthy_ring(practice: PracticeCluster) -> None:
+def test_recover_after_kill_leaves_one_generation_and_healthy_cluster(practice: PracticeCluster) -> None:
     counts = {"between": 2, "starting": 1, "other": 0, "sshd-stopped": 1}
-    none = ("node-off", "link-cut", "disk-full", "clock-jump")
-    words = [f"--{kind}={count}" for kind, count in {**counts, **dict.fromkeys(none, 0)}.items()]
+    skipped = ("node-off", "link-cut", "disk-full", "clock-jump")
+    words = [f"--{kind}={count}" for kind, count in {**counts, **dict.fromkeys(skipped, 0)}.items()]
     done = subprocess.run(
         [sys.executable, "-m", "tests.bench.kill_rounds", "--instance", practice.name, *words],
         capture_output=True,
@@ -25,6 +25,6 @@ def test_after_a_kill_all_nodes_have_one_generation_and_a_healthy_ring(practice:
     )
     assert done.returncode == 0, done.stderr[-3000:]
     document = json.loads(done.stdout)
-    assert document["wrong"] == []
+    assert document["failures"] == []
     assert sum(document["rounds"].values()) == sum(counts.values())
-    assert document["rounds_with_different_files_after_the_strike"] >= 2
+    assert document["rounds_with_different_files_before_recover"] >= 2

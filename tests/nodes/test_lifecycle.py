@@ -1,8 +1,7 @@
-"""Restart, stop and start of real nodes, under a watch of quorum, and after a kill in between."""
+"""Tests for restart, stop, start, key rotation and upgrade on real nodes, with quorum monitored throughout."""
 
 from __future__ import annotations
 
-import json
 import signal
 from pathlib import Path
 
@@ -10,10 +9,21 @@ import pytest
 
 from corotui.practice import PracticeCluster
 from tests.support.nodes.built_packages import keep_built_packages, remove_built_packages
-from tests.support.nodes.cli_runner import corotui, directory, healthy, interrupt, on_all, step
+from tests.support.nodes.cli_runner import (
+    assert_plan_keeps_quorum,
+    assert_rolled_back,
+    corotui,
+    directory,
+    document,
+    healthy,
+    interrupt,
+    on_all,
+    printed_plan,
+    step,
+)
 from tests.support.nodes.package_repository import offer_packages, withdraw_packages
 from tests.support.nodes.quorum_watch import QuorumWatch
-from tests.support.nodes.ring_setup import conf_text, inside, wait_for_members
+from tests.support.nodes.ring_setup import conf_text, inside, members, wait_for_members
 from tests.support.nodes.start_faults import start_fails
 
 pytestmark = pytest.mark.nodes
@@ -21,44 +31,45 @@ pytestmark = pytest.mark.nodes
 
 @pytest.fixture
 def db(ring: PracticeCluster, tmp_path: Path) -> Path:
-    """A cluster directory of the shared nodes, on which one ring runs."""
+    """A cluster directory for the shared nodes, which form a running cluster."""
     made = directory(ring, tmp_path / "db")
     (made / "corosync.conf").write_text(conf_text(ring))
     return made
 
 
-def test_a_rolling_restart_keeps_quorum_as_it_says(db: Path, practice: PracticeCluster) -> None:
+def test_rolling_restart_keeps_quorum_as_planned(db: Path, practice: PracticeCluster) -> None:
     before = on_all(practice, "pidof corosync")
     with QuorumWatch(practice) as watch:
-        done = corotui("restart", "-C", db, "--yes")
+        done = corotui("restart", "-C", db, "--yes", "--json")
     assert done.returncode == 0, done.stderr
-    assert "kept (2 of 3" in done.stdout
+    assert_plan_keeps_quorum(printed_plan(done), 2, 3)
     after = on_all(practice, "pidof corosync")
     assert all(before[name] != after[name] for name in before)
     assert watch.seconds_without == 0
-    for looks in watch.looks.values():
-        assert min(look.members for look in looks if look.quorate) == 2
+    for samples in watch.samples.values():
+        assert min(sample.members for sample in samples if sample.quorate) == 2
     assert healthy(db)["healthy"]
 
 
-def test_a_killed_rolling_restart_goes_on_by_recover(db: Path, practice: PracticeCluster) -> None:
+def test_recover_continues_killed_rolling_restart(db: Path, practice: PracticeCluster) -> None:
     before = on_all(practice, "pidof corosync")
     interrupt(db, step("start", "done", "node1"), signal.SIGKILL, ("restart", "-C", str(db)))
     refused = corotui("restart", "-C", db, "--yes")
     assert refused.returncode == 4
-    assert "Restart of node1, node2, node3" in refused.stderr
+    assert "corotui recover" in refused.stderr
+    assert all(name in refused.stderr for name in before)
     first = inside(practice, "node1", "pidof corosync")
     done = corotui("recover", db)
     assert done.returncode == 0, done.stderr
     after = on_all(practice, "pidof corosync")
-    assert after["node1"] == first, "it was restarted already"
+    assert after["node1"] == first, "node1 must not be restarted a second time"
     assert all(before[name] != after[name] for name in before)
 
 
-def test_a_node_is_stopped_and_started(db: Path, practice: PracticeCluster) -> None:
-    done = corotui("stop", "node3", "-C", db, "--yes")
+def test_stop_and_start_one_node(db: Path, practice: PracticeCluster) -> None:
+    done = corotui("stop", "node3", "-C", db, "--yes", "--json")
     assert done.returncode == 0, done.stderr
-    assert "kept (2 of 3" in done.stdout
+    assert_plan_keeps_quorum(printed_plan(done), 2, 3)
     assert inside(practice, "node3", "systemctl is-active corosync || true") == "inactive"
     refused = corotui("stop", "node2", "-C", db, "--yes")
     assert refused.returncode == 4
@@ -66,13 +77,13 @@ def test_a_node_is_stopped_and_started(db: Path, practice: PracticeCluster) -> N
     assert inside(practice, "node2", "systemctl is-active corosync") == "active"
     started = corotui("start", "-C", db, "--yes", "--json")
     assert started.returncode == 0, started.stderr
-    assert json.loads(started.stdout.splitlines()[-1])["ring"]["members"] == ["node1", "node2", "node3"]
-    assert "Nothing to do." in corotui("start", "-C", db, "--yes").stdout
+    assert document(started)["ring"]["members"] == ["node1", "node2", "node3"]
+    assert printed_plan(corotui("start", "-C", db, "--yes", "--json"))["empty"]
 
 
-def test_a_new_key_reaches_all_nodes_and_none_of_it_stays_behind(db: Path, practice: PracticeCluster) -> None:
+def test_key_rotation_replaces_key_and_leaves_no_copies(db: Path, practice: PracticeCluster) -> None:
     sums = "sha256sum /etc/corosync/authkey; stat -c '%a %u' /etc/corosync/authkey"
-    sums += "; ls -I corosync.conf.corotui-previous /etc/corosync"  # of an earlier test
+    sums += "; ls -I corosync.conf.corotui-previous /etc/corosync"  # an earlier test may have left this file
     before = on_all(practice, sums)
     refused = corotui("key", "rotate", "-C", db, "--yes")
     assert refused.returncode == 4
@@ -83,76 +94,77 @@ def test_a_new_key_reaches_all_nodes_and_none_of_it_stays_behind(db: Path, pract
     after = on_all(practice, sums)
     assert len(set(after.values())) == 1
     assert after["node1"].split()[0] != before["node1"].split()[0]
-    assert after["node1"].split()[1:] == before["node1"].split()[1:], "mode, owner and files are as they were"
+    assert after["node1"].split()[1:] == before["node1"].split()[1:], "mode, owner and file list must be unchanged"
     assert healthy(db)["healthy"]
 
 
-def test_a_key_that_a_node_cannot_start_with_is_undone(db: Path, practice: PracticeCluster) -> None:
+def test_key_rotation_is_rolled_back_if_node_fails_to_start(db: Path, practice: PracticeCluster) -> None:
     sums = "sha256sum /etc/corosync/authkey"
     before = on_all(practice, sums)
     inside(practice, "node2", f"{sums} >/run/key.sum")
     with start_fails(practice, "node2", "sha256sum -c /run/key.sum"):
-        done = corotui("key", "rotate", "-C", db, "--yes", "--allow-quorum-loss")
-    assert (done.returncode, "undone" in done.stderr) == (1, True), done.stderr
+        done = corotui("key", "rotate", "-C", db, "--yes", "--allow-quorum-loss", "--json")
+    assert done.returncode == 1, done.stderr
+    assert_rolled_back(done)
     assert on_all(practice, sums) == before
     assert healthy(db)["healthy"]
 
 
-CURRENT = "3.1.9"  # of the shared nodes
+CURRENT = "3.1.9"  # the corosync version on the shared nodes
 NEWER = f"{CURRENT}-9"
 VERSION = "dpkg-query -W -f '${Version}' corosync"
 
 
-def undo_although_a_node_has_died(db: Path, practice: PracticeCluster) -> None:
-    """Stops an upgrade before the last node, kills an upgraded corosync, and goes back.
+def roll_back_upgrade_with_dead_node(db: Path, practice: PracticeCluster) -> None:
+    """Interrupt an upgrade before the last node, kill corosync on an upgraded node, and roll back.
 
-    The dead node gets its earlier packages first, as the others need its vote.
+    The dead node must be rolled back first, because the other nodes need its vote.
     """
     interrupt(db, step("start", "running", "node2"), signal.SIGTERM, ("upgrade", "--to", NEWER, "-C", str(db)))
     assert [version == NEWER for version in on_all(practice, VERSION).values()] == [True, True, False]
     inside(practice, "node2", "systemctl kill -s KILL corosync")
-    wait_for_members(practice, {"node1": 2, "node3": 2})  # else the dead node may still count as a member
+    wait_for_members(practice, {"node1": 2, "node3": 2})  # wait until the dead node is no longer a member
     with QuorumWatch(practice) as watch:
-        done = corotui("recover", db, "--undo", timeout=600)
+        done = corotui("recover", db, "--undo", "--json", timeout=600)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "The ring is back: 3 nodes, quorate." in done.stderr
+    assert_rolled_back(done)
     assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}
     assert watch.seconds_without == 0
     assert healthy(db)["healthy"]
 
 
-def test_an_upgrade_goes_one_node_after_another_and_keeps_quorum(db: Path, practice: PracticeCluster) -> None:
+def test_rolling_upgrade_keeps_quorum(db: Path, practice: PracticeCluster) -> None:
     before = on_all(practice, VERSION)
     offer_packages(practice, NEWER)
     try:
-        undo_although_a_node_has_died(db, practice)
+        roll_back_upgrade_with_dead_node(db, practice)
         assert on_all(practice, VERSION) == before
         with QuorumWatch(practice) as watch:
-            done = corotui("upgrade", "--to", NEWER, "-C", db, "--yes", timeout=600)
+            done = corotui("upgrade", "--to", NEWER, "-C", db, "--yes", "--json", timeout=600)
         assert done.returncode == 0, done.stdout + done.stderr
-        assert "kept (2 of 3" in done.stdout
+        assert_plan_keeps_quorum(printed_plan(done), 2, 3)
         assert watch.seconds_without == 0
         assert set(on_all(practice, VERSION).values()) == {NEWER}
         assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}
-        assert "Nothing to do." in corotui("upgrade", "--to", NEWER, "-C", db, "--yes").stdout
+        assert printed_plan(corotui("upgrade", "--to", NEWER, "-C", db, "--yes", "--json"))["empty"]
         assert healthy(db)["healthy"]
         refused = corotui("upgrade", "--to", "3.9.9", "-C", db, "--yes")
         assert refused.returncode == 4
-        assert "Not all nodes can get corosync 3.9.9" in refused.stderr
+        assert "3.9.9" in refused.stderr
     finally:
         withdraw_packages(practice)
     assert on_all(practice, VERSION) == before
 
 
-def test_an_upgrade_that_fails_on_the_first_node_is_taken_back_there(db: Path, practice: PracticeCluster) -> None:
+def test_upgrade_failure_on_first_node_rolls_back_that_node(db: Path, practice: PracticeCluster) -> None:
     before = on_all(practice, VERSION)
     processes = on_all(practice, "pidof corosync")
     offer_packages(practice, f"{CURRENT}-8", "case $1 in -v | -t) exit 0 ;; esac; exit 8")
     try:
         with QuorumWatch(practice) as watch:
-            done = corotui("upgrade", "--to", f"{CURRENT}-8", "-C", db, "--yes", timeout=600)
+            done = corotui("upgrade", "--to", f"{CURRENT}-8", "-C", db, "--yes", "--json", timeout=600)
         assert done.returncode == 1, done.stdout + done.stderr
-        assert "again and is in the ring" in done.stderr
+        assert CURRENT in document(done)["missing"]["node1"]
         assert on_all(practice, VERSION) == before
         after = on_all(practice, "pidof corosync")
         assert [name for name in before if after[name] != processes[name]] == ["node1"]
@@ -163,7 +175,7 @@ def test_an_upgrade_that_fails_on_the_first_node_is_taken_back_there(db: Path, p
         withdraw_packages(practice)
 
 
-NEXT = """
+NEXT_RELEASE_SCRIPT = """
 case $1 in
     -v) echo 'Built-in features: enforce_encryption without_udpu' ;;
     *) echo 'error   [MAIN  ] Invalid transport type. Should be knet' && exit 8 ;;
@@ -172,19 +184,19 @@ esac
 
 
 @pytest.mark.parametrize(
-    ("program", "said"),
-    [(NEXT, ("3.2.0-1", "corotui ready --apply")), ("exit 127", ("3.2.0-1", "--to"))],
+    ("program", "expected"),
+    [(NEXT_RELEASE_SCRIPT, ("3.2.0-1", "corotui ready --apply")), ("exit 127", ("3.2.0-1", "--to"))],
 )
-def test_an_upgrade_that_would_lose_its_first_node_stops_none(
-    db: Path, practice: PracticeCluster, program: str, said: tuple[str, str]
+def test_upgrade_to_incompatible_version_is_refused_before_any_stop(
+    db: Path, practice: PracticeCluster, program: str, expected: tuple[str, str]
 ) -> None:
     processes = on_all(practice, "pidof corosync")
     offer_packages(practice, "3.2.0-1", program)
     try:
         done = corotui("upgrade", "-C", db, "--yes", timeout=600)
         assert done.returncode == 4, done.stdout + done.stderr
-        assert all(part in done.stderr for part in said), done.stderr
-        assert all(part in corotui("ready", db).stdout for part in said)
+        assert all(part in done.stderr for part in expected), done.stderr
+        assert all(part in corotui("ready", db).stdout for part in expected)
         assert on_all(practice, "pidof corosync") == processes
         assert set(on_all(practice, "ls /var/lib/corotui 2>/dev/null || true").values()) == {""}
     finally:
@@ -197,32 +209,33 @@ INSTALLED = (
 )
 
 
-def test_an_upgrade_takes_what_corotui_built_and_gives_back_what_was_there(db: Path, practice: PracticeCluster) -> None:
-    """First a corosync that does not start with them: the node gets the distribution's packages again."""
+def test_upgrade_installs_built_packages_and_remove_restores_previous_ones(db: Path, practice: PracticeCluster) -> None:
+    """The first attempt fails to start on node1, which must get the distribution's packages back."""
     before = on_all(practice, INSTALLED)
     toml = db / "cluster.toml"
     toml.write_text(
         f'{toml.read_text().partition("[install]")[0]}[install]\nmethod = "source"\nversion = "{CURRENT}"\n'
     )
-    assert "`corotui build`" in corotui("upgrade", "-C", db, "--yes").stderr
+    assert "corotui build" in corotui("upgrade", "-C", db, "--yes").stderr
     keep_built_packages(practice, db, CURRENT)
     try:
         with start_fails(practice, "node1", "! dpkg -s corotui-corosync | grep -q 'ok installed'"):
-            failed = corotui("upgrade", "-C", db, "--yes", timeout=900)
+            failed = corotui("upgrade", "-C", db, "--yes", "--json", timeout=900)
         assert failed.returncode == 1, failed.stdout + failed.stderr
-        assert "again and is in the ring" in failed.stderr
+        assert CURRENT in document(failed)["missing"]["node1"]
+        assert members(practice, "node1") == 3
         assert on_all(practice, INSTALLED) == before
         with QuorumWatch(practice) as watch:
             done = corotui("upgrade", "-C", db, "--yes", timeout=900)
         assert done.returncode == 0, done.stdout + done.stderr
         assert watch.seconds_without == 0
-        for said in on_all(practice, INSTALLED).values():
-            assert [line.split()[2] for line in said.splitlines()[:-1]] == [
+        for output in on_all(practice, INSTALLED).values():
+            assert [line.split()[2] for line in output.splitlines()[:-1]] == [
                 "corotui-corosync",
                 "corotui-kronosnet",
                 "corotui-libqb",
             ]
-            assert said.endswith("enabled")
+            assert output.endswith("enabled")
         assert healthy(db)["healthy"]
         assert corotui("stop", "-C", db, "--yes", "--allow-quorum-loss").returncode == 0
         removed = corotui("build", db, "--remove", timeout=900)
@@ -230,6 +243,6 @@ def test_an_upgrade_takes_what_corotui_built_and_gives_back_what_was_there(db: P
         assert on_all(practice, INSTALLED) == before
     finally:
         remove_built_packages(practice)
-    # The distribution's package starts corosync by itself, on each node when it is done there.
+    # Installing the distribution's package starts corosync automatically on each node.
     wait_for_members(practice, {node.name: len(practice.nodes) for node in practice.nodes})
     assert corotui("start", "-C", db, "--yes").returncode == 0

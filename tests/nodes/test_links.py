@@ -1,4 +1,4 @@
-"""Links and names of real nodes: interfaces made with `ip link add`, and names in /etc/hosts."""
+"""Tests for link proposals and name resolution on real nodes, using `ip link add` and /etc/hosts."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ from tests.support.nodes.shells import facts_of, run_remedies_twice, shells_to
 
 pytestmark = pytest.mark.nodes
 
-GIVE_BACK = """
+RESTORE = """
 cat /run/hosts.kept >/etc/hosts; rm -f /run/hosts.kept /etc/hosts.corotui
 for name in br9 vx9 mv9 cable9; do ip link del $name 2>/dev/null || true; done
 ip addr del 10.205.0.7/32 dev eth0 2>/dev/null || true
 """
-# Listed first, and so not secondary: the node's own address comes back after it.
-MOVABLE_FIRST = """
+# Adds the virtual IP before the node's own address, so that the kernel does not mark it as secondary.
+ADD_VIRTUAL_IP = """
 default=$(ip route show default)
 ip addr del {own} dev eth0
 ip addr add {movable} dev eth0 label eth0:vip
 ip addr add {own} dev eth0
 [ -z "$default" ] || ip route replace $default
 """
-OWN_ONLY = """
+REMOVE_VIRTUAL_IP = """
 default=$(ip route show default)
 ip addr flush dev eth0 to {movable}
 ip addr replace {own} dev eth0
@@ -39,14 +39,14 @@ ip addr replace {own} dev eth0
 
 @pytest.fixture
 def cluster(practice: PracticeCluster) -> Iterator[PracticeCluster]:
-    """The shared cluster; interfaces, addresses and /etc/hosts are given back."""
+    """The shared cluster. Interfaces, addresses and /etc/hosts are restored after the test."""
     on_all(practice, "cp -p /etc/hosts /run/hosts.kept")
     yield practice
-    on_all(practice, GIVE_BACK)
+    on_all(practice, RESTORE)
 
 
-def nest(cluster: PracticeCluster) -> None:
-    """Gives every node interfaces that are no second link, each with a network that all nodes have."""
+def add_virtual_interfaces(cluster: PracticeCluster) -> None:
+    """Add interfaces that share a subnet on all nodes but are not suitable as a second link."""
     for number, node in enumerate(cluster.nodes, 1):
         inside(
             cluster,
@@ -65,24 +65,32 @@ async def links_of(cluster: PracticeCluster) -> dict[str, LinkProposal]:
         return {str(link.network): link for link in propose_links(await facts_of(shells))}
 
 
-async def test_nested_interfaces_are_no_second_link(cluster: PracticeCluster) -> None:
-    nest(cluster)
+async def test_virtual_interfaces_are_not_recommended_as_second_link(cluster: PracticeCluster) -> None:
+    add_virtual_interfaces(cluster)
     links = await links_of(cluster)
     assert [link.recommended for link in links.values()].count(True) == 1
     assert not links["10.201.0.0/24"].usable
-    assert "bridge without a port to other machines" in links["10.201.0.0/24"].reason
-    assert "the same wire as" in links["10.202.0.0/24"].reason
-    assert "the same wire as" in links["10.203.0.0/24"].reason
-    assert "cable9 on node1 has no carrier" in links["10.204.0.0/24"].reason
-    assert links["10.202.0.0/24"].endpoints[0].what == "vxlan over eth0"
+    assert "bridge" in links["10.201.0.0/24"].reason
+    (recommended,) = (link for link in links.values() if link.recommended)
+    for network in ("10.202.0.0/24", "10.203.0.0/24"):
+        assert str(recommended.network) in links[network].reason
+        assert links[network].endpoints[0].wires == recommended.endpoints[0].wires
+    assert links["10.204.0.0/24"].endpoints[0].carrier is False
+    assert "cable9" in links["10.204.0.0/24"].reason
+    assert "carrier" in links["10.204.0.0/24"].reason
+    description = links["10.202.0.0/24"].endpoints[0].what
+    assert "vxlan" in description.lower()
+    assert "eth0" in description
 
 
-async def test_an_interface_without_carrier_is_told_from_one_that_is_off(cluster: PracticeCluster) -> None:
-    nest(cluster)
+async def test_missing_carrier_and_disabled_interface_have_different_findings(cluster: PracticeCluster) -> None:
+    add_virtual_interfaces(cluster)
     inside(cluster, "node2", "ip link set cable9 down")
     async with shells_to(cluster) as shells:
         found = findings(await facts_of(shells))
-    by_node = {one.node: (one.code, one.remedies[0].is_automatic) for one in found if one.place == "cable9"}
+    by_node = {
+        finding.node: (finding.code, finding.remedies[0].is_automatic) for finding in found if finding.place == "cable9"
+    }
     assert by_node == {
         "node1": ("no-carrier", False),
         "node2": ("interface-down", True),
@@ -90,43 +98,45 @@ async def test_an_interface_without_carrier_is_told_from_one_that_is_off(cluster
     }
 
 
-async def test_a_failover_address_is_not_taken(cluster: PracticeCluster) -> None:
+async def test_virtual_ip_is_not_used_as_link_address(cluster: PracticeCluster) -> None:
     host = cluster.node("node1").host
     own = inside(cluster, "node1", "ip -4 -o addr show dev eth0 | awk '{ print $4 }'").split()[0]
     movable = f"{host.rpartition('.')[0]}.250/{own.partition('/')[2]}"
-    inside(cluster, "node1", MOVABLE_FIRST.format(own=own, movable=movable))
+    inside(cluster, "node1", ADD_VIRTUAL_IP.format(own=own, movable=movable))
     try:
         link = next(link for link in (await links_of(cluster)).values() if link.recommended)
         assert link.addresses()["node1"] == host
-        assert "labelled eth0:vip" in "; ".join(link.notes)
+        assert "eth0:vip" in "; ".join(link.notes)
     finally:
-        inside(cluster, "node1", OWN_ONLY.format(own=own, movable=movable))
+        inside(cluster, "node1", REMOVE_VIRTUAL_IP.format(own=own, movable=movable))
 
 
-async def test_a_wrong_name_is_corrected_and_that_is_undone(cluster: PracticeCluster) -> None:
+async def test_wrong_hosts_entry_is_fixed_with_backup(cluster: PracticeCluster) -> None:
     inside(cluster, "node1", "sed -i '/node2/d' /etc/hosts; echo '192.0.2.9 node2' >>/etc/hosts")
     before = inside(cluster, "node1", "cat /etc/hosts")
     async with shells_to(cluster) as shells:
         found = findings(await facts_of(shells))
-        assert [(one.code, one.node, one.place) for one in found] == [("name-wrong", "node1", "node2")]
+        assert [(finding.code, finding.node, finding.place) for finding in found] == [("name-wrong", "node1", "node2")]
         await run_remedies_twice(shells, found)
         assert findings(await facts_of(shells)) == ()
     inside(cluster, "node1", "cp /etc/hosts.corotui /etc/hosts")
     assert inside(cluster, "node1", "cat /etc/hosts") == before
 
 
-async def test_a_peers_name_on_loopback(cluster: PracticeCluster) -> None:
+async def test_peer_name_on_loopback_is_fixed(cluster: PracticeCluster) -> None:
     inside(cluster, "node3", "sed -i '/node1/d' /etc/hosts; echo '127.0.1.1 node1' >>/etc/hosts")
     async with shells_to(cluster) as shells:
         found = findings(await facts_of(shells))
-        assert [(one.code, one.node, one.place) for one in found] == [("peer-on-loopback", "node3", "node1")]
+        assert [(finding.code, finding.node, finding.place) for finding in found] == [
+            ("peer-on-loopback", "node3", "node1")
+        ]
         await run_remedies_twice(shells, found)
         assert findings(await facts_of(shells)) == ()
 
 
-async def test_an_address_on_two_nodes(cluster: PracticeCluster) -> None:
+async def test_duplicate_address_is_reported(cluster: PracticeCluster) -> None:
     for node in ("node1", "node2"):
         inside(cluster, node, "ip addr add 10.205.0.7/32 dev eth0")
     async with shells_to(cluster) as shells:
         found = findings(await facts_of(shells))
-    assert [(one.code, one.place) for one in found] == [("address-twice", "10.205.0.7")]
+    assert [(finding.code, finding.place) for finding in found] == [("address-twice", "10.205.0.7")]

@@ -1,23 +1,28 @@
-"""Nodes that leave, come back, are new, are dead, miss a change, or get another name, in rings that run."""
+"""Tests for adding, removing, renaming and skipping nodes in a running cluster."""
 
 from __future__ import annotations
 
-import json
 import signal
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from corotui.practice import PracticeCluster
 from tests.support.nodes.cli_runner import (
+    assert_nothing_to_apply,
+    assert_plan_keeps_quorum,
     configured,
     corotui,
+    document,
     healthy,
     interrupt,
+    numbers_in,
     on_all,
+    plan_of,
+    printed_plan,
+    refusal_codes,
     rolled_out,
     step,
     wait_until_healthy,
@@ -33,35 +38,35 @@ REST = ("node1", "node2")
 
 @pytest.fixture
 def cluster(practice: PracticeCluster, tmp_path: Path) -> Path:
-    """A ring of three nodes, rolled out from a directory."""
+    """The directory of a running three-node cluster."""
     return rolled_out(practice, tmp_path / "db")
 
 
-def counts(practice: PracticeCluster, node: str) -> dict[str, str]:
-    """What corosync-quorumtool says on a node, and the names in its map."""
+def quorum_status(practice: PracticeCluster, node: str) -> dict[str, str]:
+    """Return the status that corosync-quorumtool prints on a node, and the node names in its cmap."""
     script = "corosync-quorumtool -s || true; corosync-cmapctl | grep -E 'nodelist.node.*name' || true"
-    said = inside(practice, node, script)
+    output = inside(practice, node, script)
     values = {}
-    for line in said.splitlines():
+    for line in output.splitlines():
         key, colon, value = line.partition(":")
         if colon and key in ("Nodes", "Expected votes", "Total votes", "Quorate", "Flags"):
             values[key] = " ".join(value.split())
-    values["names"] = " ".join(sorted(line.split()[-1] for line in said.splitlines() if line.startswith("nodelist.")))
+    values["names"] = " ".join(sorted(line.split()[-1] for line in output.splitlines() if line.startswith("nodelist.")))
     return values
 
 
-def proven(practice: PracticeCluster, nodes: Sequence[str], votes: int) -> None:
-    """Each node sees exactly these nodes, by its quorumtool and its map."""
+def assert_membership(practice: PracticeCluster, nodes: Sequence[str], votes: int) -> None:
+    """Assert that each node is quorate and sees exactly these nodes, in both corosync-quorumtool and cmap."""
     for node in nodes:
-        seen = counts(practice, node)
+        seen = quorum_status(practice, node)
         assert seen["Nodes"] == str(len(nodes)), seen
         assert seen["Expected votes"] == seen["Total votes"] == str(votes), seen
         assert seen["Quorate"] == "Yes", seen
         assert seen["names"].split() == sorted(nodes), seen
 
 
-def take_out(directory: Path, name: str) -> None:
-    """Takes a node out of both files by hand; the version goes up, and two nodes get two_node."""
+def remove_from_files(directory: Path, name: str) -> None:
+    """Remove a node from cluster.toml and corosync.conf, increase config_version and set two_node."""
     conf = (directory / "corosync.conf").read_text()
     block = conf[conf.index(f"\tnode {{\n\t\tname: {name}\n") :]
     block = block[: block.index("\t}\n") + 3]
@@ -71,40 +76,40 @@ def take_out(directory: Path, name: str) -> None:
     (directory / "cluster.toml").write_text("[[node]]".join(part for part in toml if f'name = "{name}"' not in part))
 
 
-def parked(practice: PracticeCluster, node: str) -> None:
-    """corosync is stopped and disabled there, and its files are there under other names."""
-    said = inside(
+def assert_deactivated(practice: PracticeCluster, node: str) -> None:
+    """Assert that corosync is stopped and disabled on a node, and that its files have been renamed."""
+    output = inside(
         practice,
         node,
         "systemctl is-active corosync || true; systemctl is-enabled corosync || true; pidof corosync || echo none;"
         " cd /etc/corosync; ls; stat -c %a authkey.corotui-left-*",
     ).split()
-    assert said[:3] == ["inactive", "disabled", "none"], said
-    assert said[-1] == "0", said
-    assert "corosync.conf" not in said, said
-    assert "authkey" not in said, said
-    assert any(word.startswith("corosync.conf.corotui-left-") for word in said), said
+    assert output[:3] == ["inactive", "disabled", "none"], output
+    assert output[-1] == "0", output
+    assert "corosync.conf" not in output, output
+    assert "authkey" not in output, output
+    assert any(word.startswith("corosync.conf.corotui-left-") for word in output), output
 
 
-def test_a_node_that_left_both_files_is_stopped_first_and_comes_back_by_a_start(
-    cluster: Path, practice: PracticeCluster
-) -> None:
+def test_apply_removes_and_readds_node_edited_in_both_files(cluster: Path, practice: PracticeCluster) -> None:
     files = {name: (cluster / name).read_text() for name in ("cluster.toml", "corosync.conf")}
-    take_out(cluster, "node3")
-    planned = corotui("plan", cluster)
+    remove_from_files(cluster, "node3")
+    planned = corotui("plan", cluster, "--json")
     assert planned.returncode == 0, planned.stdout + planned.stderr
-    assert "node3 leaves the cluster first: `systemctl stop corosync`" in planned.stdout
-    assert "Quorum is kept: 3 of 3 votes now, 2 of 3" in planned.stdout
+    plan = printed_plan(planned)
+    assert plan["impact"]["removed"] == ["node3"]
+    assert (plan["steps"][0]["nodes"], plan["steps"][0]["command"]) == (["node3"], "systemctl stop corosync")
+    assert_plan_keeps_quorum(plan, 2, 3)
     with QuorumWatch(practice, REST) as watch:
-        done = corotui("apply", cluster, "--yes")
+        done = corotui("apply", cluster, "--yes", "--json")
     assert done.returncode == 0, done.stderr
-    assert "node3 left: corosync is stopped and disabled there" in done.stderr
+    assert "node3" in document(done)["what"]
     watch.assert_kept()
-    proven(practice, REST, 2)
-    parked(practice, "node3")
+    assert_membership(practice, REST, 2)
+    assert_deactivated(practice, "node3")
     healthy(cluster)
-    assert "Nothing to change." in corotui("plan", cluster).stdout
-    listed = json_of(corotui("member", "list", cluster, "--json").stdout)["members"]
+    assert plan_of(cluster)["empty"]
+    listed = document(corotui("member", "list", cluster, "--json"))["members"]
     assert {row["name"]: row["state"] for row in listed} == {
         "node1": "member",
         "node2": "member",
@@ -114,18 +119,17 @@ def test_a_node_that_left_both_files_is_stopped_first_and_comes_back_by_a_start(
     processes = {name: inside(practice, name, "pidof corosync") for name in REST}
     (cluster / "cluster.toml").write_text(files["cluster.toml"])
     (cluster / "corosync.conf").write_text(files["corosync.conf"].replace("config_version: 1", "config_version: 3"))
-    planned = corotui("plan", cluster)
-    assert "Start corosync on node3" in planned.stdout, planned.stdout
+    assert [node["name"] for node in plan_of(cluster)["nodes"] if node["start"] == "start"] == ["node3"]
     with QuorumWatch(practice, REST) as watch:
         done = corotui("apply", cluster, "--yes")
     assert done.returncode == 0, done.stderr
     watch.assert_kept()
-    proven(practice, ALL, 3)
+    assert_membership(practice, ALL, 3)
     assert {name: inside(practice, name, "pidof corosync") for name in REST} == processes
     healthy(cluster)
 
 
-def test_remove_and_add_are_one_command_each(cluster: Path, practice: PracticeCluster) -> None:
+def test_member_remove_and_add_keep_quorum(cluster: Path, practice: PracticeCluster) -> None:
     host = next(
         line.split('"')[1]
         for line in reversed((cluster / "cluster.toml").read_text().splitlines())
@@ -135,8 +139,8 @@ def test_remove_and_add_are_one_command_each(cluster: Path, practice: PracticeCl
         done = corotui("member", "remove", cluster, "node3", "--yes")
     assert done.returncode == 0, done.stderr
     watch.assert_kept()
-    proven(practice, REST, 2)
-    parked(practice, "node3")
+    assert_membership(practice, REST, 2)
+    assert_deactivated(practice, "node3")
     assert "two_node: 1" in (cluster / "corosync.conf").read_text()
     assert "config_version: 2" in (cluster / "corosync.conf").read_text()
     assert "node3" not in (cluster / "cluster.toml").read_text()
@@ -144,14 +148,14 @@ def test_remove_and_add_are_one_command_each(cluster: Path, practice: PracticeCl
         done = corotui("member", "add", cluster, f"node3={host}", "--yes")
     assert done.returncode == 0, done.stderr
     watch.assert_kept()
-    proven(practice, ALL, 3)
+    assert_membership(practice, ALL, 3)
     conf = (cluster / "corosync.conf").read_text()
     assert "two_node" not in conf
     assert "nodeid: 3" in conf
     healthy(cluster)
 
 
-def test_a_node_that_cannot_be_reached_stops_its_removal(cluster: Path, practice: PracticeCluster) -> None:
+def test_removing_unreachable_node_requires_dead_flag(cluster: Path, practice: PracticeCluster) -> None:
     before = {name: (cluster / name).read_bytes() for name in ("cluster.toml", "corosync.conf")}
     inside(practice, "node3", "systemctl stop corosync; systemctl stop ssh ssh.socket sshd 2>/dev/null || true")
     try:
@@ -164,51 +168,53 @@ def test_a_node_that_cannot_be_reached_stops_its_removal(cluster: Path, practice
             done = corotui("member", "remove", cluster, "node3", "--dead", "--yes")
         assert done.returncode == 0, done.stderr
         watch.assert_kept()
-        assert "node3 must never start corosync again" in done.stderr
-        proven(practice, REST, 2)
+        assert "systemctl disable corosync" in done.stderr  # the warning about the dead node
+        assert_membership(practice, REST, 2)
         healthy(cluster)
     finally:
         inside(practice, "node3", "systemctl start ssh")
-    # It comes back with its old file and key: the others do not know it any more.
+    # If node3 returns with its old configuration and key, the other nodes must ignore it.
     inside(practice, "node3", "systemctl start corosync || true")
-    proven(practice, REST, 2)
-    assert counts(practice, "node3")["Quorate"] == "No"
+    assert_membership(practice, REST, 2)
+    assert quorum_status(practice, "node3")["Quorate"] == "No"
 
 
-def test_a_node_that_runs_is_not_removed_as_dead(cluster: Path, practice: PracticeCluster) -> None:
+def test_running_node_cannot_be_removed_as_dead(cluster: Path, practice: PracticeCluster) -> None:
     refused = corotui("member", "remove", cluster, "node3", "--dead", "--yes")
     assert refused.returncode == 4, refused.stderr
     assert "node3" in refused.stderr
-    assert "without --dead" in refused.stderr
-    proven(practice, ALL, 3)
+    assert "dead-runs" in refusal_codes("member", "remove", cluster, "node3", "--dead")
+    assert_membership(practice, ALL, 3)
 
 
-def test_a_change_goes_on_without_a_node_that_is_down(cluster: Path, practice: PracticeCluster) -> None:
+def test_apply_without_skips_node_and_later_apply_updates_it(cluster: Path, practice: PracticeCluster) -> None:
     conf = cluster / "corosync.conf"
     changed = conf.read_text().replace("token: 1000", "token: 1500")
-    running = corotui("apply", cluster, "--yes", "--without", "node3")
-    assert running.returncode == 4 or "Nothing to change" in running.stderr
+    running = corotui("apply", cluster, "--yes", "--without", "node3", "--json")
+    assert running.returncode == 4 or document(running)["result"] == "nothing"
     conf.write_text(changed.replace("config_version: 1", "config_version: 2"))
     running = corotui("apply", cluster, "--yes", "--without", "node3")
     assert running.returncode == 4, running.stderr
-    assert "member of the ring now" in running.stderr
+    assert "absent-runs" in refusal_codes("apply", cluster, "--without", "node3")
 
     inside(practice, "node3", "systemctl stop corosync; systemctl stop ssh ssh.socket sshd 2>/dev/null || true")
     try:
-        planned = corotui("plan", cluster, "--without", "node3")
-        assert "which owes the change" in planned.stdout, planned.stdout + planned.stderr
-        assert "config_version 1 is below 2" in planned.stdout
+        plan = plan_of(cluster, "--without", "node3")
+        assert plan["members"]["absent"] == ["node3"]
+        assert any("config_version" in line and numbers_in(line) == {1, 2} for line in plan["words"]), plan["words"]
         with QuorumWatch(practice, REST) as watch:
             done = corotui("apply", cluster, "--yes", "--without", "node3")
         assert done.returncode == 0, done.stderr
         watch.assert_kept()
         token = "corosync-cmapctl -g totem.token"
         assert {inside(practice, name, token) for name in REST} == {"totem.token (u32) = 1500"}
-        assert "node3 misses generation 2" in corotui("status", cluster).stdout
-        assert "node3 misses generation 2" in corotui("doctor", cluster).stdout
+        assert nodes_behind("status", cluster) == ["node3"]
+        assert nodes_behind("doctor", cluster) == ["node3"]
+        listed = document(corotui("member", "list", cluster, "--json"))["members"]
+        assert {row["name"]: row["misses"] for row in listed if row["misses"]} == {"node3": 2}
     finally:
         inside(practice, "node3", "systemctl start ssh")
-    # Its corosync starts by itself with the old file: it ends as soon as it meets the others.
+    # If corosync starts on node3 with the old file, it exits as soon as it reaches the other nodes.
     inside(
         practice,
         "node3",
@@ -217,12 +223,12 @@ def test_a_change_goes_on_without_a_node_that_is_down(cluster: Path, practice: P
     assert inside(practice, "node3", "pidof corosync || echo none") == "none"
     done = corotui("apply", cluster, "--yes")
     assert done.returncode == 0, done.stderr
-    proven(practice, ALL, 3)
-    assert "misses generation" not in corotui("status", cluster).stdout
+    assert_membership(practice, ALL, 3)
+    assert nodes_behind("status", cluster) == []
     assert inside(practice, "node3", token) == "totem.token (u32) = 1500"
 
 
-def test_a_node_gets_another_name_by_a_reload(cluster: Path, practice: PracticeCluster) -> None:
+def test_member_rename_needs_only_reload(cluster: Path, practice: PracticeCluster) -> None:
     processes = on_all(practice, "pidof corosync")
     with QuorumWatch(practice, ALL) as watch:
         done = corotui("member", "rename", cluster, "node3", "alpha", "--yes")
@@ -230,66 +236,66 @@ def test_a_node_gets_another_name_by_a_reload(cluster: Path, practice: PracticeC
     watch.assert_kept()
     assert on_all(practice, "pidof corosync") == processes
     for node in ALL:
-        assert counts(practice, node)["names"] == "alpha node1 node2"
+        assert quorum_status(practice, node)["names"] == "alpha node1 node2"
     assert healthy(cluster)["members"] == ["node1", "node2", "alpha"]
     inside(practice, "node3", "systemctl restart corosync")
-    done = corotui("apply", cluster, "--yes")
-    assert done.returncode == 0, done.stderr
-    assert "Nothing to change." in done.stderr
+    assert_nothing_to_apply(cluster)
 
 
 @pytest.mark.parametrize("undo", [False, True], ids=["finished", "undone"])
-def test_killed_while_a_node_leaves_recover_ends_it(undo: bool, cluster: Path, practice: PracticeCluster) -> None:
-    take_out(cluster, "node3")
+def test_recover_finishes_or_rolls_back_killed_removal(undo: bool, cluster: Path, practice: PracticeCluster) -> None:
+    remove_from_files(cluster, "node3")
     code, _ = interrupt(cluster, step("leave", "running", "node3"), signal.SIGKILL)
     assert code == -signal.SIGKILL
     done = corotui("recover", cluster, *(["--undo"] if undo else []))
     assert done.returncode == 0, done.stderr
     if undo:
-        proven(practice, ALL, 3)
+        assert_membership(practice, ALL, 3)
         assert inside(practice, "node3", "ls /etc/corosync; stat -c %a /etc/corosync/authkey").split() == [
             "authkey",
             "corosync.conf",
             "400",
         ]
     else:
-        proven(practice, REST, 2)
-        parked(practice, "node3")
+        assert_membership(practice, REST, 2)
+        assert_deactivated(practice, "node3")
 
 
-def json_of(text: str) -> Any:
-    return json.loads(text.splitlines()[-1])
+def nodes_behind(command: str, directory: Path) -> list[str]:
+    """Return the nodes that `status` or `doctor` reports as having missed a rollout."""
+    findings = document(corotui(command, directory, "--json"))["findings"]
+    return [finding["node"] for finding in findings if finding["code"] == "not-up-to-date"]
 
 
-def test_no_node_counts_members_that_are_gone(cluster: Path, practice: PracticeCluster) -> None:
-    """Two removals one after the other: at the end one node is a ring of its own, quorate all the time."""
+def test_consecutive_removals_update_vote_counts(cluster: Path, practice: PracticeCluster) -> None:
+    """The last node ends up as a single-node cluster and stays quorate throughout."""
     for name, rest in (("node3", REST), ("node2", ("node1",))):
         with QuorumWatch(practice, rest) as watch:
             done = corotui("member", "remove", cluster, name, "--yes", "--json")
         assert done.returncode == 0, done.stdout
-        assert json_of(done.stdout)["healthy"]
+        assert document(done)["healthy"]
         watch.assert_kept()
-        proven(practice, rest, len(rest))
+        assert_membership(practice, rest, len(rest))
     assert members(practice, "node1") == 1
 
 
-def test_a_node_that_was_never_here_joins_a_running_ring(practice: PracticeCluster, tmp_path: Path) -> None:
+def test_member_add_joins_new_node_to_running_cluster(practice: PracticeCluster, tmp_path: Path) -> None:
     cluster = configured(practice, tmp_path / "db")
     host = inside(practice, "node3", "hostname -I").split()[0]
-    take_out(cluster, "node3")
+    remove_from_files(cluster, "node3")
     assert corotui("apply", cluster, "--yes").returncode == 0
-    proven(practice, REST, 2)
+    assert_membership(practice, REST, 2)
     refused = corotui("member", "add", cluster, f"node3={host}", "--address", "10.0.0.1", "--address", "x", "--yes")
     assert refused.returncode == 2, refused.stderr
     with QuorumWatch(practice, REST) as watch:
         done = corotui("member", "add", cluster, f"node3={host}", "--yes")
     assert done.returncode == 0, done.stderr
     watch.assert_kept()
-    proven(practice, ALL, 3)
+    assert_membership(practice, ALL, 3)
     assert inside(practice, "node3", "systemctl is-enabled corosync") == "enabled"
 
 
-def test_a_link_is_taken_out_only_while_the_other_carries_the_ring(
+def test_link_removal_is_refused_while_remaining_link_is_down(
     practice_factory: PracticeFactory, tmp_path: Path
 ) -> None:
     practice = practice_factory(nodes=3, links=2, bare=False)
@@ -308,9 +314,9 @@ def test_a_link_is_taken_out_only_while_the_other_carries_the_ring(
         wait_for_link_down(practice)
         refused = corotui("apply", cluster, "--yes")
         assert refused.returncode == 4, refused.stderr
-        assert "This takes link 1 out, and link 0" in refused.stderr
-        wait_for_members(practice, dict.fromkeys(ALL, 3))  # on a busy machine node2 may leave as its link goes down
-        proven(practice, ALL, 3)
+        assert "link-carries" in refusal_codes("apply", cluster)
+        wait_for_members(practice, dict.fromkeys(ALL, 3))  # under load, node2 may leave briefly when its link goes down
+        assert_membership(practice, ALL, 3)
     finally:
         inside(practice, "node2", "nft delete table inet cut")
     wait_until_healthy(cluster)
@@ -328,7 +334,7 @@ def wait_for_link_down(practice: PracticeCluster) -> None:
         time.sleep(0.5)
 
 
-def test_the_key_of_a_dead_node_is_refused_on_request(cluster: Path, practice: PracticeCluster) -> None:
+def test_removing_dead_node_with_new_key_rotates_key(cluster: Path, practice: PracticeCluster) -> None:
     refused = corotui("member", "remove", cluster, "node3", "--dead", "--new-key", "--yes")
     assert refused.returncode == 2, refused.stderr
     assert "--allow-quorum-loss" in refused.stderr
@@ -339,5 +345,5 @@ def test_the_key_of_a_dead_node_is_refused_on_request(cluster: Path, practice: P
     keys = {inside(practice, name, "sha256sum </etc/corosync/authkey") for name in REST}
     assert len(keys) == 1
     assert before not in keys
-    proven(practice, REST, 2)
+    assert_membership(practice, REST, 2)
     healthy(cluster)

@@ -1,4 +1,4 @@
-"""Two operators change the same nodes from two cluster directories, on real nodes."""
+"""Tests for two operators who change the same nodes from different cluster directories."""
 
 from __future__ import annotations
 
@@ -17,46 +17,45 @@ from corotui.practice import PracticeCluster
 from corotui.rollout.history.journal import interrupted_rollout
 from corotui.ssh.lock import LEASE
 from tests.support.nodes.cli_runner import corotui, hinder, on_all, rolled_out, step
-from tests.support.nodes.overlap import Operator, judge, overlap, stall
+from tests.support.nodes.overlap import Operator, check_overlap, overlap, seconds_locked_out
 
 pytestmark = pytest.mark.nodes
 
 
 @pytest.fixture
 def operators(practice: PracticeCluster, tmp_path: Path) -> list[Operator]:
-    """Two directories of the shared nodes, which run what the first one rolled out."""
-    first, second = Operator("opsa", rolled_out(practice, tmp_path / "a")), Operator("opsb", tmp_path / "b")
+    """Two operators of the shared nodes, which run the configuration of the first operator."""
+    first = Operator("opsa", rolled_out(practice, tmp_path / "a"))
+    second = Operator("opsb", tmp_path / "b")
     shutil.copytree(practice.directory, second.path, ignore=shutil.ignore_patterns("state.db*", "generations"))
     shutil.copy(first.path / "corosync.conf", second.path)
     return [first, second]
 
 
-def test_of_two_that_overlap_the_nodes_have_the_file_of_the_one_that_says_done(
+def test_concurrent_applies_leave_file_of_last_successful_one(
     practice: PracticeCluster, operators: list[Operator]
 ) -> None:
-    chance = random.Random(7)
+    generator = random.Random(7)
     counts: Counter[str] = Counter()
     for number in range(4):
         for index, operator in enumerate(operators):
             operator.write_conf(practice, 1101 + 2 * number + index)
-        chance.shuffle(operators)
-        verdict = judge(practice, overlap(operators[0], operators[1], chance.uniform(0, 0.6)), counts)
-        assert (verdict["mixed"], verdict["false_done"], verdict["stuck"]) == (False, 0, 0), verdict
-        assert verdict["codes"] in ([0, 0], [0, 4], [4, 0]), verdict
+        generator.shuffle(operators)
+        summary = check_overlap(practice, overlap(operators[0], operators[1], generator.uniform(0, 0.6)), counts)
+        assert (summary["mixed"], summary["false_done"], summary["stuck"]) == (False, 0, 0), summary
+        assert summary["codes"] in ([0, 0], [0, 4], [4, 0]), summary
     assert counts["one_done"] + counts["both_done"] == 4
 
 
-def test_the_next_operator_gets_in_once_the_lease_has_ended(
-    practice: PracticeCluster, operators: list[Operator]
-) -> None:
-    """Without the lease a stopped process would hold the nodes for ever. A busy node may notice its end much later."""
+def test_lock_of_stalled_operator_expires_with_lease(practice: PracticeCluster, operators: list[Operator]) -> None:
+    """Without a lease, a suspended process would hold the lock forever. A busy node may notice the expiry late."""
     for number, token in ((signal.SIGKILL, 1201), (signal.SIGSTOP, 1301)):
-        assert stall(practice, operators, number, token) < 4 * LEASE
+        assert seconds_locked_out(practice, operators, number, token) < 4 * LEASE
     assert set(on_all(practice, "ls /run/corotui").values()) <= {"", "lock"}
     assert not any(interrupted_rollout(Directory.open(operator.path)) for operator in operators)
 
 
-def test_a_node_switched_off_while_locked_blocks_nobody_afterwards(
+def test_node_powered_off_while_locked_does_not_block_later_apply(
     practice: PracticeCluster, operators: list[Operator]
 ) -> None:
     first, second = operators

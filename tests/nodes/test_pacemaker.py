@@ -1,4 +1,4 @@
-"""A ring that Pacemaker runs on: what stops it is asked about, and afterwards it runs as before, with its resources."""
+"""Tests with Pacemaker: stopping resources needs confirmation, and resources run again after every change."""
 
 from __future__ import annotations
 
@@ -9,7 +9,16 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
-from tests.support.nodes.cli_runner import at_terminal, corotui, directory, fingerprint
+from tests.support.nodes.cli_runner import (
+    assert_rolled_back,
+    at_terminal,
+    corotui,
+    directory,
+    documents,
+    fingerprint,
+    printed_plan,
+    step,
+)
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import shared_cluster
 from tests.support.nodes.ring_setup import conf_text, form_ring, inside
@@ -17,7 +26,7 @@ from tests.support.nodes.start_faults import start_fails
 
 pytestmark = pytest.mark.nodes
 
-RESTARTS = "system {\n\tpriority: 90\n}\n"
+NEEDS_RESTART = "system {\n\tpriority: 90\n}\n"
 NODES = ("node1", "node2", "node3")
 
 
@@ -30,7 +39,7 @@ def running(possible: None) -> Iterator[PracticeCluster]:
 
 @pytest.fixture
 def db(running: PracticeCluster, tmp_path: Path) -> Path:
-    """A directory with the configuration that runs; all resources run, too."""
+    """A cluster directory with the running configuration. All resources are started."""
     path = directory(running, tmp_path / "db")
     (path / "corosync.conf").write_text(conf_text(running))
     corotui("apply", path, "--yes", "--allow-pacemaker")
@@ -38,32 +47,34 @@ def db(running: PracticeCluster, tmp_path: Path) -> Path:
     return path
 
 
-def fenced(practice: PracticeCluster) -> str:
-    """What the fence device has done so far."""
+def fencing_history(practice: PracticeCluster) -> str:
     return inside(practice, "node1", "stonith_admin --history '*'")
 
 
-def test_resources_run_on_where_they_are_while_all_nodes_restart(db: Path, running: PracticeCluster) -> None:
+def test_rolling_restart_leaves_resources_in_place(db: Path, running: PracticeCluster) -> None:
     places = running_resources(running, "node1", NODES)
-    (db / "corosync.conf").write_text(conf_text(running) + RESTARTS)
-    history = fenced(running)
-    done = corotui("apply", db, "--yes")
+    (db / "corosync.conf").write_text(conf_text(running) + NEEDS_RESTART)
+    history = fencing_history(running)
+    done = corotui("apply", db, "--yes", "--json")
     assert done.returncode == 0, done.stderr
-    assert "watched again" in done.stderr
+    steps = [event for event in documents(done) if event.get("step") in ("start", "resources")]
+    assert step("resources", "done")(steps[-1]), steps
     assert running_resources(running, "node1", NODES) == places
     assert "true" not in inside(running, "node1", "crm_attribute -n maintenance-mode -G -q -d false")
-    assert fenced(running) == history
+    assert fencing_history(running) == history
 
 
-def test_resources_move_before_a_restart_where_the_operator_wants_it(db: Path, running: PracticeCluster) -> None:
+def test_restart_with_move_resources_moves_them(db: Path, running: PracticeCluster) -> None:
     node = running_resources(running, "node1", NODES)["db"]
-    done = corotui("restart", db, node, "--move-resources", "--yes")
+    done = corotui("restart", db, node, "--move-resources", "--yes", "--json")
     assert done.returncode == 0, done.stderr
-    assert "db, which moves to another node" in done.stdout
+    (impact,) = printed_plan(done)["impact"]["resources"]
+    assert (impact["node"], impact["effect"]) == (node, "moved")
+    assert "db" in impact["resources"]
     assert running_resources(running, "node1", NODES)["db"] != node
 
 
-def test_a_stop_that_moves_resources_is_asked_about(db: Path, running: PracticeCluster) -> None:
+def test_stop_that_moves_resources_needs_confirmation(db: Path, running: PracticeCluster) -> None:
     node = running_resources(running, "node1", NODES)["db"]
     before = fingerprint(running)
     refused = corotui("stop", db, node, "--yes")
@@ -73,19 +84,19 @@ def test_a_stop_that_moves_resources_is_asked_about(db: Path, running: PracticeC
     assert fingerprint(running) == before
 
 
-def test_pacemaker_runs_again_after_an_undo(db: Path, running: PracticeCluster) -> None:
-    (db / "corosync.conf").write_text(conf_text(running) + RESTARTS)
-    history = fenced(running)
+def test_pacemaker_runs_again_after_rollback(db: Path, running: PracticeCluster) -> None:
+    (db / "corosync.conf").write_text(conf_text(running) + NEEDS_RESTART)
+    history = fencing_history(running)
     with start_fails(running, "node3", "! grep -q priority /etc/corosync/corosync.conf"):
-        done = corotui("apply", db, "--yes", "--allow-pacemaker")
+        done = corotui("apply", db, "--yes", "--allow-pacemaker", "--json")
     assert done.returncode == 1
-    assert "all nodes are as they were before" in done.stderr
+    assert_rolled_back(done)
     running_resources(running, "node1", NODES)
-    assert fenced(running) == history
+    assert fencing_history(running) == history
 
 
-def test_the_doctor_gives_pacemaker_back_with_corosync(db: Path, running: PracticeCluster) -> None:
-    """It stopped with corosync, and does not start with it."""
+def test_doctor_fix_starts_pacemaker_with_corosync(db: Path, running: PracticeCluster) -> None:
+    """systemd stops Pacemaker together with corosync, but does not start it again with corosync."""
     practice_clusters.inject("daemon-stopped", "node3", name=running.name)
     try:
         done = corotui("doctor", db, "--fix", "daemon-stopped", "--yes")
@@ -95,7 +106,7 @@ def test_the_doctor_gives_pacemaker_back_with_corosync(db: Path, running: Practi
         practice_clusters.heal(name=running.name)
 
 
-def test_a_removed_node_starts_no_pacemaker_until_it_is_added_again(db, running):
+def test_pacemaker_is_disabled_on_removed_node_until_readded(db, running):
     files = {path: path.read_text() for path in (db / "cluster.toml", db / "corosync.conf")}
     done = corotui("member", "remove", db, "node3", "--yes", "--allow-pacemaker")
     assert done.returncode == 0, done.stderr

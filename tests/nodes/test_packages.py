@@ -1,4 +1,4 @@
-"""What `.ci/package` makes for machines without a clone, on the file system of a bare node: Debian without Python."""
+"""Test the packages from `.ci/package` on the file system of a bare node, which is Debian without Python."""
 
 from __future__ import annotations
 
@@ -36,10 +36,10 @@ chroot "$1/root" sh -ec '
 '
 """
 
-RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]  # the package is for this machine's Python
+RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]  # the package is built for the host's Python
 
 
-def test_the_debian_package_and_the_single_file_run(tmp_path: Path) -> None:
+def test_debian_package_and_zipapp_run_on_bare_node(tmp_path: Path) -> None:
     subprocess.run([CHECKOUT / ".ci/package", tmp_path / "dist"], check=True, capture_output=True, timeout=500)
     (tmp_path / "node").mkdir()
     places = [str(path) for path in (tmp_path / "node", ensure_image(Image.BASE, RELEASE), tmp_path / "dist")]
@@ -49,6 +49,6 @@ def test_the_debian_package_and_the_single_file_run(tmp_path: Path) -> None:
     version, code, manual, single_file, removed = done.stdout.splitlines()
     assert version == single_file
     assert version.startswith(f"corotui {__version__}")
-    assert code.startswith("host-firewall: ")
+    assert code.startswith("host-firewall")
     assert "COROTUI-APPLY" in manual
     assert removed == "gone"

@@ -1,4 +1,4 @@
-"""Keys and passwords are found nowhere but where they belong."""
+"""Tests that keys and passwords appear only in the files that are meant to hold them."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from tests.support.secrets.watcher import ProcessWatcher
 pytestmark = [pytest.mark.nodes, pytest.mark.slow]
 
 
-def test_planted_secrets_are_nowhere_else(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_planted_secrets_do_not_leak(practice_factory: PracticeFactory, tmp_path: Path) -> None:
     ground = plant(practice_factory(bare=False, password_sudo=True), tmp_path)
     found = Search(ground)
     with ProcessWatcher() as watcher:
         for directory in (str(ground.with_file), str(ground.with_inline_key)):
-            report = ("report", "-o", f"{directory}.html")  # it is searched with all that is left
+            report = ("report", "-o", f"{directory}.html")  # the report is searched with the other files
             for words in (("apply", "--yes", "-v"), ("doctor", "--json"), report):
                 found.add(" ".join(words), run_verb(ground, words[0], directory, *words[1:]))
         for screen, data in run_console(ground, str(ground.with_inline_key)):
@@ -34,7 +34,7 @@ def test_planted_secrets_are_nowhere_else(practice_factory: PracticeFactory, tmp
     assert {("authkey", "authkey"), ("inline key", "corosync.conf"), ("inline key", "0002.conf")} <= in_place
 
 
-def test_the_watcher_sees_a_secret_in_an_environment() -> None:
+def test_process_watcher_finds_secret_in_environment() -> None:
     with ProcessWatcher() as watcher:
         subprocess.run(["sleep", "0.3"], env={"PLANTED": "a word of some length"}, check=True)
     assert b"PLANTED=a word of some length" in watcher.seen

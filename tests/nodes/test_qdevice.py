@@ -1,10 +1,9 @@
-"""`corotui qdevice` on real nodes with a real corosync-qnetd: votes are proved, quorum is kept, failures are undone."""
+"""Tests for `corotui qdevice` with a real corosync-qnetd: voting, quorum during the change, and rollback."""
 
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
+import signal
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,7 +13,19 @@ import pytest
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
-from tests.support.nodes.cli_runner import corotui, on_all, wait_until_healthy
+from tests.support.nodes.cli_runner import (
+    assert_plan_keeps_quorum,
+    corotui,
+    document,
+    interrupt,
+    numbers_in,
+    on_all,
+    plan_of,
+    printed_error,
+    printed_plan,
+    step,
+    wait_until_healthy,
+)
 from tests.support.nodes.cli_runner import directory as own_directory
 from tests.support.nodes.practice_factory import PracticeFactory, shared_cluster
 from tests.support.nodes.quorum_watch import QuorumWatch
@@ -26,44 +37,44 @@ DATABASE = "/etc/corosync/qdevice/net/nssdb"
 DROP_IN = "/etc/systemd/system/corosync-qdevice.service.d"
 
 
-def killed_at(step: str, *words: str) -> None:
-    """Runs a verb and kills it as soon as it names a step."""
-    process = subprocess.Popen([sys.executable, "-m", "corotui", *words], stderr=subprocess.PIPE, text=True)
-    assert process.stderr is not None
-    for line in process.stderr:
-        if step in line:
-            process.kill()
-            break
-    assert process.wait() == -9, f"it ended before {step}"
+def kill_after(name: str, directory: str, *words: str) -> None:
+    """Run `corotui qdevice` and kill it as soon as the step `name` is done on node3."""
+    code, _ = interrupt(Path(directory), step(name, "done", "node3"), signal.SIGKILL, ("qdevice", *words, directory))
+    assert code == -signal.SIGKILL, f"the command exited before it was killed after the step {name}"
+
+
+def unfinished_change(directory: str) -> str:
+    """Return the description of the interrupted change of the quorum device, or "" if there is none."""
+    return document(corotui("qdevice", "status", "--json", directory))["unfinished"]
 
 
 @contextmanager
 def quorum_watched(practice: PracticeCluster) -> Iterator[None]:
-    """The test fails if a node was without quorum at any look while the block runs."""
+    """Fail the test if any node loses quorum during the context."""
     with QuorumWatch(practice) as watch:
         yield
     watch.assert_kept()
 
 
 PURGE = "apt-get -q -y purge corosync-qdevice >/dev/null 2>&1; rm -rf /etc/corosync/qdevice"
-# What an earlier test may have left of its device; the package stays.
+# Removes what an earlier test may have left of a quorum device, except the package.
 WIPE_DEVICE = f"""
 [ ! -d {DROP_IN} ] || {{ rm -r {DROP_IN}; systemctl daemon-reload; }}
 ! systemctl -q is-enabled corosync-qdevice || systemctl disable --now corosync-qdevice
-systemctl reset-failed corosync-qdevice 2>/dev/null || true  # it may end with 1 when it is stopped
+systemctl reset-failed corosync-qdevice 2>/dev/null || true  # the service may exit with 1 when it is stopped
 rm -rf /etc/corosync/qdevice /var/lib/corotui
 """
 
 
 @pytest.fixture(scope="module")
 def three_nodes(possible: None) -> Iterator[PracticeCluster]:
-    """Three nodes and a qnetd host, shared by the tests of this file: packages are installed there once."""
+    """Three nodes and a qnetd host. The tests in this file share them, so that packages are installed only once."""
     with shared_cluster("qnetd", Shape(installed=True, qnetd=True)) as shared:
         yield shared
 
 
 def start(practice: PracticeCluster, where: Path) -> tuple[str, str]:
-    """A ring without a device, whose configuration is in a new cluster directory; returns that and the qnetd host."""
+    """Form a cluster without a quorum device. Return a new cluster directory for it, and the qnetd host."""
     practice_clusters.heal(name=practice.name)
     on_all(practice, WIPE_DEVICE)
     form_ring(practice)
@@ -73,8 +84,8 @@ def start(practice: PracticeCluster, where: Path) -> tuple[str, str]:
     return str(made), practice.qnetd.host
 
 
-def flags(practice: PracticeCluster, node: str) -> dict[str, str]:
-    """What quorumtool prints on a node before its table."""
+def quorum_status(practice: PracticeCluster, node: str) -> dict[str, str]:
+    """Return the `key: value` lines of corosync-quorumtool on a node."""
     text = inside(practice, node, "corosync-quorumtool -s || true")
     return {
         key.strip(): value.strip() for key, _, value in (line.partition(":") for line in text.splitlines()) if value
@@ -82,18 +93,17 @@ def flags(practice: PracticeCluster, node: str) -> dict[str, str]:
 
 
 def findings(directory: str) -> list[str]:
-    """The codes of what the doctor finds."""
-    told = json.loads(corotui("doctor", "--json", directory).stdout)
-    return [finding["code"] for finding in told["findings"]]
+    """Return the codes of the doctor's findings."""
+    report = json.loads(corotui("doctor", "--json", directory).stdout)
+    return [finding["code"] for finding in report["findings"]]
 
 
-def has_no_device(practice: PracticeCluster, votes: int) -> None:
-    """Nothing of a device is left on any node, and the ring counts its own votes only."""
+def assert_no_device(practice: PracticeCluster, votes: int) -> None:
+    """Assert that no node has any part of a quorum device, and that only the votes of the nodes are counted."""
     for node in practice.nodes:
-        found = flags(practice, node.name)
-        assert (found["Expected votes"], found["Total votes"], "Qdevice" in found["Flags"]) == (str(votes),) * 2 + (
-            False,
-        )
+        found = quorum_status(practice, node.name)
+        assert found["Expected votes"] == found["Total votes"] == str(votes)
+        assert "Qdevice" not in found["Flags"]
         assert inside(practice, node.name, f"ls {DATABASE}* 2>/dev/null || echo none") == "none"
         assert inside(practice, node.name, "systemctl is-active corosync-qdevice || true") == "inactive"
         assert inside(practice, node.name, "systemctl is-enabled corosync-qdevice 2>/dev/null || true") in (
@@ -102,27 +112,27 @@ def has_no_device(practice: PracticeCluster, votes: int) -> None:
         )
 
 
-def test_a_device_is_added_proved_and_removed_while_quorum_is_kept(
-    three_nodes: PracticeCluster, tmp_path: Path
-) -> None:
+def test_add_and_remove_keep_quorum(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     inside(practice, "qnetd", "apt-get -q -y purge corosync-qnetd >/dev/null 2>&1; rm -rf /etc/corosync/qnetd")
 
     with quorum_watched(practice):
-        done = corotui("qdevice", "add", "--yes", host, directory)
+        done = corotui("qdevice", "add", "--yes", "--json", host, directory)
         assert done.returncode == 0, done.stderr
-        assert "votes on all 3 nodes (lms). 5 of 5 votes, 3 needed" in done.stderr
-    assert "Now: 2 of 3 votes needed; 1 node may fail." in done.stdout
-    assert "With the device: 5 of 5 votes, 3 needed; 2 nodes may fail." in done.stdout
+    assert document(done)["result"] == "done"
+    plan = printed_plan(done)
+    assert plan["algorithm"] == "lms"
+    assert numbers_in(plan["quorum"][0]) >= {1, 2, 3}  # before: 2 of 3 votes are required, and 1 node may fail
+    assert numbers_in(plan["quorum"][-1]) >= {2, 3, 5}  # after: 3 of 5 votes are required, and 2 nodes may fail
     for node in practice.nodes:
-        found = flags(practice, node.name)
+        found = quorum_status(practice, node.name)
         assert (found["Total votes"], "Qdevice" in found["Flags"].split()) == ("5", True)
         tool = inside(practice, node.name, "corosync-qdevice-tool -s -v")
         assert "Connected" in tool
         assert "Yes (client certificate sent)" in tool
         assert inside(practice, node.name, "systemctl is-enabled corosync-qdevice 2>/dev/null") == "enabled"
-        # The private key is in the database and nowhere else, for root only.
+        # The private key exists only in the database, and only root can read it.
         assert inside(practice, node.name, f"stat -c %U:%a {DATABASE}/key4.db") in ("root:600", "root:660")
         assert inside(practice, node.name, "stat -c %a /etc/corosync/qdevice/net") == "700"
         assert inside(practice, node.name, f"ls {DATABASE}* | grep -c -e p12 -e previous -e made || true") == "0"
@@ -133,12 +143,12 @@ def test_a_device_is_added_proved_and_removed_while_quorum_is_kept(
     assert len(serials) == 1
     assert not [path for path in Path(directory).rglob("*") if path.is_file() and b"BAG" in path.read_bytes()]
 
-    seen = json.loads(corotui("qdevice", "status", "--json", directory).stdout)
-    assert [node["votes"] for node in seen["nodes"]] == [True] * 3
-    assert (seen["votes"], seen["expected_votes"], seen["quorum"], seen["findings"]) == (5, 5, 3, [])
-    assert "qdevice lms" in corotui("status", directory).stdout
-    again = corotui("qdevice", "add", "--yes", host, directory)
-    assert (again.returncode, "nothing was changed" in again.stderr) == (0, True)
+    status = json.loads(corotui("qdevice", "status", "--json", directory).stdout)
+    assert [node["votes"] for node in status["nodes"]] == [True] * 3
+    assert (status["votes"], status["expected_votes"], status["quorum"], status["findings"]) == (5, 5, 3, [])
+    assert "lms" in corotui("status", directory).stdout
+    again = corotui("qdevice", "add", "--yes", "--json", host, directory)
+    assert (again.returncode, document(again)["result"]) == (0, "nothing")
     assert corotui("doctor", directory).returncode == 0
 
     practice_clusters.inject("qnetd-stopped", "qnetd", name=practice.name)
@@ -158,28 +168,30 @@ def test_a_device_is_added_proved_and_removed_while_quorum_is_kept(
     with quorum_watched(practice):
         done = corotui("qdevice", "remove", "--yes", directory)
         assert done.returncode == 0, done.stderr
-    has_no_device(practice, 3)
+    assert_no_device(practice, 3)
     assert "device" not in conf.read_text()
-    assert "nothing was changed" in corotui("qdevice", "remove", "--yes", directory).stderr
+    assert document(corotui("qdevice", "remove", "--yes", "--json", directory))["result"] == "nothing"
 
 
-def test_an_authority_that_root_made_by_hand_becomes_readable(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_add_makes_root_owned_ca_readable_for_qnetd(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     directory, host = start(three_nodes, tmp_path)
     inside(three_nodes, "qnetd", "systemctl stop corosync-qnetd; chgrp -R root /etc/corosync/qnetd/nssdb")
     done = corotui("qdevice", "add", "--yes", host, directory)
     assert done.returncode == 0, done.stderr
 
 
-def test_what_fails_is_undone(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_failed_add_is_rolled_back(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     before = Path(directory, "corosync.conf").read_text()
 
     practice_clusters.inject("qnetd-port-closed", "qnetd", name=practice.name)
-    done = corotui("qdevice", "add", "--yes", host, directory)
+    done = corotui("qdevice", "add", "--yes", "--json", host, directory)
     assert done.returncode == 4
-    assert f"TCP port 5403 of {host} cannot be reached" in done.stderr
-    has_no_device(practice, 3)
+    error = printed_error(done)
+    assert "5403" in error["what"]
+    assert host in error["what"]
+    assert_no_device(practice, 3)
     practice_clusters.heal(name=practice.name)
 
     inside(
@@ -191,33 +203,33 @@ def test_what_fails_is_undone(three_nodes: PracticeCluster, tmp_path: Path) -> N
     with quorum_watched(practice):
         done = corotui("qdevice", "add", "--yes", host, directory)
         assert done.returncode == 1
-    assert "It was undone: corosync and the ring are as before" in done.stderr
-    has_no_device(practice, 3)
+    assert unfinished_change(directory) == ""
+    assert_no_device(practice, 3)
     now = Path(directory, "corosync.conf").read_text()
     assert "device" not in now
     assert now.replace("config_version: 3", "config_version: 1") == before
     assert corotui("status", directory).returncode == 0
 
 
-def test_recover_finishes_what_was_interrupted(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_recover_finishes_interrupted_add_and_remove(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
-    killed_at("certificates", "qdevice", "add", "--yes", host, directory)
-    status = corotui("qdevice", "status", directory)
-    assert "A `qdevice add` was interrupted" in status.stdout
+    kill_after("certificates", directory, "add", host)
+    assert "corotui recover --undo" in unfinished_change(directory)
     recovered = corotui("recover", directory)
     assert recovered.returncode == 0, recovered.stderr
-    assert "votes on all 3 nodes" in recovered.stderr
-    assert json.loads(corotui("qdevice", "status", "--json", directory).stdout)["unfinished"] == ""
+    status = document(corotui("qdevice", "status", "--json", directory))
+    assert [node["votes"] for node in status["nodes"]] == [True] * 3
+    assert status["unfinished"] == ""
 
-    killed_at("commit", "qdevice", "remove", "--yes", directory)
+    kill_after("commit", directory, "remove")
     assert corotui("recover", "--undo", directory).returncode == 4
     recovered = corotui("recover", directory)
     assert recovered.returncode == 0, recovered.stderr
-    has_no_device(practice, 3)
+    assert_no_device(practice, 3)
 
 
-def test_two_nodes_get_one_vote_that_decides(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_device_breaks_tie_in_two_node_cluster(practice_factory: PracticeFactory, tmp_path: Path) -> None:
     practice = practice_factory(nodes=2, bare=False, qnetd=True)
     directory, host = start(practice, tmp_path)
     conf = Path(directory, "corosync.conf")
@@ -228,17 +240,17 @@ def test_two_nodes_get_one_vote_that_decides(practice_factory: PracticeFactory, 
     with quorum_watched(practice):
         done = corotui("qdevice", "add", "--yes", host, directory)
         assert done.returncode == 0, done.stderr
-    assert "The line two_node goes out" in done.stdout
-    assert flags(practice, "node1")["Total votes"] == "3"
-    # Its vote lets one node after the other be restarted.
+    assert "two_node" in done.stdout
+    assert quorum_status(practice, "node1")["Total votes"] == "3"
+    # The vote of the device makes a rolling restart possible.
     conf.write_text(f"{conf.read_text()}\nsystem {{\n\tsched_rr: no\n}}\n")
-    assert "kept (2 of 3" in corotui("plan", directory).stdout
+    assert_plan_keeps_quorum(plan_of(directory), 2, 3)
     restarted = corotui("apply", "--yes", directory)
     assert restarted.returncode == 0, restarted.stderr
     practice_clusters.inject("daemon-stopped", "node2", name=practice.name)
-    assert flags(practice, "node1")["Quorate"] == "Yes"
+    assert quorum_status(practice, "node1")["Quorate"] == "Yes"
     practice_clusters.heal(name=practice.name)
-    # corosync-qdevice stops with corosync. A start by corotui brings both back.
+    # corosync-qdevice stops together with corosync. `apply` must start both again.
     inside(practice, "node2", "systemctl stop corosync; systemctl is-active corosync-qdevice || true")
     assert corotui("apply", "--yes", directory).returncode == 0
     wait_until_healthy(directory)
@@ -247,10 +259,10 @@ def test_two_nodes_get_one_vote_that_decides(practice_factory: PracticeFactory, 
         done = corotui("qdevice", "remove", "--yes", directory)
         assert done.returncode == 0, done.stderr
     assert "two_node: 1" in conf.read_text()
-    has_no_device(practice, 2)
+    assert_no_device(practice, 2)
 
 
-def test_a_node_that_joins_gets_the_device_by_another_add(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_second_add_configures_device_on_new_member(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     address = next(node.host for node in practice.nodes if node.name == "node3")
@@ -260,8 +272,8 @@ def test_a_node_that_joins_gets_the_device_by_another_add(three_nodes: PracticeC
     inside(practice, "node3", PURGE)
     added = corotui("member", "add", directory, f"node3={address}", "--yes")
     assert added.returncode == 0, added.stderr
-    assert f"`corotui qdevice add {host}`" in added.stderr
+    assert f"corotui qdevice add {host}" in added.stderr
     with quorum_watched(practice):
         done = corotui("qdevice", "add", "--yes", host, directory)
     assert done.returncode == 0, done.stderr
-    assert [flags(practice, node.name)["Total votes"] for node in practice.nodes] == ["5"] * 3
+    assert [quorum_status(practice, node.name)["Total votes"] for node in practice.nodes] == ["5"] * 3

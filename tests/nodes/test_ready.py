@@ -1,4 +1,4 @@
-"""Rings that corosync 3.2 would not take, made ready on real nodes."""
+"""Tests for `corotui ready` on real clusters that are not compatible with corosync 3.2."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from corotui.practice import PracticeCluster
 from tests.support.next_release import configurations
-from tests.support.nodes.cli_runner import configured, corotui, healthy, on_all
+from tests.support.nodes.cli_runner import configured, corotui, document, healthy, on_all
 from tests.support.nodes.quorum_watch import QuorumWatch
 
 pytestmark = pytest.mark.nodes
@@ -16,14 +16,14 @@ pytestmark = pytest.mark.nodes
 CIPHER = "corosync-cmapctl -g totem.crypto_cipher"
 
 
-def test_a_ring_gets_encryption_and_keeps_quorum(practice: PracticeCluster, tmp_path: Path) -> None:
+def test_ready_enables_encryption_without_losing_quorum(practice: PracticeCluster, tmp_path: Path) -> None:
     db = configured(practice, tmp_path / "db")
     conf = db / "corosync.conf"
     conf.write_text("".join(line for line in conf.read_text().splitlines(True) if "crypto" not in line))
     assert corotui("apply", db, "--yes").returncode == 0
-    said = corotui("ready", db)
-    assert said.returncode == 1
-    assert "needs encryption for corosync 3.2: no stop" in said.stdout
+    checked = corotui("ready", db, "--json")
+    assert checked.returncode == 1
+    assert [cluster["need"] for cluster in document(checked)["clusters"]] == ["encryption"]
     with QuorumWatch(practice) as watch:
         done = corotui("ready", db, "--apply", "--yes")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -33,8 +33,8 @@ def test_a_ring_gets_encryption_and_keeps_quorum(practice: PracticeCluster, tmp_
     assert corotui("ready", db).returncode == 0
 
 
-def test_the_file_of_the_2011_recipe_becomes_a_ring(practice: PracticeCluster, tmp_path: Path) -> None:
-    """Its nodes have corosync 3 by now, which does not start with that file."""
+def test_ready_converts_corosync_1_conf_and_forms_cluster(practice: PracticeCluster, tmp_path: Path) -> None:
+    """The nodes have already been upgraded to corosync 3, which does not start with the old file."""
     db = configured(practice, tmp_path / "db")
     old = configurations()["v14-udpu-secauth-off"].decode()
     for number, node in enumerate(practice.nodes, 1):

@@ -1,4 +1,4 @@
-"""The way of an operator on each release of Debian that people have, with Pacemaker on the ring."""
+"""Test a typical operator workflow with Pacemaker on each supported Debian release."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ TOKEN = "corosync-cmapctl -g runtime.config.totem.token; pidof corosync pacemake
 
 
 @pytest.mark.parametrize("release", ["bookworm", "trixie", "forky"])
-def test_a_ring_is_formed_changed_broken_and_mended(practice_factory: PracticeFactory, release: str) -> None:
+def test_cluster_is_formed_changed_and_repaired(practice_factory: PracticeFactory, release: str) -> None:
     practice = practice_factory(release=release, pacemaker=True)
     conf = practice.directory / "corosync.conf"
-    everybody = [node.name for node in practice.nodes]
+    names = [node.name for node in practice.nodes]
     formed = corotui("apply", practice.directory, "--yes")
     assert formed.returncode == 0, formed.stderr
     healthy(practice.directory)
-    running_resources(practice, "node1", everybody)
+    running_resources(practice, "node1", names)
 
     before = on_all(practice, TOKEN)
     conf.write_text(conf.read_text().replace("totem {", "totem {\n    token: 1500", 1))
     changed = corotui("apply", practice.directory, "--yes")
     assert changed.returncode == 0, changed.stderr
     after = on_all(practice, TOKEN)
-    assert {text.splitlines()[0].split()[-1] for text in after.values()} == {"2150"}  # 650 ms for the third node
+    assert {text.splitlines()[0].split()[-1] for text in after.values()} == {"2150"}  # the third node adds 650 ms
     assert [text.splitlines()[1:] for text in after.values()] == [text.splitlines()[1:] for text in before.values()]
 
     good = conf.read_text()
@@ -43,9 +43,9 @@ def test_a_ring_is_formed_changed_broken_and_mended(practice_factory: PracticeFa
     conf.write_text(good)
 
     practice_clusters.inject("host-firewall", "node3", name=practice.name)
-    running_resources(practice, "node1", everybody[:2])
-    deadline = time.monotonic() + 120  # Pacemaker has the node reset, and until it is back nobody can ask it
-    while (mended := corotui("doctor", practice.directory, "--fix", "host-firewall", "--yes")).returncode != 0:
-        assert time.monotonic() < deadline, mended.stdout + mended.stderr
+    running_resources(practice, "node1", names[:2])
+    deadline = time.monotonic() + 120  # Pacemaker fences the node, which is unreachable until it has rebooted.
+    while (fixed := corotui("doctor", practice.directory, "--fix", "host-firewall", "--yes")).returncode != 0:
+        assert time.monotonic() < deadline, fixed.stdout + fixed.stderr
     healthy(practice.directory)
-    running_resources(practice, "node1", everybody)
+    running_resources(practice, "node1", names)

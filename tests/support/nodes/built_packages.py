@@ -1,4 +1,4 @@
-"""Packages as corotui builds them, made of the distribution's own files: what an upgrade needs, without a compiler."""
+"""Repackage the distribution's files as corotui's own packages, to test upgrades without compiling."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from corotui.source.releases import read_manifest, select_releases
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside
 
-# One package for a component, which stands for all of the distribution's.
+# Builds one package per component. It replaces all of the distribution's packages of that component.
 _MAKE = r"""
 component=$1 version=$2 key=$3
 work=$(mktemp -d)
@@ -44,7 +44,7 @@ dpkg-deb -Znone --root-owner-group -b root out.deb >/dev/null
 cat out.deb
 rm -rf "$work"
 """
-# Nothing where no package of corotui is left.
+# Does nothing if no corotui package is installed.
 _REMOVE = r"""
 names=$(dpkg-query -W -f '${db:Status-Abbrev} ${Package}\n' 'corotui-*' 2>/dev/null | sed -n 's/^.i  *//p')
 [ -n "$names" ] || exit 0
@@ -57,12 +57,12 @@ systemctl enable corosync
 
 
 def remove_built_packages(practice: PracticeCluster) -> None:
-    """Gives the nodes the distribution's corosync again where a test that failed left corotui's packages."""
+    """Reinstall the distribution's corosync on nodes where a failed test left corotui's packages."""
     on_all(practice, _REMOVE)
 
 
 def keep_built_packages(practice: PracticeCluster, directory: Path, version: str) -> None:
-    """Puts packages of this release into the directory, where `corotui build` keeps its own."""
+    """Add packages of this release to the package store of a cluster directory, as `corotui build` would."""
     releases = select_releases(read_manifest(), version)
     store = package_store_of(Directory(directory))
     node = practice.nodes[0].name

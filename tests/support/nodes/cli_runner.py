@@ -1,17 +1,18 @@
-"""What the tests of plan, apply, recover and restore do to nodes and ask of them."""
+"""Run corotui commands against practice nodes, and read their JSON output and the state of the nodes."""
 
 from __future__ import annotations
 
 import json
 import os
 import pty
+import re
 import select
 import shutil
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import cache
@@ -33,7 +34,7 @@ while mountpoint -q /etc/corosync; do umount /etc/corosync; done
 rm -rf /etc/corosync/* /var/lib/corosync/* /var/log/corosync/*
 systemctl reset-failed corosync 2>/dev/null || true
 """
-KEPT = "/var/tmp/ring.tar"
+SAVED_STATE = "/var/tmp/ring.tar"
 FINGERPRINT = """
 find /etc -xdev -type f -exec sha256sum {} + | sort
 find /etc/corosync /var/lib/corosync | sort
@@ -43,24 +44,24 @@ systemctl is-enabled corosync 2>/dev/null || true
 
 
 def on_all(practice: PracticeCluster, script: str) -> dict[str, str]:
-    """The output of a script on each node, all at once."""
+    """Run a script on all nodes simultaneously and return its output by node name."""
     names = [node.name for node in practice.nodes]
     with ThreadPoolExecutor(len(names)) as pool:
         return dict(zip(names, pool.map(lambda name: inside(practice, name, script), names), strict=True))
 
 
 def wipe(practice: PracticeCluster) -> None:
-    """corosync's package is there, nothing is configured, nothing runs."""
+    """Stop and disable corosync and remove its files. The package stays installed."""
     on_all(practice, f"{WIPE}! systemctl -q is-enabled corosync || systemctl disable corosync")
 
 
 def fingerprint(practice: PracticeCluster) -> dict[str, str]:
-    """All that a refused change must leave as it is."""
+    """Return the files and the service state of each node. A refused change must not alter them."""
     return on_all(practice, FINGERPRINT)
 
 
 def without_ringids(state: dict[str, str]) -> dict[str, str]:
-    """The same without what a corosync that started leaves in its state directory."""
+    """Return a fingerprint without the files that corosync creates in its state directory."""
     return {
         name: "\n".join(line for line in text.splitlines() if "/var/lib/corosync/" not in line)
         for name, text in state.items()
@@ -68,7 +69,7 @@ def without_ringids(state: dict[str, str]) -> dict[str, str]:
 
 
 def directory(practice: PracticeCluster, where: Path) -> Path:
-    """A cluster directory of its own, with no corosync.conf and no history."""
+    """Create a separate cluster directory without corosync.conf and without history."""
     shutil.copytree(
         practice.directory, where, ignore=shutil.ignore_patterns("state.db*", "generations", "corosync.conf")
     )
@@ -76,7 +77,7 @@ def directory(practice: PracticeCluster, where: Path) -> Path:
 
 
 def configured(practice: PracticeCluster, where: Path) -> Path:
-    """Wiped nodes, and a directory with a corosync.conf whose short token makes rings form fast."""
+    """Wipe the nodes and create a cluster directory. Its short token timeout lets the cluster form quickly."""
     wipe(practice)
     made = directory(practice, where)
     (made / "corosync.conf").write_text(conf_text(practice))
@@ -84,15 +85,15 @@ def configured(practice: PracticeCluster, where: Path) -> Path:
 
 
 def corotui(*words: str | Path, stdin: str = "", timeout: float = 240) -> subprocess.CompletedProcess[str]:
-    """Runs the command line without a terminal, in a copy of this process: it need not import everything again."""
+    """Run a command without a terminal. It runs in a fork of this process, which saves the time for imports."""
     line = ["corotui", *map(str, words)]
     import_commands()
-    with TemporaryFile() as given, TemporaryFile() as out, TemporaryFile() as err:
-        given.write(stdin.encode())
-        given.seek(0)
+    with TemporaryFile() as stdin_file, TemporaryFile() as out, TemporaryFile() as err:
+        stdin_file.write(stdin.encode())
+        stdin_file.seek(0)
         child = os.fork()
         if child == 0:
-            become_command_line(line, given.fileno(), out.fileno(), err.fileno())
+            run_in_child(line, stdin_file.fileno(), out.fileno(), err.fileno())
         ended = os.pidfd_open(child)
         try:
             if not select.select([ended], [], [], timeout)[0]:
@@ -100,13 +101,13 @@ def corotui(*words: str | Path, stdin: str = "", timeout: float = 240) -> subpro
         finally:
             os.close(ended)
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-        said = []
+        outputs = []
         for stream in (out, err):
             stream.seek(0)
-            said.append(stream.read().decode())
-    done = subprocess.CompletedProcess(line, code, *said)
+            outputs.append(stream.read().decode())
+    done = subprocess.CompletedProcess(line, code, *outputs)
     if code == -signal.SIGKILL:
-        raise subprocess.TimeoutExpired(line, timeout, *said)
+        raise subprocess.TimeoutExpired(line, timeout, *outputs)
     if "--json" in words:
         for document in done.stdout.splitlines():
             assert_described(str(words[0]), json.loads(document))
@@ -120,13 +121,13 @@ def import_commands() -> None:
         command.load()
     for group in ("edit", "nodes", "builds", "members", "rollout", "qdevice", "ring", "doctor", "fixes", "recovery"):
         import_module(f"corotui.workflow.{group}")
-    import_module("corotui.ssh.connect")  # asyncssh: a third of the CPU of a verb
+    import_module("corotui.ssh.connect")  # importing asyncssh takes a third of a command's CPU time
     load_messages()
 
 
-def become_command_line(line: list[str], *streams: int) -> NoReturn:
-    """Runs a command line as `python -m corotui` does, and ends this process."""
-    code = 70  # of a defect in here
+def run_in_child(line: list[str], *streams: int) -> NoReturn:
+    """Run a command line as `python -m corotui` does, then exit this process."""
+    code = 70  # EX_SOFTWARE: an exception escaped
     try:
         for number, stream in enumerate(streams):
             os.dup2(stream, number)
@@ -144,34 +145,91 @@ def become_command_line(line: list[str], *streams: int) -> NoReturn:
 
 
 def rolled_out(practice: PracticeCluster, where: Path) -> Path:
-    """A directory whose corosync.conf runs on the nodes as one ring.
+    """Return a cluster directory whose corosync.conf is running on all nodes.
 
-    `apply` makes the first one. Later ones get what that has left, on the nodes and in its directory.
+    The first call runs `apply`. Later calls restore a copy of its result, both on the nodes and in the directory.
     """
-    kept = practice.directory.with_name("rolled-out")
-    if not kept.exists():
+    saved = practice.directory.with_name("rolled-out")
+    if not saved.exists():
         made = configured(practice, where)
         done = corotui("apply", made, "--yes")
         assert done.returncode == 0, done.stderr
-        on_all(practice, f"tar -cf {KEPT} -C / etc/corosync var/lib/corosync")
-        shutil.copytree(made, kept)
+        on_all(practice, f"tar -cf {SAVED_STATE} -C / etc/corosync var/lib/corosync")
+        shutil.copytree(made, saved)
         return made
-    on_all(practice, f"{WIPE}tar -xf {KEPT} -C /")
+    on_all(practice, f"{WIPE}tar -xf {SAVED_STATE} -C /")
     on_all(practice, START)
-    shutil.copytree(kept, where)
+    shutil.copytree(saved, where)
     wait_for_members(practice, {node.name: len(practice.nodes) for node in practice.nodes})
     return where
 
 
+def documents(done: subprocess.CompletedProcess[str]) -> list[dict[str, Any]]:
+    """Return all JSON documents on stdout."""
+    return [json.loads(line) for line in done.stdout.splitlines()]
+
+
 def document(done: subprocess.CompletedProcess[str]) -> dict[str, Any]:
-    """The last JSON line on stdout."""
+    """Return the last JSON document on stdout."""
     found = json.loads(done.stdout.strip().splitlines()[-1])
     assert isinstance(found, dict)
     return found
 
 
+def printed_plan(done: subprocess.CompletedProcess[str]) -> dict[str, Any]:
+    """Return the first plan in the JSON output of a command."""
+    plans = [found for found in documents(done) if "refusals" in found]
+    assert plans, done.stdout + done.stderr
+    return plans[0]
+
+
+def printed_error(done: subprocess.CompletedProcess[str]) -> dict[str, Any]:
+    """Return the last error in the JSON output of a command."""
+    errors = [found for found in documents(done) if "error" in found and "event" not in found]
+    assert errors, done.stdout + done.stderr
+    return errors[-1]
+
+
+def plan_of(path: Path | str, *options: str) -> dict[str, Any]:
+    """Return the JSON output of `corotui plan`."""
+    return printed_plan(corotui("plan", path, *options, "--json"))
+
+
+def refusal_codes(*words: str | Path) -> list[str]:
+    """Return the codes of the refusals that a dry run of a command reports."""
+    plan = printed_plan(corotui(*words, "--dry-run", "--json"))
+    return [refusal["code"] for refusal in plan["refusals"]]
+
+
+def assert_plan_keeps_quorum(plan: dict[str, Any], present: int, total: int) -> None:
+    """Assert that a plan predicts quorum throughout, with `present` of `total` votes at the lowest point."""
+    quorum = plan["impact"]["quorum"]
+    assert quorum["effect"] == "kept", quorum
+    assert (quorum["votes"]["present"], quorum["votes"]["total"]) == (present, total), quorum
+
+
+def assert_nothing_to_apply(path: Path, *options: str) -> None:
+    """Assert that `apply` has nothing to change and finds the cluster healthy."""
+    done = corotui("apply", path, "--yes", "--json", *options)
+    assert done.returncode == 0, done.stderr
+    assert document(done)["result"] == "nothing"
+
+
+def assert_rolled_back(done: subprocess.CompletedProcess[str]) -> None:
+    """Assert from JSON output that all nodes were rolled back and form a quorate cluster of three again."""
+    outcome = document(done)
+    assert outcome["result"] == "undone", done.stderr
+    assert outcome["ring"]["quorate"], done.stderr
+    assert len(outcome["ring"]["members"]) == 3, done.stderr
+
+
+def numbers_in(text: str) -> set[int]:
+    """Return the integers in a message, except those that are part of a name such as node1."""
+    return {int(number) for number in re.findall(r"\b\d+\b", text)}
+
+
 def healthy(path: Path) -> dict[str, Any]:
-    """The ring's status, which has to be a healthy one."""
+    """Assert that the cluster is healthy and return its status."""
     done = corotui("status", path, "--json")
     status = document(done)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -180,7 +238,7 @@ def healthy(path: Path) -> dict[str, Any]:
 
 
 def wait_until_healthy(path: Path | str, *, limit: float = 180.0) -> None:
-    """Until `status` finds nothing wrong with the ring."""
+    """Wait until `status` reports no problem."""
     deadline = time.monotonic() + limit
     while (done := corotui("status", path)).returncode != 0:
         assert time.monotonic() < deadline, done.stdout + done.stderr
@@ -190,9 +248,9 @@ def wait_until_healthy(path: Path | str, *, limit: float = 180.0) -> None:
 def interrupt(
     path: Path, when: Callable[[dict[str, Any]], bool], number: signal.Signals, words: Sequence[str] = ()
 ) -> tuple[int, list[dict[str, Any]]]:
-    """`apply --yes --json` that gets a signal at the first event for which `when` holds; its exit code and events.
+    """Run `apply --yes --json` and send it a signal at the first event that satisfies `when`.
 
-    `words`: another verb with its arguments.
+    Return the exit code and the events. `words` selects another command with its arguments.
     """
     return _apply(path, when, lambda process: process.send_signal(number), words)
 
@@ -200,7 +258,7 @@ def interrupt(
 def hinder(
     path: Path, when: Callable[[dict[str, Any]], bool], operation: Callable[[], object], *options: str
 ) -> tuple[int, list[dict[str, Any]]]:
-    """The same with an operation on the nodes instead of a signal; the process is stopped meanwhile."""
+    """Like `interrupt`, but suspend the process at that event and call `operation` instead of sending a signal."""
 
     def hold(process: subprocess.Popen[str]) -> None:
         process.send_signal(signal.SIGSTOP)
@@ -234,14 +292,14 @@ def _apply(
                 sent = True
                 operation(process)
         code = process.wait(timeout=600)
-    assert sent, f"the event never came; the last ones: {events[-3:]}"
+    assert sent, f"the expected event did not occur; last events: {events[-3:]}"
     return code, events
 
 
 def step(name: str, state: str, node: str | None = None) -> Callable[[dict[str, Any]], bool]:
-    """Whether an event says that a step has come to a state (on a node)."""
+    """Return a predicate for the event in which a step reaches a state, optionally on a given node."""
 
-    def holds(event: dict[str, Any]) -> bool:
+    def matches(event: dict[str, Any]) -> bool:
         return (
             event.get("event") == "step-changed"
             and event["step"] == name
@@ -249,25 +307,30 @@ def step(name: str, state: str, node: str | None = None) -> Callable[[dict[str, 
             and (node is None or event["node"] == node)
         )
 
-    return holds
+    return matches
 
 
-def at_terminal(argv: list[str], answers: dict[str, str]) -> str:
-    """What the command line says on a terminal of its own, where each prompt gets its answer."""
+PASSWORD_PROMPT = re.compile(r"password[^\r\n]*: (?![^\r\n])", re.IGNORECASE)
+"""A line that mentions a password and ends with a colon and a space."""
+
+
+def at_terminal(argv: list[str], answers: Mapping[str | re.Pattern[str], str]) -> str:
+    """Run a command on a pseudo-terminal and return its output. `answers` maps prompts to the replies to type."""
     output = ""
     answered = 0
     with _terminal(argv) as terminal:
         while piece := _read(terminal):
             output += piece
             for prompt, answer in answers.items():
-                if prompt in output[answered:]:
+                pattern = re.escape(prompt) if isinstance(prompt, str) else prompt
+                if re.search(pattern, output[answered:]):
                     answered = len(output)
                     os.write(terminal, answer.encode() + b"\n")
     return output
 
 
 def leave_terminal(argv: list[str], when: str) -> None:
-    """Takes the terminal away as soon as the command line says `when`, and waits until the process has ended."""
+    """Close the terminal as soon as the command prints `when`, and wait for the process to exit."""
     output = ""
     with _terminal(argv) as terminal:
         while when not in output:
@@ -289,7 +352,7 @@ def _terminal(argv: list[str]) -> Iterator[int]:
 
 
 def _read(terminal: int) -> str:
-    """What comes next, "" at the end; the test fails where nothing comes for too long."""
+    """Return the next output, or "" at the end. Fail the test after two minutes without output."""
     ready, _, _ = select.select([terminal], [], [], 120.0)
     assert ready, "there was no output for two minutes"
     try:

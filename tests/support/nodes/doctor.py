@@ -1,4 +1,4 @@
-"""The doctor beside a practice cluster."""
+"""Run the doctor against a practice cluster."""
 
 from __future__ import annotations
 
@@ -32,7 +32,10 @@ async def opened(practice: PracticeCluster) -> AsyncIterator[Shells]:
 
 
 async def diagnosed(practice: PracticeCluster, shells: Shells, code: str, *, limit: float = 120.0) -> Finding:
-    """The first finding, once it is of that code and certain; a ring needs seconds to notice a fault."""
+    """Wait until the first finding has this code and is certain, and return it.
+
+    corosync needs several seconds to notice a fault.
+    """
     cluster = Directory.open(practice.directory).read_cluster()
     deadline = time.monotonic() + limit
     while True:

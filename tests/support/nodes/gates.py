@@ -1,4 +1,4 @@
-"""Gates on practice nodes: a program there waits until the test lets it go on, however fast the machine is."""
+"""Block a program on a practice node until the test releases it, so that tests do not depend on timing."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _WAIT = f"while [ -e {_GATE} ]; do sleep 0.1; done"
 
 
 class Gated(Enum):
-    """What waits at a gate: the script that makes it wait, and the one that removes that."""
+    """A program that can be blocked. The value is a pair of scripts that install and remove the block."""
 
     COMPILE = (
         f"""cat >/usr/local/bin/make <<'END'
@@ -25,13 +25,13 @@ END
 chmod 755 /usr/local/bin/make""",
         "rm -f /usr/local/bin/make",
     )
-    """`make -j`, not the calls of make that configure tries."""
+    """Blocks `make -j`, but not the calls of make by configure."""
 
     INSTALL = (
         f"""echo 'DPkg::Pre-Invoke {{ "{_WAIT}"; }};' >/etc/apt/apt.conf.d/zz-corotui-gate""",
         "rm -f /etc/apt/apt.conf.d/zz-corotui-gate",
     )
-    """apt before it calls dpkg; a simulation does not wait."""
+    """Blocks apt before it calls dpkg. A simulation is not blocked."""
 
     CONFIG_TEST = (
         f"""mv /usr/sbin/corosync /usr/sbin/corosync.real
@@ -43,18 +43,18 @@ END
 chmod 755 /usr/sbin/corosync""",
         "[ ! -e /usr/sbin/corosync.real ] || mv /usr/sbin/corosync.real /usr/sbin/corosync",
     )
-    """`corosync -t`."""
+    """Blocks `corosync -t`."""
 
 
 @contextmanager
 def gate(practice: PracticeCluster, node: str, gated: Gated) -> Iterator[Callable[[], None]]:
-    """Closes a gate on a node while the block runs. Yields a function that opens it earlier."""
-    shut, remove = gated.value
+    """Block a program on a node for the duration of the context. Yield a function that releases it earlier."""
+    install, remove = gated.value
 
     def open_gate() -> None:
         inside(practice, node, f"rm -f {_GATE}")
 
-    inside(practice, node, f"touch {_GATE}\n{shut}")
+    inside(practice, node, f"touch {_GATE}\n{install}")
     try:
         yield open_gate
     finally:

@@ -1,4 +1,4 @@
-"""Pairs of `corotui apply` from two cluster directories and two machine names, and a verdict on what the nodes have."""
+"""Run `corotui apply` concurrently from two cluster directories and check the resulting state of the nodes."""
 
 from __future__ import annotations
 
@@ -27,21 +27,21 @@ Event = dict[str, Any]  # Any: a line of JSON
 
 @dataclass
 class Operator:
-    """One of the two: a machine name and a cluster directory."""
+    """One of two concurrent operators."""
 
     host: str
-    """The machine name under which its corotui runs."""
+    """The host name under which this operator's corotui runs."""
     path: Path
-    """Its cluster directory."""
+    """The operator's cluster directory."""
 
     def write_conf(self, practice: PracticeCluster, token: int) -> None:
-        """Gives the directory a configuration with this token timeout in ms."""
+        """Write a corosync.conf with this token timeout, in milliseconds."""
         text = conf_text(practice).replace("token: 1000", f"token: {token}")
         (self.path / "corosync.conf").write_text(text)
 
     @property
     def digest(self) -> str:
-        """sha256 of the directory's configuration."""
+        """The SHA-256 of the directory's corosync.conf."""
         return hashlib.sha256((self.path / "corosync.conf").read_bytes()).hexdigest()
 
 
@@ -56,7 +56,7 @@ class Run:
     on_event: Callable[[Event, subprocess.Popen[str]], None] = lambda event, process: None
 
     def execute(self) -> None:
-        """Runs it to its end, and keeps its events with the time at which each was read."""
+        """Run the command to completion, and record each event with the time at which it was read."""
         self.began = time.time()
         script = 'hostname "$1"; shift; exec "$@"'
         words = ["unshare", "--uts", "sh", "-c", script, "sh", self.operator.host]
@@ -72,29 +72,29 @@ class Run:
 
     @property
     def result(self) -> str:
-        """The result that the last line says, "" if there is none."""
+        """The `result` of the last event, or "" if there is none."""
         return str(self.events[-1].get("result", "")) if self.events else ""
 
     @property
-    def says_done(self) -> bool:
-        """Whether it says that its file is on all nodes and the ring is whole."""
+    def reported_success(self) -> bool:
+        """True if the command reported that all nodes have its file and that the cluster is healthy."""
         return self.code == 0 and self.result in ("done", "nothing")
 
     @property
     def span(self) -> tuple[float, float]:
-        """When its first step began and when its last one ended, Unix seconds; (0, 0) if it began none."""
+        """The Unix times of the first and the last step event, or (0, 0) if no step started."""
         steps = [event["read_at"] for event in self.events if event.get("event") == "step-changed"]
         return (steps[0], steps[-1]) if steps else (0.0, 0.0)
 
     @property
     def commit_began(self) -> float:
-        """When it began to replace files, Unix seconds; infinite if it did not."""
+        """The Unix time at which the commit started, or infinity if it never started."""
         moments = [event["read_at"] for event in self.events if step("commit", "running")(event)]
         return moments[0] if moments else float("inf")
 
 
 def overlap(first: Operator, second: Operator, offset: float) -> tuple[Run, Run]:
-    """Two runs, the second `offset` seconds after the first."""
+    """Run `apply` for both operators, starting the second one `offset` seconds after the first."""
     runs = Run(first), Run(second)
     threads = [threading.Thread(target=run.execute) for run in runs]
     threads[0].start()
@@ -105,12 +105,12 @@ def overlap(first: Operator, second: Operator, offset: float) -> tuple[Run, Run]
     return runs
 
 
-def judge(practice: PracticeCluster, runs: tuple[Run, Run], counts: Counter[str]) -> dict[str, object]:
-    """Asks the nodes what they have now, and counts what is wrong."""
+def check_overlap(practice: PracticeCluster, runs: tuple[Run, Run], counts: Counter[str]) -> dict[str, object]:
+    """Compare the state of the nodes with what both runs reported. Update `counts` and return a summary."""
     sums = on_all(practice, SUMS)
     tokens = on_all(practice, "corosync-cmapctl -g totem.token | sed 's/.*= //'")
     on_nodes = {text.split()[0] for text in sums.values()}
-    done = sorted((run for run in runs if run.says_done), key=lambda run: run.span[1])
+    done = sorted((run for run in runs if run.reported_success), key=lambda run: run.span[1])
     mixed = len(set(sums.values())) > 1 or len(set(tokens.values())) > 1
     if done and on_nodes != {done[-1].operator.digest}:
         mixed = True
@@ -118,9 +118,10 @@ def judge(practice: PracticeCluster, runs: tuple[Run, Run], counts: Counter[str]
     if len(done) == 2:
         if done[0].span[1] > done[1].span[0]:
             false_done.append(done[0])
-        # Its last line comes after the locks are free: the other may have begun meanwhile.
-        counts["done_said_while_the_other_committed"] += done[0].events[-1]["read_at"] > done[1].commit_began
-    stuck, opened = 0, 0
+        # A run prints its result after it releases the locks, so the other run may already have started.
+        counts["reported_during_other_commit"] += done[0].events[-1]["read_at"] > done[1].commit_began
+    stuck = 0
+    opened = 0
     for run in runs:
         directory = Directory.open(run.operator.path)
         if interrupted_rollout(directory):
@@ -138,7 +139,7 @@ def judge(practice: PracticeCluster, runs: tuple[Run, Run], counts: Counter[str]
     counts["refused_naming_the_other"] += sum(
         other.operator.host in json.dumps(run.events[-1])
         for run, other in (runs, runs[::-1])
-        if run.code == 4 and other.says_done
+        if run.code == 4 and other.reported_success
     )
     counts["both_done"] += len(done) == 2
     counts["one_done"] += len(done) == 1
@@ -146,7 +147,7 @@ def judge(practice: PracticeCluster, runs: tuple[Run, Run], counts: Counter[str]
     return {
         "codes": [run.code for run in runs],
         "results": [run.result for run in runs],
-        "said": [str(run.events[-1].get("what", ""))[:160] if run.events else "" for run in runs],
+        "messages": [str(run.events[-1].get("what", ""))[:160] if run.events else "" for run in runs],
         "spans": [[round(moment - runs[0].began, 1) for moment in run.span] for run in runs],
         "mixed": mixed,
         "false_done": len(false_done),
@@ -154,16 +155,18 @@ def judge(practice: PracticeCluster, runs: tuple[Run, Run], counts: Counter[str]
     }
 
 
-def stall(practice: PracticeCluster, operators: Sequence[Operator], number: signal.Signals, token: int) -> float:
-    """Seconds for which the second operator is refused after the holder of the locks got a signal while it tests.
+def seconds_locked_out(
+    practice: PracticeCluster, operators: Sequence[Operator], number: signal.Signals, token: int
+) -> float:
+    """Send a signal to the lock holder during its `test` step. Return for how many seconds the other is refused.
 
-    They end when the last attempt begins that is refused: how long attempts take depends on how busy the machine is.
+    The time ends at the start of the last refused attempt, because the duration of an attempt depends on the load.
     """
     first, second = operators
     first.write_conf(practice, token)
     began: list[float] = []
 
-    def hinder(event: Event, process: subprocess.Popen[str]) -> None:
+    def on_event(event: Event, process: subprocess.Popen[str]) -> None:
         if not began and step("test", "running")(event):
             process.send_signal(number)
             began.append(time.monotonic())
@@ -176,9 +179,9 @@ def stall(practice: PracticeCluster, operators: Sequence[Operator], number: sign
             if number is signal.SIGSTOP:
                 process.send_signal(signal.SIGCONT)
 
-    run = Run(first, on_event=hinder)
+    run = Run(first, on_event=on_event)
     run.execute()
     corotui("recover", first.path)
-    assert not run.says_done, run.events[-1]
+    assert not run.reported_success, run.events[-1]
     assert not interrupted_rollout(Directory.open(first.path))
     return began[-1] - began[0]

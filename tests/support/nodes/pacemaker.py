@@ -1,4 +1,4 @@
-"""Pacemaker on practice nodes, as its own tool tells."""
+"""Read the state of Pacemaker on practice nodes with crm_mon."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from corotui.practice import PracticeCluster, execute
 
 
 def running_resources(practice: PracticeCluster, node: str, online: Collection[str]) -> dict[str, str]:
-    """Where each resource runs, once exactly the nodes `online` are, and all resources run."""
+    """Wait until exactly the given nodes are online and all resources run. Return the node of each resource."""
     deadline = time.monotonic() + 240
     while True:
-        said = execute(practice.name, node, ["crm_mon", "--output-as=xml"]).stdout.decode()
-        found = ET.fromstring(said)
-        ready = {each.attrib["name"] for each in found.iterfind("nodes/node[@online='true'][@pending='false']")}
-        resources = {each.attrib["id"]: each.find("node") for each in found.iterfind("resources/resource")}
+        output = execute(practice.name, node, ["crm_mon", "--output-as=xml"]).stdout.decode()
+        found = ET.fromstring(output)
+        ready = {element.attrib["name"] for element in found.iterfind("nodes/node[@online='true'][@pending='false']")}
+        resources = {element.attrib["id"]: element.find("node") for element in found.iterfind("resources/resource")}
         places = {name: place.attrib["name"] for name, place in resources.items() if place is not None}
-        # A node that is lost still has its resources until it is fenced.
+        # A lost node keeps its resources until it is fenced.
         if ready == set(online) >= set(places.values()) and resources and len(places) == len(resources):
             return places
-        assert time.monotonic() < deadline, said
+        assert time.monotonic() < deadline, output
         time.sleep(1)

@@ -1,4 +1,4 @@
-"""A repository on each practice node that offers another version of Debian's packages of corosync."""
+"""A local apt repository on each practice node that offers Debian's corosync packages under another version."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ systemctl restart corosync
 
 
 def offer_packages(practice: PracticeCluster, version: str, program: str = "") -> None:
-    """Offers the installed packages of corosync as `version`; `program`: a shell script in the place of its daemon."""
+    """Offer the installed corosync packages as `version`. If given, the shell script `program` replaces the daemon."""
     on_all(practice, f"set -- {version} {shlex.quote(program)}\n{_MAKE}")
 
 
 def withdraw_packages(practice: PracticeCluster) -> None:
-    """Removes the repository and brings Debian's packages back."""
+    """Remove the repository and reinstall Debian's packages."""
     on_all(practice, _WITHDRAW)

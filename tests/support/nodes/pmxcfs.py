@@ -1,17 +1,17 @@
-"""A stand-in for Proxmox's pmxcfs on practice nodes: one file system at /etc/pve of all of them.
+"""A fake of Proxmox's pmxcfs for practice nodes: one file system, mounted at /etc/pve on all nodes.
 
-It does what the sources of pve-cluster 9.1 say (src/pmxcfs/dcdb.c, cfs-plug-memdb.c, pmxcfs.c) of corosync.conf:
+It handles corosync.conf as pve-cluster 9.1 does (src/pmxcfs/dcdb.c, cfs-plug-memdb.c, pmxcfs.c). All nodes see the same
+files, and a node without quorum rejects changes with EACCES.
 
-- All nodes have the same files. A node without quorum takes no change (EACCES).
-- When corosync.conf is written or renamed, each quorate node writes it to /etc/corosync/corosync.conf, unless its own
-  has a higher config_version. The node that changed it waits a second and runs `corosync-cfgtool -R`.
-- A node that gets quorum again does the same without a reload.
+When corosync.conf is written or renamed, each quorate node copies it to /etc/corosync/corosync.conf, unless the local
+file has a higher config_version. The node that made the change waits one second and runs `corosync-cfgtool -R`. A node
+that regains quorum also copies the file, but does not reload.
 
-Left out: the database on disk, all other files, locks that expire, and reads of more than one file at once.
+Not implemented: the on-disk database, all other files, lock expiry, and concurrent reads of several files.
 
     python -m tests.support.nodes.pmxcfs PID...
 
-serves the nodes whose inits these are until its standard input ends. It prints "ready" once all are mounted.
+serves the nodes with these init processes until standard input is closed. It prints "ready" after mounting.
 """
 
 from __future__ import annotations
@@ -38,19 +38,19 @@ CONF = "corosync.conf"
 _DIRECTORY, _FILE = 0o040755, 0o100640
 _HEADER = struct.Struct("<IIQQIIII")  # length, opcode, unique, node, uid, gid, pid, padding (linux/fuse.h)
 _ROOT = 1
-_QUORUM_AGE = 0.5  # seconds after which a node is asked for its quorum again
+_QUORUM_AGE = 0.5  # seconds for which the quorum state of a node is cached
 
 
 @dataclass
 class Replica:
-    """One node."""
+    """The mount on one node."""
 
     pid: int
-    """Its init, seen from this machine."""
+    """The host's process ID for the init process of the node."""
     device: int
-    """The descriptor of /dev/fuse that its mount talks to."""
+    """The /dev/fuse file descriptor of the mount."""
     quorate: bool = False
-    asked_at: float = 0.0
+    queried_at: float = 0.0
 
     def path(self, name: str) -> Path:
         return Path(f"/proc/{self.pid}/root{name}")
@@ -62,7 +62,7 @@ class Replica:
 
 @dataclass
 class Cluster:
-    """The files of all nodes: path below the mount -> content, None for a directory."""
+    """The shared file system. `files` maps relative paths to their content, or to None for a directory."""
 
     replicas: list[Replica] = field(default_factory=list)
     files: dict[str, bytes | None] = field(default_factory=lambda: {"": None, "priv": None})
@@ -75,17 +75,17 @@ class Cluster:
         return next((path for path, known in self.numbers.items() if known == number), "")
 
     def is_quorate(self, replica: Replica) -> bool:
-        """Asks corosync at most each half second. A node that got quorum takes the present corosync.conf."""
-        if time.monotonic() - replica.asked_at > _QUORUM_AGE:
+        """Query corosync at most twice per second. A node that has regained quorum copies the current corosync.conf."""
+        if time.monotonic() - replica.queried_at > _QUORUM_AGE:
             before = replica.quorate
             replica.quorate = bool(re.search(r"(?m)^Quorate:\s+Yes", replica.run("corosync-quorumtool", "-s").stdout))
-            replica.asked_at = time.monotonic()
+            replica.queried_at = time.monotonic()
             if replica.quorate and not before:
                 self.sync(replica)
         return replica.quorate
 
     def sync(self, replica: Replica) -> bool:
-        """dcdb_sync_corosync_conf: returns whether the node's own file was written."""
+        """Copy corosync.conf to a node, as dcdb_sync_corosync_conf does. Return True if the file was written."""
         data = self.files.get(CONF)
         own = replica.path(f"/etc/corosync/{CONF}")
         present = own.read_bytes() if own.exists() else b""
@@ -110,10 +110,11 @@ def _version(conf: bytes) -> int:
 
 
 class Server:
-    """Answers the kernel's requests for one node. Only what `cat`, `mv`, `mkdir`, `rmdir`, `touch` and sh need."""
+    """Handles the FUSE requests of one node. Supports only what `cat`, `mv`, `mkdir`, `rmdir`, `touch` and sh need."""
 
     def __init__(self, cluster: Cluster, replica: Replica) -> None:
-        self._cluster, self._replica = cluster, replica
+        self._cluster = cluster
+        self._replica = replica
         self._operations: dict[int, Callable[[str, bytes], bytes]] = {
             1: lambda parent, body: self._entry(_join(parent, body)),
             3: lambda path, _: struct.pack("<QII", 0, 0, 0) + self._attributes(path),
@@ -122,7 +123,7 @@ class Server:
             10: lambda parent, body: self._remove(_join(parent, body)),
             11: lambda parent, body: self._remove(_join(parent, body)),
             12: lambda parent, body: self._rename(parent, body[:8], body[8:]),
-            14: lambda *_: struct.pack("<QII", 0, 1, 0),  # 1: past the page cache
+            14: lambda *_: struct.pack("<QII", 0, 1, 0),  # 1 is FOPEN_DIRECT_IO, which bypasses the page cache
             15: self._read,
             16: self._write,
             17: lambda *_: struct.pack("<QQQQQIIII24x", 1024, 512, 512, 256, 128, 4096, 255, 4096, 0),
@@ -137,13 +138,14 @@ class Server:
             45: lambda parent, body: self._rename(parent, body[:8], body[16:]),
         }
 
-    def answer(self) -> None:
-        """Reads one request and answers it."""
+    def handle_request(self) -> None:
+        """Read one request and reply to it."""
         request = os.read(self._replica.device, 1 << 20)
         _, opcode, unique, node, *_ = _HEADER.unpack_from(request)
-        if opcode in (2, 42):  # forget: nobody waits for an answer
+        if opcode in (2, 42):  # FORGET and BATCH_FORGET have no reply
             return
-        code, out = 0, b""
+        code = 0
+        out = b""
         try:
             operation = self._operations.get(opcode)
             if operation is None:
@@ -151,7 +153,7 @@ class Server:
             out = operation(self._cluster.path(node), request[_HEADER.size :])
         except OSError as error:
             code = -(error.errno or errno.EIO)
-        with suppress(OSError):  # who asked has gone
+        with suppress(OSError):  # the requesting process has exited
             os.write(self._replica.device, struct.pack("<IiQ", 16 + len(out), code, unique) + out)
 
     def _content(self, path: str) -> bytes | None:
@@ -224,7 +226,7 @@ class Server:
     def _list(self, path: str, body: bytes) -> bytes:
         _, offset, size = struct.unpack_from("<QQI", body)
         prefix = f"{path}/" if path else ""
-        names = [each[len(prefix) :] for each in self._cluster.files if each.startswith(prefix) and each != path]
+        names = [known[len(prefix) :] for known in self._cluster.files if known.startswith(prefix) and known != path]
         out = b""
         for index, name in enumerate(sorted(name for name in names if "/" not in name)[offset:], int(offset) + 1):
             kind = 4 if self._cluster.files[prefix + name] is None else 8
@@ -243,7 +245,7 @@ def _join(parent: str, name: bytes) -> str:
 
 
 def _mount(pid: int) -> int:
-    """Mounts a FUSE file system in the mount namespace of a node and returns the descriptor to serve it by."""
+    """Mount a FUSE file system in the mount namespace of a node, and return its /dev/fuse file descriptor."""
     device = os.open("/dev/fuse", os.O_RDWR)
     namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
     child = os.fork()
@@ -257,12 +259,12 @@ def _mount(pid: int) -> int:
     os.close(namespace)
     _, status = os.waitpid(child, 0)
     if status:
-        raise OSError(f"no file system could be mounted in the namespace of {pid}")
+        raise OSError(f"cannot mount {MOUNT} in the namespace of process {pid}")
     return device
 
 
 def serve(pids: Sequence[int]) -> None:
-    """Serves the nodes until the standard input ends, then unmounts."""
+    """Serve the nodes until standard input is closed, then unmount."""
     cluster = Cluster()
     conf = Path(f"/proc/{pids[0]}/root/etc/corosync/{CONF}")
     cluster.files[CONF] = conf.read_bytes()
@@ -275,7 +277,7 @@ def serve(pids: Sequence[int]) -> None:
             if 0 in ready:
                 return
             for device in ready:
-                servers[device].answer()
+                servers[device].handle_request()
             for replica in cluster.replicas:
                 cluster.is_quorate(replica)
     finally:
@@ -287,7 +289,7 @@ def serve(pids: Sequence[int]) -> None:
 
 @contextmanager
 def proxmox_files(practice: PracticeCluster) -> Iterator[None]:
-    """The nodes look as if Proxmox VE managed their cluster while the block runs."""
+    """Make the nodes appear to be managed by Proxmox VE for the duration of the context."""
     record = lifecycle.load_running(practice.name)
     inits = [init_pid(record.resources_of(node.name).cgroups) for node in practice.nodes]
     process = subprocess.Popen(

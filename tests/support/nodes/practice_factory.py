@@ -1,4 +1,4 @@
-"""Practice clusters that tests bring up, and what is left of those of killed runs."""
+"""Start practice clusters for tests, and clean up the clusters of killed test runs."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from corotui.practice import PracticeCluster, Shape
 from corotui.practice.instances import readable_records
 from tests.support.nodes.ring_setup import inside
 
-# A sixth of the processor's time went into work that no test looks at.
+# Saves about a sixth of the CPU time by disabling work that no test depends on.
 _LIGHTEN = r"""
-# With the 60,000 packages of Debian each call of apt takes 1.5 s, with those of corosync alone 0.05 s.
+# A call of apt takes 1.5 s with Debian's 60,000 packages, and 0.05 s with only those that corosync needs.
 cp -r /var/cache/apt/archives /var/local/debian && cd /var/local/debian
 apt-cache show $(ls *.deb | sed 's/_/=/; s/_.*//; s/%3a/:/') | sed 's#^Filename: .*/#Filename: ./#' >Packages
 echo "deb [trusted=yes] file:$PWD ./" >/etc/apt/sources.list
 apt-get -q update
 rm /etc/apt/apt.conf.d/70debconf
-# For SysV's sake `systemctl enable` reloads systemd twice more, for 0.1 s each.
+# For SysV compatibility, `systemctl enable` reloads systemd two more times, which takes 0.1 s each.
 ln -sf /bin/true /usr/lib/systemd/systemd-sysv-install
 ln -s /dev/null /etc/systemd/system-generators/systemd-sysv-generator
-# Where no password is asked for, PAM still loads its modules for each login and command: 3 of sudo's 11 ms.
+# Even without passwords, PAM loads its modules for each login and command. That takes 3 of sudo's 11 ms.
 if grep -q 'PasswordAuthentication no' /etc/ssh/sshd_config.d/practice.conf; then
     printf '%s required pam_permit.so\n' auth account session | tee /etc/pam.d/sudo /etc/pam.d/sshd >/etc/pam.d/other
 fi
@@ -35,7 +35,7 @@ echo 'Defaults !fqdn, env_file=/etc/sudo.env' >/etc/sudoers.d/light
 
 
 def lighten(practice: PracticeCluster) -> PracticeCluster:
-    """For tests of what corotui does to a ring. Bare nodes and those of a named release stay as people get them."""
+    """Make apt, systemd and sudo faster on all nodes. Do not use this for bare nodes or for a specific release."""
     for machine in filter(None, (*practice.nodes, practice.qnetd)):
         inside(practice, machine.name, _LIGHTEN)
     return practice
@@ -43,7 +43,7 @@ def lighten(practice: PracticeCluster) -> PracticeCluster:
 
 @contextmanager
 def shared_cluster(purpose: str, shape: Shape) -> Iterator[PracticeCluster]:
-    """A lightened cluster for many tests of this process."""
+    """Yield a cluster, sped up by `lighten`, that several tests of this process share."""
     name = f"t{os.getpid()}-{purpose}"
     try:
         yield lighten(practice_clusters.up(name, shape))
@@ -52,7 +52,7 @@ def shared_cluster(purpose: str, shape: Shape) -> Iterator[PracticeCluster]:
 
 
 class PracticeFactory(Protocol):
-    """Brings up a practice cluster of that shape; it is taken down when the test ends."""
+    """Starts a practice cluster of the given shape. The cluster is removed when the test ends."""
 
     def __call__(
         self,
@@ -69,9 +69,9 @@ class PracticeFactory(Protocol):
 
 
 def clear_after_killed_runs() -> None:
-    """Takes down the clusters whose names have the process id of a run that has ended: "t4711-all", "t4711-1"."""
+    """Remove clusters whose name contains the process ID of a test run that has exited, such as "t4711-all"."""
     for record in readable_records():
         pid, _, _ = record.name.removeprefix("t").partition("-")
         if record.name.startswith("t") and pid.isdigit() and not Path("/proc", pid).exists():
-            with suppress(LockedError):  # another run clears it just now
+            with suppress(LockedError):  # another test run is already removing it
                 practice_clusters.down(record.name)

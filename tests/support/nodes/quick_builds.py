@@ -1,6 +1,6 @@
-"""Makes builds from source on practice nodes quicker without changing what corotui runs there.
+"""Speed up source builds on practice nodes without changing the commands that corotui runs.
 
-What is proved there is that the packages come out, install and form a ring; the speed of the programs is not.
+The tests verify that the packages build, install and form a cluster. They do not need optimized programs.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from corotui.practice import PracticeCluster
 from corotui.source.build_user import BUILD_FOLDER
 from tests.support.nodes.ring_setup import inside
 
-# configure reads the file of its prefix. Answers that it found for one component hold for the next one, too. The specs
-# delete the static libraries, for which each file is compiled twice; and nothing is compiled anew after an edit.
+# configure reads the config.site of its prefix. Its cached results for one component are valid for the next one. Static
+# libraries double the compile time, and the specs delete them anyway. Dependency tracking is only useful for rebuilds.
 _QUICKEN = f"""
 cat >/usr/local/bin/gcc <<'END'
 #!/bin/sh
@@ -31,5 +31,5 @@ END
 
 
 def quicken_builds(practice: PracticeCluster) -> None:
-    """Compiles without optimization on the first node, and asks no question of ./configure twice."""
+    """Disable compiler optimization on the first node, and share the ./configure cache between components."""
     inside(practice, practice.nodes[0].name, _QUICKEN)

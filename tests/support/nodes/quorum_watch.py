@@ -1,6 +1,6 @@
-"""A watch of quorum on practice nodes, beside whatever is done to the cluster.
+"""Monitor quorum on practice nodes while a test changes the cluster.
 
-It follows what corosync tells of each change. Asking again and again would cost a daemon 25 ms of CPU for each answer.
+The monitor follows corosync's notifications, because polling costs the daemon 25 ms of CPU time per query.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from itertools import pairwise
 from corotui.practice import PracticeCluster
 from tests.support.nodes.ring_setup import inside
 
-_PERIOD = 0.2  # seconds between two looks at a node where corosync does not answer
+_PERIOD = 0.2  # seconds between samples while corosync does not respond
 
-# One line for each look: Unix seconds by the clock of this machine, which all practice nodes share; the members of the
-# ring, 0 where corosync does not answer; whether it has quorum.
+# Prints one line per sample: the Unix time (all practice nodes share the host's clock), the number of members (0 if
+# corosync does not respond), and whether the node is quorate.
 _BEGIN = rf"""
 cat >/run/quorum-watch.sh <<'END'
-read_looks() {{
+read_samples() {{
   while read -r name value _; do
     case $name in
       Nodes:) members=$value ;;
@@ -28,11 +28,11 @@ read_looks() {{
   done
 }}
 if [ "$1" = last ]; then
-  timeout 10 corosync-quorumtool -s -i 2>/dev/null | read_looks
+  timeout 10 corosync-quorumtool -s -i 2>/dev/null | read_samples
   exit
 fi
 while :; do
-  stdbuf -oL corosync-quorumtool -m -i 2>/dev/null | read_looks
+  stdbuf -oL corosync-quorumtool -m -i 2>/dev/null | read_samples
   echo "$(date +%s.%N) 0 No"
   sleep {_PERIOD}
 done
@@ -50,29 +50,27 @@ rm -f /run/quorum-watch*
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
-    """What one node answered at one time."""
+class QuorumSample:
+    """The quorum state of one node at one time."""
 
     at: float
-    """Unix seconds."""
+    """Unix time."""
     members: int
-    """Members of its ring, 0 where corosync does not answer."""
+    """The number of members that the node sees, or 0 if corosync does not respond."""
     quorate: bool
-    """Whether it has quorum."""
 
 
 @dataclass(slots=True)
 class QuorumWatch:
-    """Looks at the quorum of nodes while a `with` block runs."""
+    """Records the quorum state of nodes for the duration of a `with` block."""
 
     practice: PracticeCluster
-    """The practice cluster."""
     nodes: Sequence[str] = ()
-    """The nodes that are asked; empty for all."""
+    """The nodes to monitor, or empty for all nodes."""
     settle: float = 0.0
-    """Seconds of watching before and after the block."""
-    looks: dict[str, list[Look]] = field(default_factory=dict)
-    """Node -> what it told at the begin, at each change and at the end, in that order; there after the block."""
+    """Seconds to monitor before and after the block."""
+    samples: dict[str, list[QuorumSample]] = field(default_factory=dict)
+    """The samples of each node: at the start, at each change and at the end. Filled when the block exits."""
 
     def __enter__(self) -> QuorumWatch:
         self.nodes = self.nodes or [node.name for node in self.practice.nodes]
@@ -85,45 +83,50 @@ class QuorumWatch:
         time.sleep(self.settle)
         for node in self.nodes:
             lines = inside(self.practice, node, _END).splitlines()
-            self.looks[node] = [look for line in lines if (look := _parse(line))]
+            self.samples[node] = [sample for line in lines if (sample := _parse(line))]
 
     def assert_kept(self) -> None:
-        """Every look at every node found quorum."""
-        for node, looks in self.looks.items():
-            assert len(looks) > 1, f"{node}: {looks}"
-            assert all(look.quorate for look in looks), f"{node}: {[look for look in looks if not look.quorate]}"
+        """Assert that every node was quorate in every sample."""
+        for node, samples in self.samples.items():
+            assert len(samples) > 1, f"{node}: {samples}"
+            assert all(sample.quorate for sample in samples), (
+                f"{node}: {[sample for sample in samples if not sample.quorate]}"
+            )
 
     @property
     def seconds_without(self) -> float:
-        """How long no node had quorum."""
-        return seconds_without_quorum(self.looks)
+        """Seconds during which no node was quorate."""
+        return seconds_without_quorum(self.samples)
 
     def to_json(self) -> dict[str, object]:
-        """Returns the seconds without an answer and without quorum of each node, and those of all at once."""
+        """Return how long each node was unresponsive or not quorate, and how long no node was quorate."""
         nodes = {}
-        for node, looks in self.looks.items():
-            spans = [(after.at - look.at, look) for look, after in pairwise(looks)]
+        for node, samples in self.samples.items():
+            spans = [(after.at - sample.at, sample) for sample, after in pairwise(samples)]
             nodes[node] = {
-                "looks": len(looks),
-                "no_answer_s": round(sum(span for span, look in spans if not look.members), 2),
-                "no_quorum_s": round(sum(span for span, look in spans if look.members and not look.quorate), 2),
-                "fewest_members": min((look.members for look in looks if look.members), default=0),
+                "samples": len(samples),
+                "no_answer_s": round(sum(span for span, sample in spans if not sample.members), 2),
+                "no_quorum_s": round(sum(span for span, sample in spans if sample.members and not sample.quorate), 2),
+                "fewest_members": min((sample.members for sample in samples if sample.members), default=0),
             }
         return {"no_node_quorate_s": self.seconds_without, "nodes": nodes}
 
 
-def seconds_without_quorum(looks: Mapping[str, Sequence[Look]]) -> float:
-    """How long none of these nodes had quorum. Where none has it at the last look, that counts as one more look.
+def seconds_without_quorum(samples: Mapping[str, Sequence[QuorumSample]]) -> float:
+    """Return for how many seconds no node was quorate. An outage at the end counts one additional sample period.
 
-    Raises AssertionError for a node without looks: nobody knows then whether it had quorum.
+    Raise AssertionError if a node has no samples, because its state is then unknown.
     """
-    silent = [node for node, seen in looks.items() if not seen]
-    assert not silent, f"the watch recorded nothing on {', '.join(silent)}"
+    silent = [node for node, seen in samples.items() if not seen]
+    assert not silent, f"no samples were recorded on {', '.join(silent)}"
     state: dict[str, bool] = {}
-    lost, since, last = 0.0, None, 0.0
-    for last, name, quorate in sorted((look.at, node, look.quorate) for node, seen in looks.items() for look in seen):
+    lost = 0.0
+    since = None
+    last = 0.0
+    timeline = sorted((sample.at, node, sample.quorate) for node, seen in samples.items() for sample in seen)
+    for last, name, quorate in timeline:
         state[name] = quorate
-        is_lost = len(state) == len(looks) and not any(state.values())
+        is_lost = len(state) == len(samples) and not any(state.values())
         if is_lost and since is None:
             since = last
         elif since is not None and not is_lost:
@@ -134,6 +137,6 @@ def seconds_without_quorum(looks: Mapping[str, Sequence[Look]]) -> float:
     return round(lost, 2)
 
 
-def _parse(line: str) -> Look | None:
+def _parse(line: str) -> QuorumSample | None:
     words = line.split()
-    return Look(float(words[0]), int(words[1]), words[2] == "Yes") if len(words) == 3 else None
+    return QuorumSample(float(words[0]), int(words[1]), words[2] == "Yes") if len(words) == 3 else None

@@ -1,6 +1,6 @@
-"""Release archives out of the source packages of this machine's distribution, by its own apt sources.
+"""Get upstream release archives from the source packages in the host's apt sources.
 
-A source package carries the project's archive unchanged as *.orig.tar.*; the sums in the manifest say whether it did.
+A source package contains the unmodified upstream archive as *.orig.tar.*. The checksums in the manifest verify this.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ COMPONENTS = ("libqb", "kronosnet", "corosync")
 
 
 def release_archives(folder: Path) -> dict[str, bytes]:
-    """File name as the project publishes it -> bytes, for libqb, kronosnet and corosync of one set; fetched once."""
+    """Return the archives of libqb, kronosnet and corosync by upstream file name. They are downloaded once."""
     if not _fetched:
         _fetched.update(_release_archives(folder))
     return dict(_fetched)
@@ -42,7 +42,7 @@ def _release_archives(folder: Path) -> dict[str, bytes]:
     ]
     subprocess.run(["apt-get", *options, "update"], check=True, capture_output=True)
     for component in COMPONENTS:
-        # What is beside the archive in the source package is not needed; a mirror may lack it.
+        # Ignore failures: only the upstream archive is needed, and a mirror may lack the other files.
         subprocess.run(
             ["apt-get", *options, "source", "--download-only", component],
             check=False,
@@ -54,17 +54,15 @@ def _release_archives(folder: Path) -> dict[str, bytes]:
         name = re.sub(r"_([0-9.]+)\.orig\.", r"-\1.", path.name)
         found[name] = path.read_bytes()
     if len(found) != len(COMPONENTS):
-        pytest.fail(f"The apt sources of this machine gave only {sorted(found)}.")
+        pytest.fail(f"The apt sources of this machine provided only {sorted(found)}.")
     return found
 
 
 def corosync_version(archives: dict[str, bytes]) -> str:
-    """Its version; the set that the manifest knows for it is the one that came."""
+    """Return the corosync version, and assert that the other archives are those that the manifest lists for it."""
     (version,) = (own_release(name, "0" * 64).version for name in archives if name.startswith("corosync-"))
     for component in COMPONENTS[:2]:
         release = read_manifest().companion(version, component)
         assert release is not None
-        assert release.archive in archives, (
-            f"the set of corosync {version} is {release.archive}, not {sorted(archives)}"
-        )
+        assert release.archive in archives, f"corosync {version} needs {release.archive}, not {sorted(archives)}"
     return version

@@ -1,10 +1,10 @@
-"""Has this version of corotui write what later ones have to open: cluster directories, a report, and printed JSON.
+"""Record the data that later versions must be able to read: cluster directories, a report and JSON output.
 
     corotui practice up --installed --yes --directory /srv/db
     unshare --uts sh -c 'hostname bastion; python -m tests.support.nodes.released_states practice VERSION'
 
-The nodes have corosync and no ring yet. What is written names the directory and this machine, so both get such names,
-and the kernel gets Debian's. No key of the practice cluster is copied.
+The nodes must have corosync installed but not configured. The recordings contain the directory path, the host name and
+the kernel version, so all three get neutral values. No key of the practice cluster is copied.
 """
 
 from __future__ import annotations
@@ -24,22 +24,32 @@ from corotui.practice.instances import instance
 from tests.support.nodes.cli_runner import corotui, interrupt, step, wait_until_healthy
 from tests.support.terminal import terminal
 
-NOT_KEPT = ("practice_key*", "*.db*", "*lock")
-LOOKS = ("check", "facts", "network", "plan", "status", "status --check", "doctor", "history", "restore --list")
-LOOKS += ("member list", "qdevice status")
+EXCLUDED = ("practice_key*", "*.db*", "*lock")
+READ_ONLY_COMMANDS = (
+    "check",
+    "facts",
+    "network",
+    "plan",
+    "status",
+    "status --check",
+    "doctor",
+    "history",
+    "restore --list",
+)
+READ_ONLY_COMMANDS += ("member list", "qdevice status")
 END, SAVE = "\x1b[F", "\x13"
 
 
-def keep(directory: Path, to: Path) -> None:
-    """Copies a cluster directory, with what a killed process left in the logs of its databases."""
-    shutil.copytree(directory, to, ignore=shutil.ignore_patterns(*NOT_KEPT))
+def copy_directory(directory: Path, to: Path) -> None:
+    """Copy a cluster directory, including data that a killed process left in the SQLite write-ahead logs."""
+    shutil.copytree(directory, to, ignore=shutil.ignore_patterns(*EXCLUDED))
     for path in (directory / ".corotui").glob("*.db"):
         with closing(sqlite3.connect(path)) as old, closing(sqlite3.connect(to / ".corotui" / path.name)) as new:
             old.backup(new)
 
 
 def rename_kernel(out: Path) -> None:
-    """Nodes tell the kernel of this machine."""
+    """Replace the host's kernel version, which the nodes report, with a Debian kernel version."""
     here, debian = platform.release(), "6.1.0-18-amd64"
     for path in out.rglob("state.db"):
         with closing(sqlite3.connect(path)) as database, database:
@@ -49,21 +59,21 @@ def rename_kernel(out: Path) -> None:
 
 
 def edit(directory: Path, line: str, *, save: bool = True) -> None:
-    """Adds an option to the section totem in the console."""
-    with terminal(str(directory), size=(120, 40)) as it:
-        it.wait_for("Nodes")
-        it.press("4")
-        it.wait_for("cluster_name")
-        it.press("e", "Down", END, "Enter", line)
-        it.wait_for(line)
+    """Add an option to the totem section by using the console."""
+    with terminal(str(directory), size=(120, 40)) as console:
+        console.wait_for("Nodes")
+        console.press("4")
+        console.wait_for("cluster_name")
+        console.press("e", "Down", END, "Enter", line)
+        console.wait_for(line)
         written = directory / ("corosync.conf" if save else ".corotui/draft.conf")
-        for _ in range(20):  # on a busy machine, one Ctrl+S did not always save the file
-            it.press(SAVE if save else "")
-            if it.read(lambda: written.exists() and line in written.read_text(), 3.0):
+        for _ in range(20):  # under load, a single Ctrl+S may not save the file
+            console.press(SAVE if save else "")
+            if console.read(lambda: written.exists() and line in written.read_text(), 3.0):
                 break
         else:
-            raise TimeoutError(it.screen.text)
-        it.hang_up()
+            raise TimeoutError(console.screen.text)
+        console.hang_up()
 
 
 def documents(*words: str | Path) -> list[str]:
@@ -77,14 +87,14 @@ def documents(*words: str | Path) -> list[str]:
 
 
 def main(name: str, out: Path) -> None:
-    """Walks the practice cluster through the states in which directories are found."""
+    """Take the practice cluster through typical states, and record the cluster directory in each of them."""
     out.mkdir()
     shutil.copy(instance(name) / "record.json", out / "practice.json")
     directory = Path(json.loads((out / "practice.json").read_text())["directory"])
     printed = {"plan-bare": documents("plan", directory)}
 
     interrupt(directory, step("commit", "done", "node2"), signal.SIGKILL)
-    keep(directory, out / "first-killed")
+    copy_directory(directory, out / "first-killed")
     printed["recover"] = documents("recover", directory, "--undo")
 
     printed["apply"] = documents("apply", directory, "--yes")
@@ -96,9 +106,9 @@ def main(name: str, out: Path) -> None:
         printed["start"] = documents("start", "-C", directory, "node3", "--yes")
         time.sleep(10)
         watch.terminate()
-    keep(directory, out / "applied")
-    (directory / ".corotui" / "history.db").unlink()  # once is enough
-    printed |= {words: documents(*words.split(), directory) for words in LOOKS}
+    copy_directory(directory, out / "applied")
+    (directory / ".corotui" / "history.db").unlink()  # one recording of the history is enough
+    printed |= {words: documents(*words.split(), directory) for words in READ_ONLY_COMMANDS}
     corotui("practice", "fault", "host-firewall", "node3", "--name", name)
     time.sleep(10)
     for file in ("report.json", "report.html"):
@@ -109,16 +119,16 @@ def main(name: str, out: Path) -> None:
 
     edit(directory, "token: 5000")
     edit(directory, "max_messages: 20")
-    keep(directory, out / "edited")
+    copy_directory(directory, out / "edited")
     edit(directory, "window_size: 60", save=False)
-    keep(directory, out / "draft")
+    copy_directory(directory, out / "draft")
 
     interrupt(directory, step("commit", "running", "node3"), signal.SIGKILL)
-    keep(directory, out / "killed-commit")
+    copy_directory(directory, out / "killed-commit")
     corotui("recover", directory)
     edit(directory, "join: 70")
     interrupt(directory, step("start", "running", "node3"), signal.SIGKILL)
-    keep(directory, out / "killed-start")
+    copy_directory(directory, out / "killed-start")
     corotui("recover", directory)
 
     (out / "printed").mkdir()

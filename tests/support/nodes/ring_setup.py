@@ -1,4 +1,4 @@
-"""A ring formed on practice nodes by the shortest way, for tests that are not about forming it."""
+"""Form a cluster on practice nodes without corotui, for tests that only need a running cluster."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from corotui.practice import PracticeCluster, execute
 CONF = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
 START = "systemctl start corosync; systemctl -q is-enabled corosync || systemctl -q enable corosync"
-"""`enable` reloads systemd even where it changes nothing."""
+"""Checks first, because `systemctl enable` reloads systemd even if the unit is already enabled."""
 
 
 def inside(practice: PracticeCluster, node: str, script: str, *, stdin: str | bytes = b"") -> str:
-    """The output of an sh script run as root in a node; the test fails where the script does."""
+    """Run an sh script as root on a node and return its output. Fail the test if the script fails."""
     done = execute(practice.name, node, ["sh", "-euc", script], stdin=stdin, timeout=180)
     assert done.returncode == 0, f"{node}: {script}: {(done.stderr or done.stdout).decode(errors='replace')}"
     return done.stdout.decode(errors="replace").strip()
 
 
 def conf_text(practice: PracticeCluster, transport: str = "knet") -> str:
-    """A configuration of all nodes and links with a short token; with knet it has encryption."""
+    """Return a corosync.conf with all nodes and links and a short token timeout. With knet, it enables encryption."""
     lines = [
         "totem {",
         "\tversion: 2",
@@ -41,9 +41,9 @@ def conf_text(practice: PracticeCluster, transport: str = "knet") -> str:
 
 
 def form_ring(practice: PracticeCluster, conf: str = "") -> None:
-    """Writes configuration and key to all nodes, restarts corosync, waits until each counts all members.
+    """Write a configuration and a key to all nodes, restart corosync, and wait until every node sees all members.
 
-    `conf` is `conf_text` unless given. corosync starts with the nodes from now on.
+    `conf` defaults to `conf_text`. This also enables corosync at boot.
     """
     key = secrets.token_bytes(256)
     write_key = f"umask 277; cat >{AUTHKEY}.new; mv {AUTHKEY}.new {AUTHKEY}"
@@ -60,36 +60,37 @@ def form_ring(practice: PracticeCluster, conf: str = "") -> None:
     names = [node.name for node in practice.nodes]
     with ThreadPoolExecutor(len(names)) as pool:
         list(pool.map(prepare, names))
-        list(pool.map(start, names))  # only now: a daemon that still runs with a higher config_version ends a new one
+        # Stop all first: a running daemon with a higher config_version makes a joining daemon exit.
+        list(pool.map(start, names))
     wait_for_members(practice, {name: len(names) for name in names})
 
 
 def picture(practice: PracticeCluster) -> dict[str, str]:
-    """All of each node that a fault may touch and heal must give back."""
+    """Return the state of each node that a fault may change and that `heal` must restore."""
     files = f"cat {CONF} /etc/hosts; sha256sum {AUTHKEY} /etc/ssh/*.pub"
-    rights = "stat -c '%a %U %n' /etc/corosync/* /usr/bin/sudo"
+    permissions = "stat -c '%a %U %n' /etc/corosync/* /usr/bin/sudo"
     folders = "ls -A /var/log /var/lib /var/lib/corosync /etc/init.d; findmnt -no OPTIONS /dev/shm"
     network = "ip -br addr; ip route; nft list ruleset; ip -o link | grep -o ' eth.* mtu [0-9]*'"
     service = "systemctl show corosync -p LoadState -p UnitFileState -p FragmentPath"
-    script = "; ".join((files, rights, folders, network, service))
+    script = "; ".join((files, permissions, folders, network, service))
     return {node.name: inside(practice, node.name, script) for node in practice.nodes}
 
 
 def has_own_conf(practice: PracticeCluster) -> bool:
-    """Whether every node has the configuration that `form_ring` writes: the faults count on its ports and options."""
+    """True if every node has the configuration of `form_ring`. The faults depend on its ports and options."""
     wanted = conf_text(practice).strip()
     return all(inside(practice, node.name, f"cat {CONF} || true").strip() == wanted for node in practice.nodes)
 
 
 def members(practice: PracticeCluster, node: str) -> int:
-    """How many members the node counts in its ring; 0 where corosync does not answer."""
+    """Return the number of members that a node sees, or 0 if corosync does not respond."""
     done = execute(practice.name, node, ["timeout", "5", "corosync-quorumtool", "-s"])
     counts = [line.split()[-1] for line in done.stdout.decode().splitlines() if line.startswith("Nodes:")]
     return int(counts[0]) if counts else 0
 
 
 def wait_for_members(practice: PracticeCluster, wanted: dict[str, int], *, limit: float = 240.0) -> None:
-    """Until each named node counts that many members."""
+    """Wait until each given node sees the given number of members."""
     deadline = time.monotonic() + limit
     while other := next((name for name in wanted if members(practice, name) != wanted[name]), None):
         assert time.monotonic() < deadline, f"after {limit:g} s {other} counts {members(practice, other)}: {wanted}"

@@ -1,8 +1,8 @@
-"""Practice nodes with the real rpm, rpmbuild and dnf of Debian, dressed as a rebuild of RHEL 9.
+"""Make practice nodes look like a RHEL 9 rebuild, using Debian's rpm, rpmbuild and dnf.
 
-What is real: `make rpm`, rpmbuild with the releases' own specs, dnf with a repository, its dependency solver, the RPM
-database. What is not: the system's own packages. They are Debian's, and one empty RPM that provides their sonames and
-the names of -devel packages stands for them; scriptlet macros of RHEL (systemd_post) are not there.
+These parts are real: `make rpm`, rpmbuild with the upstream spec files, dnf with its repository and dependency solver,
+and the RPM database. The base system is still Debian. One empty RPM represents it by providing its sonames and the
+names of -devel packages. RHEL's scriptlet macros, such as systemd_post, are missing.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 from corotui.practice import PracticeCluster, execute
 
-BUILDS = (
+BUILD_PACKAGES = (
     "gcc make pkg-config autoconf automake libtool doxygen bzip2 xz-utils libc6-dev libxml2-dev libnss3-dev libssl-dev "
     "zlib1g-dev liblz4-dev libzstd-dev libbz2-dev liblzma-dev libsystemd-dev"
 )
-RUNS = "libnss3 libxml2 xsltproc"
-DRESS = r"""
+RUNTIME_PACKAGES = "libnss3 libxml2 xsltproc"
+SETUP = r"""
 export DEBIAN_FRONTEND=noninteractive
 n=0; until apt-get -q update >/dev/null; do n=$((n+1)); [ $n -lt 5 ] || exit 1; sleep 3; done
 apt-get -q install -y --no-install-recommends rpm dnf createrepo-c cpio file PACKAGES >/var/log/dress.log 2>&1 ||
@@ -42,7 +42,7 @@ cd /root/base
 Name: practice-base
 Version: 1
 Release: 1
-Summary: Stands for the base system
+Summary: Placeholder for the base system
 License: none
 BuildArch: x86_64
 AutoReqProv: no
@@ -54,7 +54,7 @@ Provides: groff
 SPEC
     find /lib/*-linux-gnu /usr/lib/*-linux-gnu /lib64 -maxdepth 1 -name '*.so*' | /usr/lib/rpm/find-provides |
         sort -u | sed 's/^/Provides: /'
-    printf '%%description\nStands for the base system.\n%%files\n'
+    printf '%%description\nPlaceholder for the base system.\n%%files\n'
 } >base.spec
 rpmbuild -bb --define '_rpmdir /srv/repo' base.spec >/var/log/base.log 2>&1 || { tail /var/log/base.log; exit 1; }
 createrepo_c -q /srv/repo
@@ -66,14 +66,14 @@ dnf -q -y install practice-base
 
 
 def dress(practice: PracticeCluster) -> None:
-    """Turns bare nodes into ones where rpm rules; the first can build."""
+    """Convert bare nodes to RPM-based nodes. Only the first node gets the build tools."""
     names = [node.name for node in practice.nodes]
 
-    def one(name: str) -> str:
-        script = DRESS.replace("PACKAGES", BUILDS if name == names[0] else RUNS)
+    def set_up(name: str) -> str:
+        script = SETUP.replace("PACKAGES", BUILD_PACKAGES if name == names[0] else RUNTIME_PACKAGES)
         done = execute(practice.name, name, ["sh", "-euc", script], timeout=1200)
         assert done.returncode == 0, (done.stdout + done.stderr).decode(errors="replace")[-2000:]
         return name
 
     with ThreadPoolExecutor(len(names)) as pool:
-        list(pool.map(one, names))
+        list(pool.map(set_up, names))

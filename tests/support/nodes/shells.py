@@ -1,4 +1,4 @@
-"""Shells to practice nodes, and remedies run there as the rollout would."""
+"""Open shells to practice nodes, and run remedies on them as a rollout would."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from corotui.ssh.shell import Shell
 
 @asynccontextmanager
 async def shells_to(practice: PracticeCluster) -> AsyncIterator[dict[str, Shell]]:
-    """A shell to every node, over ssh as the practice user."""
+    """Yield an SSH shell to every node, logged in as the practice user."""
     directory = Directory.open(practice.directory)
     connections = Connections(directory.read_cluster(), known_hosts=directory.known_hosts, prompter=NonInteractive())
     async with connections:
@@ -28,14 +28,14 @@ async def shells_to(practice: PracticeCluster) -> AsyncIterator[dict[str, Shell]
 
 
 async def facts_of(shells: dict[str, Shell]) -> dict[str, NodeFacts]:
-    """The facts of all of them; the test fails where one does not answer."""
+    """Return the facts of all nodes. Fail the test if a node does not respond."""
     answers = await gather_all(Shells(shells), names=tuple(shells))
     assert not answers.failed, answers
     return answers.ok
 
 
 async def run_remedies_twice(shells: dict[str, Shell], findings: Iterable[Finding]) -> None:
-    """Runs every command of every remedy twice over, as root, then what verifies it."""
+    """Run the commands of each remedy twice as root, to check that they are idempotent. Then run its verification."""
     for finding in findings:
         for remedy in finding.remedies:
             assert remedy.node is not None

@@ -1,10 +1,12 @@
-"""A stand-in for corosync 1.4.2 on practice nodes whose services are SysV scripts.
+"""A fake corosync 1.4.2 for practice nodes with SysV init scripts.
 
-The release archives of 1.4 cannot be had where these tests run, so no daemon of 1.4 runs here. Real are the nodes,
-sshd, `service`, update-rc.d, the files and the processes. The programs answer with what the real ones printed on node 1
-of a ring of three that 1.4.2 formed on practice nodes (tests/fixtures/ring/1.4.2-*), with these nodes' addresses, their
-ids and the token of the file that the "daemon" was started on in their places. Members are all nodes, but those that
-`leave` names. Exit codes are the recorded ones: a `stop` that worked returns 1, an unknown option of cfgtool 0.
+The 1.4 release archives are not available where these tests run, so no real 1.4 daemon is used. The nodes, sshd,
+`service`, update-rc.d, the files and the processes are real.
+
+The fake programs print output that was recorded on node 1 of a three-node 1.4.2 cluster (tests/fixtures/ring/1.4.2-*).
+The addresses, node IDs and token timeout in that output are replaced with the current ones. All nodes are members
+unless `mark_as_left` is called. The exit codes are also the recorded ones: a successful `stop` returns 1, and
+corosync-cfgtool returns 0 for an unknown option.
 """
 
 from __future__ import annotations
@@ -16,9 +18,10 @@ from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside
 from tests.support.ring_outputs import recorded
 
-HERE = "/usr/lib/standin"
+FAKE_DIR = "/usr/lib/standin"
 RECORDED = ("10.77.1.1", "10.77.1.2", "10.77.1.3")
-SYSV = "mv /run/systemd/system /run/systemd/away"  # what `service`, update-rc.d and corotui know a booted systemd by
+# `service`, update-rc.d and corotui detect systemd by this directory.
+SYSV = "mv /run/systemd/system /run/systemd/away"
 PROGRAMS = {
     "/usr/sbin/corosync": """#!/bin/sh
 case ${1:-} in
@@ -63,27 +66,29 @@ esac
 }
 
 
-def dress(practice: PracticeCluster) -> None:
-    """Turns bare nodes into ones with 1.4.2 and SysV services."""
-    on_all(practice, f"{SYSV}; mkdir -p {HERE} /etc/corosync; cp /bin/sleep {HERE}/corosync; : >{HERE}/left")
+def install_fake_corosync(practice: PracticeCluster) -> None:
+    """Install the fake corosync 1.4.2 on bare nodes and switch them to SysV services."""
+    on_all(
+        practice, f"{SYSV}; mkdir -p {FAKE_DIR} /etc/corosync; cp /bin/sleep {FAKE_DIR}/corosync; : >{FAKE_DIR}/left"
+    )
     hosts = [node.host for node in practice.nodes]
     for node in practice.nodes:
         for path, text in PROGRAMS.items():
-            _put(practice, node.name, path, text.replace("HERE", HERE))
+            _put(practice, node.name, path, text.replace("HERE", FAKE_DIR))
         for name in ("corosync-v", "objctl-a", "quorumtool-s", "cfgtool-s"):
-            text = _placed(recorded(f"1.4.2-{name}"), hosts)
+            text = _with_addresses(recorded(f"1.4.2-{name}"), hosts)
             if name == "cfgtool-s":
                 text = text.replace(str(_id(hosts[0])), str(_id(node.host))).replace(hosts[0], node.host)
-            _put(practice, node.name, f"{HERE}/{name}", text)
+            _put(practice, node.name, f"{FAKE_DIR}/{name}", text)
 
 
-def leave(practice: PracticeCluster, host: str) -> None:
-    """From now on the nodes say that the node at this address has left; "" for none."""
+def mark_as_left(practice: PracticeCluster, host: str) -> None:
+    """Make all nodes report that the node with this address has left. Pass "" to reset."""
     line = f"s/members.{_id(host)}.status=joined/members.{_id(host)}.status=left/" if host else ""
-    on_all(practice, f"echo '{line}' >{HERE}/left")
+    on_all(practice, f"echo '{line}' >{FAKE_DIR}/left")
 
 
-def _placed(text: str, hosts: list[str]) -> str:
+def _with_addresses(text: str, hosts: list[str]) -> str:
     for old, new in zip(RECORDED, hosts, strict=True):
         text = text.replace(old, new).replace(str(_id(old)), str(_id(new)))
     return text

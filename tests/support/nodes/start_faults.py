@@ -1,4 +1,4 @@
-"""A corosync that does not start."""
+"""Make corosync fail to start on a practice node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _UNIT = "/run/systemd/system/corosync.service.d"
 
 @contextmanager
 def start_fails(practice: PracticeCluster, node: str, condition: str = "false") -> Iterator[None]:
-    """Meanwhile corosync does not start on a node unless an sh condition holds there."""
+    """Make corosync fail to start on a node during the context, unless the sh command `condition` succeeds."""
     drop_in = f'[Service]\nExecStartPre=/bin/sh -c "{condition}"\n'
     inside(practice, node, f"mkdir -p {_UNIT}; cat >{_UNIT}/fails.conf; systemctl daemon-reload", stdin=drop_in)
     try:

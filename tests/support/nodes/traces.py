@@ -1,4 +1,4 @@
-"""Everything of a practice cluster on this machine, for tests that nothing of it is left."""
+"""Find the host resources of a practice cluster, to test that none are left behind."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from corotui.practice.subprocesses import run
 
 
 def of_instance(name: str, slots: Iterable[int]) -> list[str]:
-    """Everything there is of the instance, a line each; empty when it is gone.
+    """Return one line for each remaining host resource of an instance.
 
-    `slots` are the network slots it had; other instances on this machine do not count.
+    `slots` are the network slots that the instance used. Resources of other instances are ignored.
     """
     found: list[str] = []
     if instances.instance(name).exists():
@@ -24,7 +24,7 @@ def of_instance(name: str, slots: Iterable[int]) -> list[str]:
         found += [f"cgroup {path}" for path in hierarchy.glob(f"corotui-{name}-node*")]
     mounts = Path("/proc/self/mountinfo").read_text().splitlines()
     found += [f"mount {line}" for line in mounts if f"{instances.instance(name)}/" in line]
-    # Another worker may take a slot the moment that it is free. None can while the lock is held.
+    # The lock prevents another test worker from taking a slot that has just become free.
     with instances.lock("instances"):
         taken = {record.slot for record in instances.readable_records() if record.name != name}
         links = [path.name for path in Path("/sys/class/net").iterdir()]
@@ -38,7 +38,7 @@ def of_instance(name: str, slots: Iterable[int]) -> list[str]:
 
 
 def slot_of(name: str) -> int | None:
-    """The network slot that the record of the instance names, or None where there is no record."""
+    """Return the network slot of an instance, or None if the instance has no record."""
     found = instances.load(name)
     return None if found is None else found.slot
 
@@ -49,7 +49,7 @@ def _processes() -> list[tuple[int, str]]:
         if entry.name.isdigit() and int(entry.name) != os.getpid():
             try:
                 command = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-                if command:  # one that has ended and waits for its parent to notice has none
+                if command:  # a zombie process has no command line
                     seen.append((int(entry.name), command + (entry / "cgroup").read_text()))
             except OSError:
                 continue
