@@ -1,4 +1,4 @@
-"""What holds for all tests."""
+"""Configuration shared by all tests."""
 
 from __future__ import annotations
 
@@ -15,28 +15,28 @@ from hypothesis import settings
 from tests.support.compiled_code import keep_compiled_code
 from tests.support.fake_dependencies import use_real_ones
 
-# A time limit on each example would measure how busy the machine is. pyproject.toml has the seed, and
-# `--hypothesis-seed=N` draws other examples: hypothesis would ignore both in CI, where it derandomizes.
+# A deadline per example would only measure the load of the machine. The seed is set in pyproject.toml, and
+# `--hypothesis-seed=N` selects other examples. Hypothesis would ignore both in CI, where it derandomizes by default.
 settings.register_profile("corotui", deadline=None, max_examples=50, derandomize=False, database=None)
 settings.load_profile("corotui")
 
-# Tests open hundreds of clusters; those of the user who runs them keep their list.
+# Keep the hundreds of test clusters out of the user's list of known clusters.
 os.environ["XDG_STATE_HOME"] = tempfile.mkdtemp(prefix="corotui-tests-state-")
 atexit.register(shutil.rmtree, os.environ["XDG_STATE_HOME"], ignore_errors=True)
 
 keep_compiled_code()
-# Textual makes seven caches for each line that it draws: by default a third of a console's test is garbage collection.
+# Textual creates seven caches per rendered line. By default, garbage collection takes a third of a console test.
 gc.set_threshold(100_000)
 
 
 @pytest.fixture(autouse=True)
 def _real_nodes() -> Iterator[None]:
-    """What a test puts in the place of nodes goes with it."""
+    """Restore the real dependencies after a test that replaced them with fakes."""
     yield
     use_real_ones()
 
 
-# Files that take minutes, the longest first: whoever starts them last keeps the other workers waiting at the end.
+# Files that take minutes, longest first. If they started last, the other workers would sit idle at the end.
 LONGEST = (
     "test_source.py",
     "test_source_rpm.py",
@@ -50,11 +50,11 @@ LONGEST = (
     "test_undo.py",
     "test_pacemaker.py",
 )
-FAST_LIMIT = 180  # seconds after which a test without nodes hangs; on a busy machine the slowest takes 30
+FAST_LIMIT = 180  # timeout in seconds for tests without nodes; the slowest takes 30 s under load
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Starts long files first, then the others that need nodes. A hanging test without nodes is given up early."""
+    """Run long files first, then the other node tests. Give tests without nodes a short timeout."""
     on_nodes = {item.path for item in items if item.get_closest_marker("nodes")}
 
     def rank(item: pytest.Item) -> int:
@@ -66,4 +66,4 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if not any(item.get_closest_marker(name) for name in ("nodes", "slow", "timeout")):
             item.add_marker(pytest.mark.timeout(FAST_LIMIT))
-    gc.freeze()  # else each collection of garbage walks through all tests, in each forked verb, too
+    gc.freeze()  # otherwise every garbage collection scans all test items, also in forked commands

@@ -1,4 +1,4 @@
-"""The guide for maintainers names only what exists."""
+"""Tests that corotui/README.md matches the source tree."""
 
 from __future__ import annotations
 
@@ -18,6 +18,6 @@ def test_every_path_exists() -> None:
     assert missing == []
 
 
-def test_every_layer_stands_in_the_table() -> None:
+def test_table_lists_every_package() -> None:
     layers = {path.name for path in (CHECKOUT / "corotui").iterdir() if (path / "__init__.py").exists()}
     assert layers == set(re.findall(r"^\| `(\w+)/`", GUIDE, re.MULTILINE))

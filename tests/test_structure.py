@@ -1,4 +1,4 @@
-"""The structure of the package and of its tests: what no checker of the language holds."""
+"""Structural rules for the package and its tests that ruff and mypy do not check."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SOURCE = Source(CHECKOUT)
 
 
 def imported_test_modules(path: Path) -> set[str]:
-    """The modules below `tests` that a file imports anywhere."""
+    """Return the modules in the `tests` package that a file imports."""
     modules = set()
     for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
         if isinstance(node, ast.ImportFrom):
@@ -29,24 +29,24 @@ def imported_test_modules(path: Path) -> set[str]:
 
 
 def test_tests_share_code_only_through_support() -> None:
-    """The modules of bench/ may use each other, and so may those of hostile/; others import only tests.support."""
-    wrong = {}
+    """Modules within bench/ or hostile/ may import each other. All others may import only tests.support."""
+    violations = {}
     for path in ROOT.rglob("*.py"):
         folder = path.relative_to(ROOT).parts[0]
         allowed = ("tests.support", f"tests.{folder}") if folder in ("bench", "hostile") else ("tests.support",)
         outside = {module for module in imported_test_modules(path) if not module.startswith(allowed)}
         if outside:
-            wrong[str(path.relative_to(ROOT))] = outside
-    assert wrong == {}
+            violations[str(path.relative_to(ROOT))] = outside
+    assert violations == {}
 
 
-def test_no_module_imports_itself_through_others() -> None:
+def test_package_has_no_import_cycles() -> None:
     graph = imports(SOURCE)
     assert "corotui.errors" in graph["corotui.directory.directory"]
-    assert "corotui.workflow.rollout" in graph["corotui.workflow.workflow"]  # only for types and inside a function
+    assert "corotui.workflow.rollout" in graph["corotui.workflow.workflow"]  # a type-only or function-level import
     assert cycles(graph) == []
     assert cycles({"a": {"b"}, "b": {"c"}, "c": {"b", "d"}, "d": set()}) == [["b", "c"]]
 
 
-def test_a_public_class_name_means_one_thing() -> None:
+def test_public_class_names_are_unique() -> None:
     assert repeated_classes(SOURCE) == {}

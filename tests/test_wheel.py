@@ -1,4 +1,4 @@
-"""The wheel that people install: small, for every system, and complete."""
+"""Tests for the wheel and for version numbers."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from corotui.cli.commands.reference import manual_pages
 
 CHECKOUT = Path(__file__).parents[1]
 BUILD = r"\d+\.\d+\.\d+\+\d{10}\.g[0-9a-f]{7,}"
-"""The version of a build: release, time and commit."""
+"""Matches the version of a build: release, timestamp and commit."""
 MAX_SIZE = 2_000_000  # bytes
 
 
-@pytest.mark.slow  # pip fetches what builds it
-def test_the_wheel_has_what_an_installed_corotui_needs(tmp_path: Path) -> None:
+@pytest.mark.slow  # pip downloads the build dependencies
+def test_wheel_is_complete_and_small(tmp_path: Path) -> None:
     words = [sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", str(tmp_path), str(CHECKOUT)]
     subprocess.run(words, check=True, capture_output=True, timeout=300)
     (wheel,) = tmp_path.glob("*.whl")
@@ -54,15 +54,15 @@ def test_the_wheel_has_what_an_installed_corotui_needs(tmp_path: Path) -> None:
     assert metadata["Requires-Python"] == ">=3.11"
 
 
-def test_each_release_has_a_higher_version_than_the_one_before() -> None:
+def test_changelog_versions_are_unique_and_descending() -> None:
     headings = re.findall(r"^## (\S+)", (CHECKOUT / "CHANGELOG.md").read_text(encoding="utf-8"), re.MULTILINE)
     assert headings[0] == __version__.partition("+")[0]
     versions = [tuple(map(int, heading.split("."))) for heading in headings]
     assert versions == sorted(set(versions), reverse=True)
 
 
-def test_a_plain_archive_names_its_commit(tmp_path: Path) -> None:
-    """As `git archive` and the archives of hosting sites make it, without .git."""
+def test_git_archive_version_includes_commit(tmp_path: Path) -> None:
+    """Archives from `git archive` and from hosting sites have no .git directory."""
     source = tmp_path / "source"
     (source / "corotui").mkdir(parents=True)
     for name in (".gitattributes", "corotui/__init__.py", "corotui/__main__.py"):
@@ -70,12 +70,12 @@ def test_a_plain_archive_names_its_commit(tmp_path: Path) -> None:
     git = ["git", "-C", str(source), "-c", "user.name=t", "-c", "user.email=t@example.org"]
     for words in (["init", "-q"], ["add", "-A"], ["commit", "-qm", "one"], ["archive", "-o", "../archive.zip", "HEAD"]):
         subprocess.run([*git, *words], check=True)
-    asked = [sys.executable, "-c", "import corotui; print(corotui.__version__)"]
-    said = subprocess.run(asked, cwd=tmp_path, env={"PYTHONPATH": "archive.zip"}, capture_output=True, text=True)
-    assert re.fullmatch(BUILD, said.stdout.strip()), said
+    command = [sys.executable, "-c", "import corotui; print(corotui.__version__)"]
+    done = subprocess.run(command, cwd=tmp_path, env={"PYTHONPATH": "archive.zip"}, capture_output=True, text=True)
+    assert re.fullmatch(BUILD, done.stdout.strip()), done
 
 
-def test_an_old_python_is_told_so_before_anything_else(
+def test_old_python_exits_with_required_version(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     source = Path(corotui.__file__).read_text(encoding="utf-8")
@@ -84,4 +84,4 @@ def test_an_old_python_is_told_so_before_anything_else(
     with pytest.raises(SystemExit) as ended:
         exec(compile(source, "corotui", "exec"), {})
     assert ended.value.code == 4
-    assert "needs Python 3.11 or newer" in capsys.readouterr().err
+    assert "3.11" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""Measures `corotui apply --yes` of a new token against a bare asyncssh copy of the same two files.
+"""Measure `corotui apply --yes` of a new token against a bare asyncssh copy of the same two files.
 
     python -m tests.bench.apply_speed [--nodes 16] [--rounds 7] [--against CHECKOUT]... [--instance NAME]
 
@@ -86,7 +86,7 @@ async def copy_to_node(practice: PracticeCluster, node: PracticeNode, files: Map
 
 
 async def time_bare_copy(practice: PracticeCluster, conf: str) -> Sample:
-    """Copies a corosync.conf and a key to all nodes with asyncssh alone and returns the measurements."""
+    """Copy a corosync.conf and a key to all nodes with plain asyncssh, and return the measurements."""
     files = {"authkey": secrets.token_bytes(256), "corosync.conf": conf.encode()}
     cpu_before = time.process_time()
     began = time.monotonic()
@@ -95,20 +95,20 @@ async def time_bare_copy(practice: PracticeCluster, conf: str) -> Sample:
 
 
 def with_other_token(conf: str) -> str:
-    """Returns the configuration with the other one of TOKENS and the next config_version."""
+    """Return the configuration with the other value from TOKENS and the next config_version."""
     token = TOKENS[1] if f"token: {TOKENS[0]}" in conf else TOKENS[0]
     conf = re.sub(r"\btoken: \d+", f"token: {token}", conf)
     return re.sub(r"config_version: (\d+)", lambda match: f"config_version: {int(match[1]) + 1}", conf)
 
 
 def times_of(events: Sequence[Event], kind: str, **fields: str) -> list[float]:
-    """Returns the times of the events of one kind that have these fields."""
+    """Return the times of the events of one kind that have these fields."""
     wanted = {"event": kind, **fields}.items()
     return [event["at"] for event in events if wanted <= event.items()]
 
 
 def phases_of(events: Sequence[Event]) -> Sample:
-    """Returns the seconds of the phases up to the commit."""
+    """Return the seconds of the phases up to the commit."""
     connecting = min(times_of(events, "node-state", state="connecting"))
     connected = max(times_of(events, "node-state", state="connected"))
     staging = min(times_of(events, "step-changed", step="stage"))
@@ -128,7 +128,7 @@ def children_cpu() -> float:
 
 
 def nodes_cpu(practice: PracticeCluster) -> float:
-    """Returns the CPU seconds of all ssh connections that have ended: cutime and cstime, see proc(5).
+    """Return the CPU seconds of all ssh connections that have ended: cutime and cstime, see proc(5).
 
     Processes that outlive their connection are reaped by init instead of sshd.
     """
@@ -139,7 +139,7 @@ def nodes_cpu(practice: PracticeCluster) -> float:
 
 
 def time_apply(contender: Contender, conf: str, bytecode: Path) -> Sample:
-    """Applies `conf` with one checkout and returns the measurements. Raises SystemExit if the rollout fails."""
+    """Apply `conf` with one checkout and return the measurements. Raise SystemExit if the rollout fails."""
     (contender.directory / "corosync.conf").write_text(conf)
     # An installed corotui has its bytecode compiled.
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": str(bytecode)}
@@ -149,7 +149,7 @@ def time_apply(contender: Contender, conf: str, bytecode: Path) -> Sample:
     done = subprocess.run(line, cwd=contender.checkout, env=environment, capture_output=True, text=True, check=False)
     whole = time.monotonic() - began
     if done.returncode != 0:
-        raise SystemExit(f"apply of {contender.checkout} ended with {done.returncode}: {done.stderr}")
+        raise SystemExit(f"apply in {contender.checkout} exited with {done.returncode}: {done.stderr}")
     events = [json.loads(text) for text in done.stdout.splitlines()]
     return {
         **phases_of(events),
@@ -169,7 +169,7 @@ def summarize(samples: Sequence[Sample], bare_copy: float) -> dict[str, object]:
 
 
 def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, folder: Path) -> dict[str, object]:
-    """Forms a cluster, runs the rounds and returns the document."""
+    """Form a cluster, run the rounds and return the report."""
     conf = with_other_token(conf_text(practice)) + NO_REALTIME
     form_ring(practice, conf)
     contenders = [Contender(path, directory(practice, folder / f"db{at}")) for at, path in enumerate(checkouts)]
@@ -199,7 +199,7 @@ def measure(practice: PracticeCluster, checkouts: Sequence[Path], rounds: int, f
 
 @contextmanager
 def practice_cluster(instance: str | None, nodes: int) -> Iterator[PracticeCluster]:
-    """Yields a practice cluster with Debian's own PAM and sudo settings. Only a named one stays up afterwards."""
+    """Yield a practice cluster with Debian's default PAM and sudo settings. A named instance is left running."""
     name = instance or f"t{os.getpid()}-speed"
     try:
         yield practice_clusters.up(name, Shape(nodes=nodes, installed=True))

@@ -1,9 +1,12 @@
-"""Rollouts that are killed or disturbed at a chosen command, each followed by `recover` and a look at the nodes.
+"""Kill or disrupt rollouts at selected commands, run `recover`, and check the state of the nodes.
 
-`python -m tests.bench.kill_rounds [--between N] [--starting N] [--other N] [--node-off N] …` prints one JSON document:
-rounds by kind and by point, and everything that was not as it should be or not as it was said. `--between`: SIGKILL
-after the first and before the last rename of a commit; `--starting`: during reload or rolling restart; `--other`: at
-the other steps. Needs root, like the tests on nodes. On SIGTERM it ends after the round and prints what there is.
+    python -m tests.bench.kill_rounds [--between N] [--starting N] [--other N] [--node-off N] ...
+
+--between sends SIGKILL between the first and the last rename of a commit, --starting during a reload or rolling
+restart, and --other during the remaining steps.
+
+Prints one JSON document with the number of rounds per kind and point, and all failed checks. Requires root. On SIGTERM,
+it finishes the current round and prints the results so far.
 """
 
 from __future__ import annotations
@@ -23,48 +26,48 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from corotui.practice import PracticeCluster, Shape
+from tests.support.injection import rounds
+from tests.support.injection.faults import FAULTS, injector, remover
+from tests.support.injection.rounds import Point, Round, RoundRunner
 from tests.support.nodes.cli_runner import configured
 from tests.support.nodes.ring_setup import inside
-from tests.support.strikes import rounds
-from tests.support.strikes.faults import FAULTS, mending, striking
-from tests.support.strikes.rounds import Ground, Point, Round
 
 KILLS = {
     "between": rounds.BETWEEN_RENAMES,
     "starting": rounds.STARTING,
     "other": (*rounds.BEFORE_COMMIT, *rounds.AFTER_COMMIT),
 }
-DISTURBED = (*rounds.BEFORE_COMMIT, rounds.BETWEEN_RENAMES[0], *rounds.AFTER_COMMIT, *rounds.STARTING[:4])
+FAULT_POINTS = (*rounds.BEFORE_COMMIT, rounds.BETWEEN_RENAMES[0], *rounds.AFTER_COMMIT, *rounds.STARTING[:4])
 
 
 def take(points: Sequence[Point], count: int) -> Iterator[Point]:
-    """That many points, each as often as the others."""
+    """Return `count` points, cycling through the given ones."""
     return itertools.islice(itertools.cycle(points), count)
 
 
-def play_all(practice: PracticeCluster, ground: Ground, args: argparse.Namespace) -> Iterator[tuple[str, Round]]:
-    """All rounds that are asked for, with their kinds."""
+def run_rounds(practice: PracticeCluster, runner: RoundRunner, args: argparse.Namespace) -> Iterator[tuple[str, Round]]:
+    """Run the requested rounds, and yield the kind and the result of each."""
     for kind, points in KILLS.items():
         for point in take(points, getattr(args, kind)):
-            yield f"SIGKILL {kind}", ground.play(point)
+            yield f"SIGKILL {kind}", runner.run(point)
     for kind, fault in FAULTS.items():
         count = getattr(args, kind.replace("-", "_"))
         nodes = [node.name for node in practice.nodes]
-        if count and fault.prepares:
+        if count and fault.setup:
             for node in nodes:
-                inside(practice, node, fault.prepares)
+                inside(practice, node, fault.setup)
         try:
-            for point in take(random.sample(DISTURBED, len(DISTURBED)), count):
+            for point in take(random.sample(FAULT_POINTS, len(FAULT_POINTS)), count):
                 node = random.choice(nodes)
-                yield kind, ground.play(point, striking(practice, kind, node), mending(practice, kind, node))
+                yield kind, runner.run(point, injector(practice, kind, node), remover(practice, kind, node))
         finally:
-            if count and fault.restores:
+            if count and fault.teardown:
                 for node in nodes:
-                    inside(practice, node, fault.restores)
+                    inside(practice, node, fault.teardown)
 
 
 def measure(practice: PracticeCluster, args: argparse.Namespace) -> dict[str, object]:
-    """Plays the rounds on one practice cluster and returns the document."""
+    """Run the rounds on one practice cluster and return the report."""
     ended: list[int] = []
     signal.signal(signal.SIGTERM, lambda number, frame: ended.append(number))
     folder = Path(tempfile.mkdtemp(prefix="kills-"))
@@ -72,29 +75,31 @@ def measure(practice: PracticeCluster, args: argparse.Namespace) -> dict[str, ob
     points: Counter[str] = Counter()
     results: Counter[str] = Counter()
     mixed = 0
-    wrong: list[dict[str, object]] = []
+    failures: list[dict[str, object]] = []
     seconds = 0.0
     try:
-        ground = Ground.prepare(practice, configured(practice, folder / "db"))
-        for kind, played in play_all(practice, ground, args):
+        runner = RoundRunner.prepare(practice, configured(practice, folder / "db"))
+        for kind, result in run_rounds(practice, runner, args):
             kinds[kind] += 1
-            points[f"{kind}: {played.point.name}, {played.point.change}"] += 1
-            results[f"{played.applied.result or 'killed'}, recover: {played.recovered.result}"] += 1
-            mixed += played.between > 1
-            seconds += played.seconds
-            said = f"{kind} at {played.point.name}: {played.applied.result} / {played.recovered.result}"
+            points[f"{kind}: {result.point.name}, {result.point.change}"] += 1
+            results[f"{result.applied.result or 'killed'}, recover: {result.recovered.result}"] += 1
+            mixed += result.distinct_files > 1
+            seconds += result.seconds
+            summary = f"{kind} at {result.point.name}: {result.applied.result} / {result.recovered.result}"
             print(
-                f"{sum(kinds.values())}: {played.seconds} s, {said} {played.wrong or ''}", file=sys.stderr, flush=True
+                f"{sum(kinds.values())}: {result.seconds} s, {summary} {result.failures or ''}",
+                file=sys.stderr,
+                flush=True,
             )
-            if played.wrong:
-                wrong.append(
+            if result.failures:
+                failures.append(
                     {
                         "kind": kind,
-                        "point": played.point.name,
-                        "change": played.point.change,
-                        "apply": played.applied.what,
-                        "recover": played.recovered.what,
-                        "wrong": played.wrong,
+                        "point": result.point.name,
+                        "change": result.point.change,
+                        "apply": result.applied.what,
+                        "recover": result.recovered.what,
+                        "failures": result.failures,
                     }
                 )
             if ended:
@@ -105,20 +110,19 @@ def measure(practice: PracticeCluster, args: argparse.Namespace) -> dict[str, ob
         "rounds": dict(kinds),
         "points": dict(points),
         "results": dict(results),
-        "rounds_with_different_files_after_the_strike": mixed,
+        "rounds_with_different_files_before_recover": mixed,
         "seconds_per_round": round(seconds / max(sum(kinds.values()), 1), 1),
-        "wrong": wrong,
+        "failures": failures,
     }
 
 
 def main() -> None:
-    """Brings a practice cluster up, plays, takes it down, and prints the document."""
     parser = argparse.ArgumentParser(description=__doc__)
     for kind, count in {"between": 60, "starting": 40, "other": 100}.items():
         parser.add_argument(f"--{kind}", type=int, default=count)
     for kind in FAULTS:
         parser.add_argument(f"--{kind}", type=int, default=50 if kind == "node-off" else 20)
-    parser.add_argument("--instance", help="a practice cluster that is up already, and stays up")
+    parser.add_argument("--instance", help="use this running practice cluster and leave it running")
     args = parser.parse_args()
     name = args.instance or f"t{os.getpid()}"
     try:

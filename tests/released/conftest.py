@@ -1,4 +1,4 @@
-"""Three machines and a cluster directory, as in the tests of a rollout."""
+"""Provide the three fake machines that the rollout tests use."""
 
 from __future__ import annotations
 

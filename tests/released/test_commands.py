@@ -1,4 +1,4 @@
-"""Commands that need no node answer recorded inputs as the released versions did: codes, JSON keys and limits."""
+"""Tests that offline commands handle recorded inputs as released versions did: codes, JSON keys and limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Programs that use a released corotui go on working: nothing that it had is gone or means something else."""
+"""Tests that programs written for a released version keep working: no part of its interface is removed or changed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ KINDS = {
 }
 Shape = Mapping[str, set[str]]
 WORDED = ("keys", "events of the ring")
-"""Parts of a record that hold text for people. They are compared by behavior, not by text."""
+"""Parts of a recording that contain human-readable text. They are compared by behavior, not by text."""
 SAME_ACTION = {
     "dead": "remove dead",
     "type network": "add network",
@@ -43,32 +43,32 @@ today = cache(interface)
 
 
 def lost(old: Any, new: Any, at: str = "") -> Iterator[str]:
-    """Yields what is gone or changed. What is new is no loss."""
+    """Yield a description of each value that was removed or changed. Additions are ignored."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in old.items():
             yield from lost(value, new[key], f"{at}{key}: ") if key in new else [f"{at}{key} is gone"]
     elif isinstance(old, list) and isinstance(new, list):
-        yield from (f"{at}{each} is gone" for each in old if all(any(lost(each, kept)) for kept in new))
+        yield from (f"{at}{item} is gone" for item in old if all(any(lost(item, kept)) for kept in new))
     elif old != new:
         yield f"{at}{old!r} is now {new!r}"
 
 
 def lost_calls(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    """Yields each verb that wants an argument that it did not want."""
-    for verb in old["verbs"].keys() & new["verbs"].keys():
-        for name in new["verbs"][verb].keys() - old["verbs"][verb].keys():
-            if "required" in new["verbs"][verb][name]:
-                yield f"{verb} requires {name}"
+    """Yield each command that has gained a required argument."""
+    for command in old["verbs"].keys() & new["verbs"].keys():
+        for name in new["verbs"][command].keys() - old["verbs"][command].keys():
+            if "required" in new["verbs"][command][name]:
+                yield f"{command} requires {name}"
 
 
-def shapes(recorded: dict[str, Any], verb: str) -> list[Shape]:
-    """The documents of a verb: each key with the types and words that its value can have."""
+def shapes(recorded: dict[str, Any], command: str) -> list[Shape]:
+    """Return the JSON documents of a command, each as a mapping from key to possible types and enumerated values."""
     objects = recorded["objects in documents"]
 
     def expanded(keys: Mapping[str, str], at: str = "") -> Iterator[tuple[str, str]]:
         for path, types in keys.items():
-            for each in types.split(" | "):
-                yield from expanded(objects[each], at + path) if each in objects else [(at + path, each)]
+            for item in types.split(" | "):
+                yield from expanded(objects[item], at + path) if item in objects else [(at + path, item)]
 
     def shape(keys: Mapping[str, str]) -> Shape:
         found = defaultdict(set)
@@ -81,11 +81,11 @@ def shapes(recorded: dict[str, Any], verb: str) -> list[Shape]:
                     found[key].add("nothing")
         return found
 
-    return [shape(document["keys"]) for document in recorded["documents"] if verb in document["of"]]
+    return [shape(document["keys"]) for document in recorded["documents"] if command in document["of"]]
 
 
 def lost_keys(old: Shape, new: Shape) -> Iterator[str]:
-    """Yields what a program that reads the old document misses in the new one."""
+    """Yield each key of the old document that is missing or has an incompatible type in the new one."""
     for key, kinds in old.items():
         now = new.get(key, set())
         words = {kind for kind in kinds if kind[0] == "'"}
@@ -97,12 +97,12 @@ def lost_keys(old: Shape, new: Shape) -> Iterator[str]:
 
 
 def lost_documents(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
-    """Yields the losses of each document, compared with the one of today that is most like it."""
-    for verb in old["verbs"]:
-        candidates = shapes(new, verb)
-        for document in shapes(old, verb):
-            losses = min((list(lost_keys(document, each)) for each in candidates), key=len, default=["all is gone"])
-            yield from (f"{verb} --json: {loss}" for loss in losses)
+    """Yield the incompatibilities between each old document and the most similar current document."""
+    for command in old["verbs"]:
+        candidates = shapes(new, command)
+        for document in shapes(old, command):
+            losses = min((list(lost_keys(document, item)) for item in candidates), key=len, default=["all is gone"])
+            yield from (f"{command} --json: {loss}" for loss in losses)
 
 
 def lost_bindings(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
@@ -117,13 +117,13 @@ def lost_bindings(old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
 
 
 def losses(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    """All that a program or an operator who knows the old interface misses in the new one."""
+    """Return all backward-incompatible differences between two interfaces."""
     values = {name: value for name, value in old.items() if "documents" not in name and name not in WORDED}
     return [*lost(values, new), *lost_calls(old, new), *lost_bindings(old, new), *lost_documents(old, new)]
 
 
 @pytest.mark.parametrize("record", RECORDS, ids=lambda path: path.parent.name)
-def test_nothing_that_a_release_had_is_gone(record: Path) -> None:
+def test_released_interface_is_preserved(record: Path) -> None:
     found = losses(json.loads(record.read_text()), today())
     assert not found, "\n".join(found)
 
@@ -139,7 +139,7 @@ def test_released_event_texts_still_match_as_hook_patterns(record: Path, tmp_pat
 
 
 def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
-    """Yields the keys of a printed document that it does not have today, or not with such a value."""
+    """Yield the keys of a recorded document that the current schema lacks or gives another type."""
     kinds = shape.get(at, set())
     if not kinds & {KINDS[type(value)], f"'{value}'", "any"} and not (type(value) is int and "number" in kinds):
         yield at
@@ -153,10 +153,10 @@ def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
 
 
 @pytest.mark.parametrize("file", PRINTED, ids=lambda path: f"{path.parents[1].name}/{path.stem}")
-def test_what_a_release_printed_is_printed_today(file: Path) -> None:
-    verb = file.stem.partition("-")[0]
+def test_released_json_output_matches_current_schema(file: Path) -> None:
+    command = file.stem.partition("-")[0]
     for line in file.read_text().splitlines():
-        assert min((list(unknown(json.loads(line), shape)) for shape in shapes(today(), verb)), key=len) == []
+        assert min((list(unknown(json.loads(line), shape)) for shape in shapes(today(), command)), key=len) == []
 
 
 @pytest.mark.parametrize(
@@ -178,7 +178,7 @@ def test_what_a_release_printed_is_printed_today(file: Path) -> None:
         ),
     ],
 )
-def test_a_loss_is_noticed(change: Callable[[dict[str, Any]], object], loss: str) -> None:
+def test_incompatible_change_is_detected(change: Callable[[dict[str, Any]], object], loss: str) -> None:
     new = copy.deepcopy(today())
     change(new)
     assert loss in losses(today(), new)

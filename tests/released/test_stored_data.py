@@ -1,4 +1,4 @@
-"""What released versions wrote opens whole: directories with their interrupted rollouts, reports, practice clusters."""
+"""Tests that data from released versions can be read: directories, interrupted rollouts, reports, practice records."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from tests.support.states import facts
 
 Machines = dict[str, Machine]
 
-# What was changed in corosync.conf, for each file: "-" for nothing, "none" for no file.
+# The settings that were changed in each corosync.conf. "-" means no change, and "none" means no file.
 OPENED = {
     "16498472/applied": {"generations": ["-"], "file": "-", "undo": ["none"]},
     "16498472/edited": {"generations": ["-", "token: 5000"], "file": "token: 6000", "undo": ["none"]},
@@ -88,7 +88,7 @@ KILLED = {
         "join: 70, window_size: 60, max_messages: 20, token: 5000",
     ),
 }
-"""Directory -> the step in which the rollout was killed, and what corosync.conf was before and after it."""
+"""For each directory: the step in which the rollout was killed, and corosync.conf before and after the rollout."""
 
 MEMBERS_AFTER_EVENTS = {
     "fba7141e": [("node1", "node2"), ("node1", "node2", "node3")],
@@ -106,7 +106,7 @@ def changed(conf: bytes | None) -> str:
 
 @pytest.fixture
 def copied(tmp_path: Path) -> Callable[[str], Directory]:
-    """Copies a directory that a release wrote."""
+    """Return a function that copies a recorded directory and opens the copy."""
 
     def copy(name: str) -> Directory:
         shutil.copytree(HERE / name, tmp_path / "db")
@@ -125,11 +125,11 @@ def opened(directory: Directory, machines: Machines | None = None) -> Workflow:
 def generations(directory: Directory) -> list[str]:
     with Journal(directory) as journal:
         store = GenerationStore(directory, journal)
-        return [changed(store.read_conf(each.number)) for each in store.all()]
+        return [changed(store.read_conf(item.number)) for item in store.all()]
 
 
 @pytest.mark.parametrize("name", OPENED)
-async def test_a_directory_opens_whole(name: str, copied: Callable[[str], Directory]) -> None:
+async def test_released_directory_opens_with_all_data(name: str, copied: Callable[[str], Directory]) -> None:
     directory, expected = copied(name), OPENED[name]
     workflow = opened(directory)
     state = workflow.state
@@ -148,8 +148,11 @@ async def test_a_directory_opens_whole(name: str, copied: Callable[[str], Direct
     assert undone == expected["undo"]
 
 
-async def as_killed(directory: Directory, machines: Machines, step: str) -> None:
-    """Gives the machines what the nodes had then. Keys and the package's file were not kept: others get their sums."""
+async def restore_node_state(directory: Directory, machines: Machines, step: str) -> None:
+    """Put the machines in the state that the nodes had when the rollout was killed.
+
+    Keys and the package's default file were not recorded, so placeholder files report their checksums.
+    """
     with Journal(directory) as journal:
         record = journal.unfinished_run()
         assert record is not None
@@ -161,7 +164,7 @@ async def as_killed(directory: Directory, machines: Machines, step: str) -> None
         machine = machines[node["name"]]
         old, key = before.get(node["conf_before"], b"the package's\n"), b"a key"
         sums = {old: node["conf_before"], key: node["key_before"] if node["key"] == "keep" else plan["key_after"]}
-        replaced = " ".join(f"-e s/{hashlib.sha256(data).hexdigest()}/{told}/" for data, told in sums.items())
+        replaced = " ".join(f"-e s/{hashlib.sha256(data).hexdigest()}/{recorded}/" for data, recorded in sums.items())
         programs = {"sha256sum": f'{shutil.which("sha256sum")} "$@" | sed {replaced}', "corosync-cfgtool": RELOAD}
         for name, text in programs.items():
             (machine.root / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -182,11 +185,11 @@ async def as_killed(directory: Directory, machines: Machines, step: str) -> None
 
 @pytest.mark.parametrize("undo", [False, True], ids=["finish", "undo"])
 @pytest.mark.parametrize("name", KILLED)
-async def test_an_interrupted_rollout_is_finished_or_undone(
+async def test_interrupted_rollout_is_finished_or_rolled_back(
     name: str, undo: bool, copied: Callable[[str], Directory], machines: Machines
 ) -> None:
     directory, (step, before, after) = copied(name), KILLED[name]
-    await as_killed(directory, machines, step)
+    await restore_node_state(directory, machines, step)
     assert "corotui recover" in describe_interrupted(directory)
     with Journal(directory) as journal:
         (record,) = journal.runs(1)
@@ -205,42 +208,42 @@ async def test_an_interrupted_rollout_is_finished_or_undone(
     assert describe_interrupted(directory) == ""
 
 
-def kept(directory: Directory) -> dict[str, bytes]:
-    """All files of the directory, without the empty ones that sqlite makes to read a database."""
+def directory_contents(directory: Directory) -> dict[str, bytes]:
+    """Return all files of the directory, except those that SQLite creates when it reads a database."""
     files = (path for path in directory.path.rglob("*") if path.is_file() and path.suffix != ".db-shm")
     return {str(path.relative_to(directory.path)): data for path in files if (data := path.read_bytes())}
 
 
-async def test_who_only_looks_changes_nothing(
+async def test_read_only_commands_do_not_modify_directory(
     copied: Callable[[str], Directory], machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     directory = copied("16498472/killed-commit")
-    await as_killed(directory, machines, "commit")
-    before = kept(directory)
+    await restore_node_state(directory, machines, "commit")
+    before = directory_contents(directory)
     use(connect=FakeConnections(machines), gather_facts=gatherer(facts))
-    looks = (["status"], ["check"], ["plan"], ["history"], ["restore", "--list"], ["recover", "--forget"])
-    for words in looks:
+    read_only_commands = (["status"], ["check"], ["plan"], ["history"], ["restore", "--list"], ["recover", "--forget"])
+    for words in read_only_commands:
         assert await asyncio.to_thread(main, [*words, str(directory.path)]) in (0, 1, 4), words
     workflow = opened(directory, machines)
     workflow.go_to(Step.RING)
     await workflow.nodes.discover()
     await workflow.close()
-    assert {name: data for name, data in kept(directory).items() if "history.db" not in name} == before
+    assert {name: data for name, data in directory_contents(directory).items() if "history.db" not in name} == before
 
     await recovered(opened(directory, machines))
     (copy,) = directory.state_dir.glob("state.db.earlier-*")
     with closing(sqlite3.connect(copy)) as old, closing(sqlite3.connect(directory.state_dir / "state.db")) as new:
-        assert [each.execute("SELECT state FROM run ORDER BY id DESC").fetchone() for each in (old, new)] == [
+        assert [item.execute("SELECT state FROM run ORDER BY id DESC").fetchone() for item in (old, new)] == [
             ("running",),
             ("done",),
         ]
 
 
-async def test_a_plan_of_another_format_can_be_forgotten_only(
+async def test_plan_in_unknown_format_can_only_be_forgotten(
     copied: Callable[[str], Directory], machines: Machines
 ) -> None:
     directory = copied("fba7141e/killed-commit")
-    await as_killed(directory, machines, "commit")
+    await restore_node_state(directory, machines, "commit")
     on_nodes = {name: machine.files() for name, machine in machines.items()}
     with closing(sqlite3.connect(directory.state_dir / "state.db")) as database, database:
         database.execute("UPDATE run SET plan = '{\"format\": 2, \"members\": 7}' WHERE state = 'running'")
@@ -261,7 +264,7 @@ async def test_a_plan_of_another_format_can_be_forgotten_only(
 
 @pytest.mark.parametrize("file", ["report.json", "report.html"])
 @pytest.mark.parametrize("release", RELEASES)
-def test_a_report_is_judged(release: str, file: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_doctor_diagnoses_released_report(release: str, file: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["doctor", "--from", str(HERE / release / file), "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
@@ -270,13 +273,13 @@ def test_a_report_is_judged(release: str, file: str, capsys: pytest.CaptureFixtu
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_history_of_a_ring_is_there(
+def test_released_history_is_readable(
     release: str, copied: Callable[[str], Directory], capsys: pytest.CaptureFixture[str]
 ) -> None:
     directory = copied(f"{release}/applied")
     assert main(["history", str(directory.path), "--since", "2026-12-20", "--json"]) == 0
-    said = json.loads(capsys.readouterr().out)
-    events = said["events"]
+    printed = json.loads(capsys.readouterr().out)
+    events = printed["events"]
     expected = MEMBERS_AFTER_EVENTS[release]
     assert [(event["node"], event["severity"]) for event in events] == [("node3", "info")] * len(expected)
     with RingHistory(directory) as history:
@@ -286,7 +289,7 @@ def test_the_history_of_a_ring_is_there(
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_a_practice_cluster_is_known(
+def test_released_practice_record_is_readable(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path))
@@ -295,8 +298,8 @@ def test_a_practice_cluster_is_known(
     (folder := tmp_path / "instances" / name).mkdir(parents=True)
     (folder / "record.json").write_text(json.dumps(record | {"boot": "an earlier boot"}))
     main(["practice", "status", "--name", name, "--json"])
-    said = json.loads(capsys.readouterr().out)
-    assert (said["state"], said["directory"], [node["name"] for node in said["nodes"]]) == (
+    printed = json.loads(capsys.readouterr().out)
+    assert (printed["state"], printed["directory"], [node["name"] for node in printed["nodes"]]) == (
         "stale",
         "/srv/db",
         ["node1", "node2", "node3"],

@@ -1,4 +1,4 @@
-"""Assertions that several rooms share."""
+"""Assertions shared by the tests of several packages."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ def assert_never_raises(
     allowed: type[Exception] | tuple[type[Exception], ...] = (),
     **options: object,
 ) -> None:
-    """Fails where a call raises anything but what is `allowed`. An iterator that it returns is read to its end."""
+    """Fail if the call raises an exception other than `allowed`. If the call returns an iterator, exhaust it."""
     try:
         result = function(*arguments, **options)
         if isinstance(result, Iterator):

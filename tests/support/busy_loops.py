@@ -1,4 +1,4 @@
-"""Load on this machine, for measurements that must hold beside other work."""
+"""Generate CPU load for measurements on a busy machine."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def busy_loops(count: int) -> Iterator[None]:
-    """Runs so many endless loops meanwhile."""
+    """Run `count` busy loops for the duration of the context."""
     loops = [subprocess.Popen(["sh", "-c", "while :; do :; done"]) for _ in range(count)]
     try:
         yield

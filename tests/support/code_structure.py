@@ -1,4 +1,4 @@
-"""What a checkout's source says about its structure, read without importing it."""
+"""Analyze the structure of the source code without importing it."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ class Source:
         self.trees = {self.module(path): ast.parse(text, str(path)) for path, text in self.files.items()}
 
     def module(self, path: Path) -> str:
-        """The dotted name of the module at a path."""
+        """Return the dotted name of the module at a path."""
         parts = path.relative_to(self.checkout).with_suffix("").parts
         return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
     def nodes(self) -> Iterator[tuple[str, ast.AST]]:
-        """Every node of every module, with the module's name."""
+        """Yield every AST node of every module, with the name of the module."""
         for module, tree in self.trees.items():
             for node in ast.walk(tree):
                 yield module, node
 
 
 def repeated_classes(source: Source) -> dict[str, list[str]]:
-    """Public class names at the top of more than one module, with those modules."""
+    """Return the public top-level class names that several modules define, with those modules."""
     defined: dict[str, list[str]] = defaultdict(list)
     for module, tree in source.trees.items():
         for node in tree.body:
@@ -58,7 +58,7 @@ def imports(source: Source) -> dict[str, set[str]]:
 
 
 def cycles(graph: Mapping[str, set[str]]) -> list[list[str]]:
-    """Groups of modules that import each other (strongly connected components, Tarjan's algorithm)."""
+    """Return the groups of modules that import each other (strongly connected components, Tarjan's algorithm)."""
     index: dict[str, int] = {}
     low: dict[str, int] = {}
     stack: list[str] = []

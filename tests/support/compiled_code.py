@@ -1,4 +1,4 @@
-"""Compiled code of the tests' own processes."""
+"""Cache Python bytecode for the processes that tests start."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from pathlib import Path
 
 
 def keep_compiled_code() -> None:
-    """Keeps it in the environment of the tests where Python may write nothing beside the code.
+    """Cache bytecode in the virtual environment if writing it next to the source is disabled.
 
-    Each process would compile all of it anew: a third of the CPU of a verb, and most of a console's start.
+    Otherwise each process compiles all modules again. That takes a third of a command's CPU time, and most of the
+    console's startup time.
     """
     if sys.dont_write_bytecode:
         sys.dont_write_bytecode = False

@@ -1,4 +1,4 @@
-"""What the doctor has to say first of each fault that practice injects into node3 of three nodes with two links."""
+"""The expected first finding for each practice fault, injected into node3 of three nodes with two links."""
 
 from __future__ import annotations
 
@@ -82,4 +82,4 @@ CAUSES = {
     "resource-fails": "resource-failed,resource-stopped -",
     "fencing-fails": "host-firewall,node-unclean node3",
 }
-"""Fault -> the codes of which the first finding must have one, and its node: "-" for none, "*" for any."""
+"""For each fault: the accepted codes of the first finding, and its node ("-" for none, "*" for any)."""

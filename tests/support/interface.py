@@ -1,8 +1,8 @@
-"""What programs and operators use of corotui, read from the running code: what a release has, later ones keep.
+"""Describe the public interface of corotui by inspecting the running code. Later releases must keep all of it.
 
     python -m tests.support.interface > tests/released/VERSION/interface.json
 
-Python modules are no interface. Where parts of corotui move, the imports of this file follow, and nothing else.
+Python modules are not part of the interface. If code moves, update only the imports in this file.
 """
 
 from __future__ import annotations
@@ -80,9 +80,9 @@ interval = 2.5
 
 
 def interface() -> dict[str, object]:
-    """Returns all of it as JSON."""
+    """Return the public interface as JSON."""
     return {
-        "verbs": dict(_verbs()),
+        "verbs": dict(_commands()),
         "exit codes of errors": dict(_errors(errors.CorotuiError)),
         "findings": sorted(load_finding_codes()),
         "findings of conf check": sorted(CODES),
@@ -94,21 +94,21 @@ def interface() -> dict[str, object]:
     }
 
 
-def _verbs() -> Iterator[tuple[str, dict[str, str]]]:
-    """Yields each verb with its arguments, and whether they take a value; those without a name have a number."""
-    parsers = [("", console_parser()), *((verb, COMMANDS[verb].parser()) for verb in COMMANDS)]
+def _commands() -> Iterator[tuple[str, dict[str, str]]]:
+    """Yield each command with its arguments and the values that they take. Positional arguments are numbered."""
+    parsers = [("", console_parser()), *((command, COMMANDS[command].parser()) for command in COMMANDS)]
     for words, parser in parsers:
         arguments = {}
         for place, action in enumerate([*parser.positionals, *parser.options], 1):
             more = subcommands(action)
-            parsers += [(f"{words} {name}", each) for name, each in more.items()]
+            parsers += [(f"{words} {name}", item) for name, item in more.items()]
             for name in action.option_strings or [str(place)]:
-                arguments[name] = _takes(action)
+                arguments[name] = _describe_arity(action)
                 arguments |= {f"{name} {choice}": "" for choice in action.choices or () if not more}
         yield words, arguments
 
 
-def _takes(action: argparse.Action) -> str:
+def _describe_arity(action: argparse.Action) -> str:
     counts = {None: "a value", 0: "", "?": "a value or none", "*": "any number", "+": "one or more", "A...": "a verb"}
     is_required = action.required and action.nargs not in ("?", "*")
     default = "" if action.default in (None, False, "", argparse.SUPPRESS) else f", else {action.default}"
@@ -117,12 +117,12 @@ def _takes(action: argparse.Action) -> str:
 
 def _errors(kind: type[errors.CorotuiError]) -> Iterator[tuple[str, int]]:
     yield kind.__name__, kind.exit_code
-    for each in kind.__subclasses__():
-        yield from _errors(each)
+    for item in kind.__subclasses__():
+        yield from _errors(item)
 
 
 def _metrics() -> Iterator[tuple[str, str]]:
-    """Yields the name of each metric, with its type and labels."""
+    """Yield the name of each metric, with its type and labels."""
     device = DeviceView("qnetd", "ffsplit", registered=True, alive=True, votes_here=True, votes=1)
     views = [node_view(name, rings.REST, down=("node3",), down_count=1) for name in rings.REST]
     views = [
@@ -160,15 +160,15 @@ def ring_events() -> list[RingEvent]:
 
 
 async def _keys() -> dict[str, dict[str, str]]:
-    """Table of keys.toml -> built-in key -> what it does, in any state of the cluster."""
+    """Return the label of each default key in each table of keys.toml, across all states of the cluster."""
     found: dict[str, dict[str, str]] = {step.value: {} for step in Step}
-    async with console(PANES[0].state) as it:
-        everywhere = {key.key: key.label for key in it.session.screen.global_keys}
+    async with console(PANES[0].state) as driver:
+        everywhere = {key.key: key.label for key in driver.session.screen.global_keys}
         for scene in PANES:
             if scene.is_passive:
-                await it.show(scene)
-                for key in it.pane.key_bindings(it.workflow.state):
-                    found[it.step].setdefault(key.key, key.label)
+                await driver.show(scene)
+                for key in driver.pane.key_bindings(driver.workflow.state):
+                    found[driver.step].setdefault(key.key, key.label)
     tables = {name: dict(found[step.value]) for name, step in STEP_NAMES.items()}
     for name, step in STEP_NAMES.items():
         moved = {key: ACTIONS[action].key for key, action in OLD_KEYS[name].items()}
@@ -178,7 +178,7 @@ async def _keys() -> dict[str, dict[str, str]]:
 
 
 def _files() -> dict[str, object]:
-    """What is understood of files in which each key is set, and what a hook gets."""
+    """Return the parsed form of settings files that use every key, and the types in a hook's payload."""
     with tempfile.TemporaryDirectory() as folder:
         (hooks := Path(folder, "hooks.toml")).write_text(HOOKS_TOML)
         Path(folder, "cluster.toml").write_text(CLUSTER_TOML)
@@ -192,43 +192,43 @@ def _files() -> dict[str, object]:
 
 def _types(value: Any) -> object:  # Any: JSON
     if isinstance(value, dict):
-        return {key: _types(each) for key, each in value.items()}
-    return [_types(each) for each in value] if isinstance(value, list) else type(value).__name__
+        return {key: _types(item) for key, item in value.items()}
+    return [_types(item) for item in value] if isinstance(value, list) else type(value).__name__
 
 
 def _documents() -> dict[str, object]:
-    """The keys of what verbs print with --json, each with the types and words that it can have."""
+    """Return the keys that each command prints with --json, with their possible types and enumerated values."""
     documents: dict[str, dict[str, Any]] = {}
     objects: dict[str, dict[str, str]] = {}
-    for verb in COMMANDS:
-        schema: dict[str, Any] = command_schema(verb)
-        objects |= {name: dict(_flat(each)) for name, each in schema["$defs"].items()}
-        for each in schema["anyOf"]:
-            keys = dict(_flat(each))
-            documents.setdefault(json.dumps(keys), {"of": [], "keys": keys})["of"].append(verb)
+    for command in COMMANDS:
+        schema: dict[str, Any] = command_schema(command)
+        objects |= {name: dict(_flat(item)) for name, item in schema["$defs"].items()}
+        for item in schema["anyOf"]:
+            keys = dict(_flat(item))
+            documents.setdefault(json.dumps(keys), {"of": [], "keys": keys})["of"].append(command)
     return {"documents": list(documents.values()), "objects in documents": dict(sorted(objects.items()))}
 
 
 def _flat(schema: Mapping[str, Any], path: str = "") -> Iterator[tuple[str, str]]:
-    """Yields each key below a value, and the types that it can have: "null | string", "'ok' | 'error'", "Finding".
+    """Yield the path of each nested key with its possible types, such as "null | string" or "'ok' | 'error'".
 
-    An object or a list is not named itself where its parts are.
+    An object or a list is omitted if its members are listed.
     """
     types: set[str] = set()
     parts: dict[str, str] = {}
-    for each in schema.get("anyOf", [schema]):
-        below = {f".{key}": value for key, value in each.get("properties", {}).items()}
-        below = {key if key[1:] in each.get("required", ()) else f"{key}?": value for key, value in below.items()}
-        below |= {"[]": each["items"]} if "items" in each else {}
-        below |= {".*": each["additionalProperties"]} if each.get("additionalProperties") else {}
-        if "anyOf" in each:
-            below[""] = each
-        elif "$ref" in each:
-            types.add(each["$ref"].rpartition("/")[2])
-        elif words := each.get("enum", [each["const"]] if "const" in each else []):
+    for item in schema.get("anyOf", [schema]):
+        below = {f".{key}": value for key, value in item.get("properties", {}).items()}
+        below = {key if key[1:] in item.get("required", ()) else f"{key}?": value for key, value in below.items()}
+        below |= {"[]": item["items"]} if "items" in item else {}
+        below |= {".*": item["additionalProperties"]} if item.get("additionalProperties") else {}
+        if "anyOf" in item:
+            below[""] = item
+        elif "$ref" in item:
+            types.add(item["$ref"].rpartition("/")[2])
+        elif words := item.get("enum", [item["const"]] if "const" in item else []):
             types.update(f"'{word}'" for word in words)
         elif not below:
-            kind = each.get("type", "any")
+            kind = item.get("type", "any")
             types.update(kind if isinstance(kind, list) else [kind])
         for key, value in below.items():
             parts |= dict(_flat(value, path + key))

@@ -1,4 +1,4 @@
-"""What corosync 3.2 said of files that older releases take: outputs of its development branch, and of 3.1.9."""
+"""Recorded output of the corosync 3.2 development branch and of 3.1.9 for files that older releases accept."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ BUILDS = ("3.1.9", "next-default", "next-unencrypted")
 
 
 def configurations() -> dict[str, bytes]:
-    """The files by their names."""
+    """Return the recorded configuration files by name."""
     text, _, old = (FOLDER / "configurations.txt").read_text().partition("== v14-udpu-secauth-off")
     heads, _, rest = text.partition("All of these have the same nodelist, quorum and logging:\n")
     found = re.split(r"^== (.*)\n", heads, flags=re.MULTILINE)[1:]
@@ -25,13 +25,13 @@ def configurations() -> dict[str, bytes]:
 
 
 def build(name: str) -> Version:
-    """A build by what its `corosync -v` says."""
+    """Return the version and the features of a build, parsed from its `corosync -v` output."""
     text = (FOLDER / f"version.{name}.txt").read_text()
     return replace(parse_version(machine.corosync_version(text)[0]), features=machine.corosync_features(text))
 
 
 def tests_of(name: str) -> dict[tuple[str, bool], tuple[int, str]]:
-    """What `corosync -t` ended with and said, by the name of the file and whether there was an authkey."""
+    """Return the exit code and output of `corosync -t`, keyed by file name and by whether an authkey existed."""
     text = (FOLDER / f"config-test.{name}.txt").read_text()
     runs = re.findall(r"# ([\w-]+)(, no \S+)?\n([^$]*\n)?exit code (\d+)", text)
-    return {(conf, not keyless): (int(code), said) for conf, keyless, said, code in runs}
+    return {(conf, not keyless): (int(code), output) for conf, keyless, output, code in runs}

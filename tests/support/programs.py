@@ -1,4 +1,4 @@
-"""Programs of Debian that a test runs, and that a developer's machine may lack."""
+"""Locate external programs that tests need and that may not be installed."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 
 
 def installed(name: str) -> str:
-    """The path of a program. Without it the test is skipped, but not in CI: there that is a failure."""
+    """Return the path of a program. If it is missing, skip the test, or fail it in CI."""
     found = shutil.which(name)
     if found is not None:
         return found
@@ -22,12 +22,12 @@ def installed(name: str) -> str:
 
 
 def unpacked(name: str, package: str, folder: Path) -> str:
-    """The path of a program whose package would start a server if it were installed. So it is only unpacked."""
+    """Return the path of a program. If needed, unpack its package, because installing it would start a server."""
     if found := shutil.which(name):
         return found
     apt = installed("apt-get")
     words = [apt, "download", "-q", package]
-    if subprocess.run(words, cwd=folder, capture_output=True, check=False).returncode != 0:  # its lists are old
+    if subprocess.run(words, cwd=folder, capture_output=True, check=False).returncode != 0:  # outdated package lists
         subprocess.run([apt, "update", "-q"], capture_output=True, check=True)
         subprocess.run(words, cwd=folder, capture_output=True, check=True)
     (archive,) = folder.glob(f"{package}_*.deb")

@@ -1,4 +1,4 @@
-"""Three healthy nodes, recorded from real ones (corosync 3.1.7, Debian 12), and the output that a fault changes."""
+"""Output recorded from three healthy nodes (corosync 3.1.7, Debian 12), with methods that simulate faults."""
 
 from __future__ import annotations
 
@@ -25,13 +25,15 @@ DOWN = (1, "Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
 
 
 Sections = dict[str, tuple[int, str]]
-"""Section of a script's output -> exit code and text."""
+"""The exit code and the text of each section of a script's output."""
 
 
 class RecordedNode(FakeShell):
-    """Answers the three scripts with recorded sections; a test changes the sections. `error` is raised instead.
+    """Replays recorded sections for the facts, ring and doctor scripts. Tests edit the sections to simulate faults.
 
-    From its second answer on, the ring script says `ring_later` if that is set, and the statistics `later`."""
+    If `error` is set, it is raised instead. From the second call on, the ring script returns `ring_later` if that is
+    set, and `later` is appended to the statistics.
+    """
 
     def __init__(self, node: str, *, facts: dict[str, str], ring: Sections, doctor: Sections, later: str) -> None:
         super().__init__(self._answer, node)
@@ -42,15 +44,15 @@ class RecordedNode(FakeShell):
         self.ring_later: Sections | None = None
         self.error: CorotuiError | None = None
         self.pacemaker: Sections = {}
-        """The answer about Pacemaker, where the ring script has the section `pacemaker`."""
+        """The output of the Pacemaker script, which runs if the ring output has a `pacemaker` section."""
         self.hung_tool = ""
-        """A tool whose answer the facts' script did not wait for."""
+        """A tool that timed out in the facts script."""
         self.seconds_ahead = 0.0
-        """Of its clock."""
+        """The offset of the node's clock."""
         self.full_size = ""
-        """What it says of packets of full size that it was told to send."""
+        """The output of the test with full-size packets."""
         self.routes = ""
-        """What `ip` says of its neighbours, and of the way to each address of the ring; None: it hangs."""
+        """The output of `ip` for neighbors and for the route to each cluster address. None simulates a timeout."""
         self.scripts: list[str] = []
 
     def _answer(self, request: Request) -> Reply:
@@ -66,7 +68,7 @@ class RecordedNode(FakeShell):
         which, mark = self._which(request.command, request.stdin.decode())
         self.scripts.append(which)
         if which == "facts":
-            now = f"{time.time() + self.seconds_ahead:.9f}"  # else a slow test sees the clocks drift apart
+            now = f"{time.time() + self.seconds_ahead:.9f}"  # prevents clock skew in slow tests
             self.facts |= {"begin": now, "end": now}
             text = "".join(f"{mark} begin {name}\n{body}\n{mark} end {name}\n" for name, body in self.facts.items())
             if self.hung_tool:
@@ -92,19 +94,19 @@ class RecordedNode(FakeShell):
         return ("doctor" if "section directories" in script else "ring"), mark
 
     def change(self, script: str, section: str, old: str, new: str) -> None:
-        """Replaces text that must be there in a section of a script's answer."""
+        """Replace text in a section of a script's output. The text must be present."""
         held: dict[str, Any] = getattr(self, script)
         code, text = (None, held[section]) if script == "facts" else held[section]
-        assert old in text, f"{section} does not hold {old!r}"
+        assert old in text, f"{section} does not contain {old!r}"
         text = text.replace(old, new)
         held[section] = text if script == "facts" else (code, text)
 
     def conf(self, old: str, new: str) -> None:
-        """Changes corosync.conf on the node."""
+        """Replace text in the node's corosync.conf."""
         self.change("facts", "conf", old, new)
 
     def stopped(self, *, active: str = "inactive", result: str = "success", status: int = 0, test: int = 0) -> None:
-        """No corosync runs; `corosync -t` then says `test`."""
+        """Simulate a stopped corosync. `test` is the exit code of `corosync -t`."""
         version = self.ring["version"]
         self.ring = dict.fromkeys(("cmap", "stats", "cfgtool", "quorumtool"), DOWN)
         self.ring["version"] = version
@@ -117,7 +119,7 @@ class RecordedNode(FakeShell):
         )
 
     def alone(self, *, quorate: bool = False) -> None:
-        """Its corosync runs, hears nobody and forms a ring of its own."""
+        """Simulate a corosync that reaches no other node and forms its own partition."""
         own = self.node[-1]
         others = [number for number in "123" if number != own]
         lines = [
@@ -134,7 +136,7 @@ class RecordedNode(FakeShell):
         self.disconnect(*others)
 
     def left_by(self, gone: str) -> None:
-        """Another node is no member any more, and its links are down here."""
+        """Simulate that the node `gone` has left the membership and that the links to it are down."""
         text = "\n".join(
             line for line in self.ring["quorumtool"][1].splitlines() if not re.match(rf"\s+{gone[-1]}\s+1 ", line)
         )
@@ -152,11 +154,11 @@ class RecordedNode(FakeShell):
             )
 
     def hears(self, **heard: bool) -> None:
-        """Makes the second look show, four seconds later, which nodes' pings came in."""
+        """Set which peers' pings have arrived by the second sample, four seconds after the first."""
         self.answered(**{peer: 4 if is_heard else 0 for peer, is_heard in heard.items()})
 
     def answered(self, **pings: int) -> None:
-        """Makes the second look show how many of four pings each peer answered; as many of its own came in."""
+        """Set how many of four pings each peer answered by the second sample. Equally many of its pings arrive."""
         lines = []
         for line in self.ring["stats"][1].splitlines():
             match = re.match(r"(stats\.knet\.node(\d)\.link0\.([rt]x)_p[io]ng_packets \(u64\) = )(\d+)", line)
@@ -167,7 +169,7 @@ class RecordedNode(FakeShell):
 
 
 def recorded_nodes() -> dict[str, RecordedNode]:
-    """Three healthy nodes."""
+    """Return three healthy nodes."""
     found: dict[str, RecordedNode] = {}
     for name in NAMES:
         held = json.loads((FOLDER / f"healthy-{name}.json").read_text())
@@ -184,20 +186,20 @@ def recorded_nodes() -> dict[str, RecordedNode]:
 
 
 def cut_off(nodes: Mapping[str, RecordedNode], name: str = "node3") -> None:
-    """A node's daemon runs outside the ring of the others."""
+    """Put a node in its own partition."""
     nodes[name].alone()
     remove_from_ring(nodes, name)
 
 
 def remove_from_ring(nodes: Mapping[str, RecordedNode], name: str = "node3") -> None:
-    """The others have a ring without the node."""
+    """Remove a node from the membership that the other nodes report."""
     for other, node in nodes.items():
         if other != name:
             node.left_by(name)
 
 
 def with_two_links(nodes: Mapping[str, RecordedNode]) -> None:
-    """Gives each node a second link, over which it has the same state as over the first."""
+    """Give each node a second link in the same state as the first."""
     for name, node in nodes.items():
         for other in nodes.values():
             address = f"10.77.3.{name[-1]}"
@@ -214,7 +216,7 @@ def conf_of(node: RecordedNode) -> bytes:
 
 
 async def findings(nodes: Mapping[str, RecordedNode], *, conf: bytes | None = None) -> tuple[Finding, ...]:
-    """What the doctor says of these nodes."""
+    """Return the doctor's findings for these nodes."""
     conf = conf_of(recorded_nodes()["node1"]) if conf is None else conf
     found = (await examine(Shells(nodes), cluster=CLUSTER, conf=conf, sleep=no_sleep)).findings
     for remedy in (remedy for finding in found for remedy in finding.remedies if remedy.commands):
@@ -225,4 +227,4 @@ async def findings(nodes: Mapping[str, RecordedNode], *, conf: bytes | None = No
 
 
 async def no_sleep(seconds: float) -> None:
-    """Does not wait: the recorded second sample is there at once."""
+    """Return immediately, because the second sample is already recorded."""

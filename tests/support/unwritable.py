@@ -1,4 +1,4 @@
-"""Makes a directory tree unwritable for the duration of a test."""
+"""Make a directory tree unwritable for the duration of a test."""
 
 from __future__ import annotations
 

@@ -66,7 +66,7 @@ LIMITS = {
     "largest conf sections": (CHECK, "corosync.conf", [("a {\n}\n", 1000)]),
     "largest cluster.toml": (FACTS, "cluster.toml", [(CLUSTER, 1), (COMMENT, 4095)]),
 }
-"""Name -> command, file, and its content as texts with their numbers of repeats."""
+"""For each limit: the command, the file name, and the file content as pairs of text and repeat count."""
 
 
 def run(words: Sequence[str], files: Mapping[str, str]) -> tuple[int, list[Any]]:

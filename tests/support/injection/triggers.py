@@ -1,4 +1,4 @@
-"""Connections that strike at one command: the process dies there, or something happens to a node."""
+"""Connections that inject a fault at a selected command, such as killing this process or disrupting a node."""
 
 from __future__ import annotations
 
@@ -16,58 +16,54 @@ from corotui.ssh.shell import CommandResult, LineSession, Shell
 
 
 @dataclass
-class Aim:
-    """The command at which it strikes, once. Later commands of that kind wait until it has struck."""
+class Trigger:
+    """Runs an action once, at a selected command. Later matching commands wait until the action has run."""
 
-    word: str
-    """What the command line holds."""
+    substring: str
+    """Text that a command must contain to match."""
     number: int
-    """Which of those commands it is, over all nodes, from 1."""
-    strike: Callable[[], Awaitable[None]]
-    """What happens there."""
+    """The number of the matching command that fires the trigger, counted from 1 across all nodes."""
+    action: Callable[[], Awaitable[None]]
     delay: float | None = None
-    """Seconds after the command's beginning; 0: before it is sent; None: after its end."""
-    begun: int = 0
-    """How many of those commands began."""
-    struck: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set once it has struck."""
+    """Seconds after the command starts. 0 fires before the command is sent, and None after it has finished."""
+    started: int = 0
+    """The number of matching commands that have started."""
+    fired: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set after the action has run."""
 
     async def run(self, command: Callable[[], Awaitable[CommandResult]]) -> CommandResult:
-        """Runs one of those commands."""
-        self.begun += 1
-        if self.begun > self.number:
-            await self.struck.wait()
-        if self.begun != self.number or self.struck.is_set():
+        """Run a matching command, and fire if it is the selected one."""
+        self.started += 1
+        if self.started > self.number:
+            await self.fired.wait()
+        if self.started != self.number or self.fired.is_set():
             return await command()
         if self.delay is None:
             result = await command()
-            await self._hit()
+            await self._fire()
             return result
         if self.delay == 0:
-            await self._hit()
+            await self._fire()
             return await command()
         running = asyncio.ensure_future(command())
         await asyncio.sleep(self.delay)
-        await self._hit()
+        await self._fire()
         return await running
 
-    async def _hit(self) -> None:
-        await self.strike()
-        self.struck.set()
+    async def _fire(self) -> None:
+        await self.action()
+        self.fired.set()
 
 
 @dataclass
-class AimedShell:
-    """A shell of which one command is aimed at."""
+class TriggeredShell:
+    """A Shell that passes matching commands through a trigger."""
 
     inner: Shell
-    """Runs everything."""
-    aim: Aim
-    """Where it strikes."""
+    trigger: Trigger
 
     @property
     def node(self) -> str:
-        """The node's name."""
         return self.inner.node
 
     async def run(
@@ -81,7 +77,6 @@ class AimedShell:
         purpose: Purpose = Purpose.WORK,
         reuse_shell: bool = False,
     ) -> CommandResult:
-        """As `Shell.run`."""
 
         async def work() -> CommandResult:
             return await self.inner.run(
@@ -94,38 +89,34 @@ class AimedShell:
                 reuse_shell=reuse_shell,
             )
 
-        return await self.aim.run(work) if self.aim.word in command else await work()
+        return await self.trigger.run(work) if self.trigger.substring in command else await work()
 
     def stream(
         self, command: str, *, privileged: bool = False, timeout: float | None = None
     ) -> AbstractAsyncContextManager[AsyncIterator[str]]:
-        """As `Shell.stream`."""
         return self.inner.stream(command, privileged=privileged, timeout=timeout)
 
     def session(self, command: str, *, privileged: bool = False) -> AbstractAsyncContextManager[LineSession]:
-        """As `Shell.session`."""
         return self.inner.session(command, privileged=privileged)
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
-        """As `Shell.put`."""
         await self.inner.put(path, data, mode=mode, owner=owner, group=group)
 
 
-class AimedConnections:
-    """The connections of a cluster whose shells share one aim."""
+class TriggeredConnections:
+    """Connections whose shells all share one trigger."""
 
-    def __init__(self, aim: Aim, cluster: Cluster, known_hosts: Path, prompter: Prompter, report: EventSink) -> None:
-        self._aim = aim
+    def __init__(
+        self, trigger: Trigger, cluster: Cluster, known_hosts: Path, prompter: Prompter, report: EventSink
+    ) -> None:
+        self._trigger = trigger
         self._inner = Connections(cluster, known_hosts=known_hosts, prompter=prompter, report=report)
 
     async def shell(self, name: str) -> Shell:
-        """Returns the aimed shell of a node."""
-        return AimedShell(await self._inner.shell(name), self._aim)
+        return TriggeredShell(await self._inner.shell(name), self._trigger)
 
     async def use_nodes(self, nodes: Iterable[Node]) -> None:
-        """As `Connections.use_nodes`."""
         await self._inner.use_nodes(nodes)
 
     async def close(self) -> None:
-        """Closes all connections."""
         await self._inner.close()

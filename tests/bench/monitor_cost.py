@@ -1,10 +1,10 @@
-"""What it costs to watch a healthy ring, beside the shell loop that people use and beside asking every second.
+"""Measure the cost of monitoring a healthy cluster, compared with a `watch` loop and with polling every second.
 
-    python -m tests.bench.watch_price [--nodes N] [--seconds N] [--only WORD] [--name NAME]
+    python -m tests.bench.monitor_cost [--nodes N] [--seconds N] [--only WORD] [--name NAME]
 
-Needs root, as practice does. Brings up a practice cluster of its own. Prints one JSON document: for each way to watch
-the CPU of a node beyond that of an idle one (share of a core), the bytes of ssh to and from a node each second, headers
-included, and the events, of which there must be none.
+Requires root and starts its own practice cluster. Prints one JSON document. For each method, it contains the CPU usage
+per node above idle (in cores), the SSH traffic per node (bytes per second, including headers), and the reported events.
+A healthy cluster must produce no events.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ from corotui.ssh.prompts import NonInteractive
 from tests.support.nodes.ring_setup import form_ring, inside
 
 _LOOP = "TERM=xterm watch -n1 'corosync-cfgtool -s; corosync-quorumtool'"
-_TICKS = 100.0  # each second (CLK_TCK)
+_TICKS = 100.0  # per second (CLK_TCK)
 _CPU = "cat /proc/[0-9]*/stat 2>/dev/null | sed 's/.*) //' | awk '{ sum += $12 + $13 + $14 + $15 } END { print sum }'"
-"""All that the processes of a node have used, and those that have ended."""
+"""Prints the CPU ticks of all processes on a node, including their exited children."""
 
 
 @dataclass
-class Price:
-    """What a node and this process have used up to now."""
+class Usage:
+    """The cumulative resource usage of an average node and of this process."""
 
     at: float
     node_ticks: float
@@ -56,17 +56,17 @@ def _counters(cluster: PracticeCluster) -> str:
         for hosts in (", ".join(node.host for node in cluster.nodes),)
     ]
     lines = "\n".join(rules)
-    return f"table ip watch_price {{\n{lines}\n}}\n"
+    return f"table ip monitor_cost {{\n{lines}\n}}\n"
 
 
-def _price(cluster: PracticeCluster) -> Price:
-    table = subprocess.run(["nft", "-j", "list", "table", "ip", "watch_price"], capture_output=True, check=True)
+def _usage(cluster: PracticeCluster) -> Usage:
+    table = subprocess.run(["nft", "-j", "list", "table", "ip", "monitor_cost"], capture_output=True, check=True)
     rules = [item["rule"]["expr"] for item in json.loads(table.stdout)["nftables"] if "rule" in item]
     transferred = sum(part["counter"]["bytes"] for rule in rules for part in rule if "counter" in part)
     ticks = [float(inside(cluster, node.name, _CPU)) for node in cluster.nodes]
     used = resource.getrusage(resource.RUSAGE_SELF)
     count = len(cluster.nodes)
-    return Price(time.time(), sum(ticks) / count, transferred / count, used.ru_utime + used.ru_stime)
+    return Usage(time.time(), sum(ticks) / count, transferred / count, used.ru_utime + used.ru_stime)
 
 
 @asynccontextmanager
@@ -76,7 +76,7 @@ async def _idle(cluster: PracticeCluster, events: list[str]) -> AsyncIterator[No
 
 @asynccontextmanager
 async def _shell_loop(cluster: PracticeCluster, events: list[str]) -> AsyncIterator[None]:
-    """`watch` in a terminal on every node, as an operator has it open."""
+    """Run `watch` in an SSH terminal on every node, as an operator would."""
     options = ["-tt", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null", "-o", "LogLevel=ERROR"]
     command = ["ssh", "-i", str(cluster.directory / "practice_key"), *options]
     loops = [
@@ -101,7 +101,7 @@ def _connections(cluster: PracticeCluster) -> Connections:
 
 @asynccontextmanager
 async def _streams(cluster: PracticeCluster, events: list[str]) -> AsyncIterator[None]:
-    """`corotui watch`."""
+    """Monitor the cluster as `corotui watch` does."""
 
     async def follow(connections: Connections) -> None:
         expected = ExpectedRing(tuple(node.name for node in cluster.nodes))
@@ -120,7 +120,7 @@ async def _streams(cluster: PracticeCluster, events: list[str]) -> AsyncIterator
 
 @asynccontextmanager
 async def _polls(cluster: PracticeCluster, events: list[str]) -> AsyncIterator[None]:
-    """Each node is asked for its whole report every second."""
+    """Fetch the full report from each node every second."""
 
     async def poll(connections: Connections, name: str) -> None:
         while True:
@@ -133,33 +133,33 @@ async def _polls(cluster: PracticeCluster, events: list[str]) -> AsyncIterator[N
         try:
             yield
         finally:
-            for one in polls:
-                one.cancel()
+            for task in polls:
+                task.cancel()
             await asyncio.gather(*polls, return_exceptions=True)
 
 
-WAYS: dict[str, Callable[[PracticeCluster, list[str]], AbstractAsyncContextManager[None]]] = {
+METHODS: dict[str, Callable[[PracticeCluster, list[str]], AbstractAsyncContextManager[None]]] = {
     "idle": _idle,
     "watch -n1 over ssh": _shell_loop,
-    "a poll each second": _polls,
+    "poll every second": _polls,
     "corotui watch": _streams,
 }
 
 
 async def measure(cluster: PracticeCluster, seconds: float, only: str) -> dict[str, dict[str, object]]:
-    """Watches in each way for that long, or only in those with this word in their names."""
+    """Run each method whose name contains `only` for the given time, and return the measurements."""
     table: dict[str, dict[str, object]] = {}
     idle = 0.0
-    for name, way in WAYS.items():
+    for name, method in METHODS.items():
         if only not in name and name != "idle":
             continue
         events: list[str] = []
-        async with way(cluster, events):
-            await asyncio.sleep(20)  # connections are open, and what comes once has come
+        async with method(cluster, events):
+            await asyncio.sleep(20)  # warm up: exclude connection setup and initial output
             events.clear()
-            before = await asyncio.to_thread(_price, cluster)
+            before = await asyncio.to_thread(_usage, cluster)
             await asyncio.sleep(seconds)
-            after = await asyncio.to_thread(_price, cluster)
+            after = await asyncio.to_thread(_usage, cluster)
         took = after.at - before.at
         cores = (after.node_ticks - before.node_ticks) / _TICKS / took
         idle = idle or cores
@@ -174,16 +174,15 @@ async def measure(cluster: PracticeCluster, seconds: float, only: str) -> dict[s
 
 
 def main() -> int:
-    """Brings a ring up, measures, prints, and takes it down."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--links", type=int, default=2)
     parser.add_argument("--seconds", type=float, default=60.0)
     parser.add_argument("--only", default="")
-    parser.add_argument("--name", default="", help="a practice cluster that is up and has a ring")
+    parser.add_argument("--name", default="", help="use this practice cluster, on which corosync must be running")
     arguments = parser.parse_args()
     shape = Shape(arguments.nodes, arguments.links, installed=True, user="root")
-    name = arguments.name or "watch-price"
+    name = arguments.name or "monitor-cost"
     cluster = load_running(name).to_practice() if arguments.name else practice_clusters.up(name, shape)
     try:
         if not arguments.name:
@@ -191,7 +190,7 @@ def main() -> int:
         subprocess.run(["nft", "-f", "-"], input=_counters(cluster), text=True, check=True)
         print(json.dumps(asyncio.run(measure(cluster, arguments.seconds, arguments.only)), indent=1))
     finally:
-        subprocess.run(["nft", "delete", "table", "ip", "watch_price"], check=False, stderr=subprocess.DEVNULL)
+        subprocess.run(["nft", "delete", "table", "ip", "monitor_cost"], check=False, stderr=subprocess.DEVNULL)
         if not arguments.name:
             practice_clusters.down(name)
     return 0

@@ -1,4 +1,4 @@
-"""`apply` and `recover` in forked processes, so that a round of kill -9 costs no start of Python and no new facts."""
+"""Run `apply` and `recover` in forked processes, so that a round does not have to start Python or gather facts."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.prompts import Prompter
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import use
+from tests.support.injection.triggers import Trigger, TriggeredConnections
 from tests.support.open_workflow import applied, recovered
 from tests.support.rollout.approved import recover as recover_nodes
 from tests.support.ssh.scripted_operator import Operator
-from tests.support.strikes.aimed_shell import Aim, AimedConnections
 
 KILLED = -signal.SIGKILL
 Facts = Mapping[str, NodeFacts]
@@ -38,24 +38,24 @@ Work = Callable[[Workflow], Awaitable[None]]
 
 
 @dataclass(frozen=True)
-class Ended:
-    """How a forked verb ended."""
+class ForkResult:
+    """The result of a forked command."""
 
     code: int
-    """0, or the negative number of the signal that ended it."""
+    """0, or the negated number of the signal that killed the process."""
     result: str = ""
-    """The outcome's status; "locked" or "error" where a CorotuiError ended it, "exception" for anything else."""
+    """The status of the outcome. "locked" or "error" for a CorotuiError, and "exception" for any other exception."""
     what: str = ""
-    """What it said."""
+    """The message of the outcome or the error."""
 
 
-async def die() -> None:
-    """Ends this process as kill -9 does."""
+async def kill_self() -> None:
+    """Kill this process with SIGKILL."""
     os.kill(os.getpid(), signal.SIGKILL)
 
 
 def gather(path: Path) -> Facts:
-    """The facts of all nodes. They do not change between rounds."""
+    """Return the facts of all nodes. They do not change between rounds."""
 
     async def work() -> Facts:
         directory = Directory.open(path)
@@ -69,29 +69,29 @@ def gather(path: Path) -> Facts:
     return asyncio.run(work())
 
 
-def forked(path: Path, facts: Facts, work: Work, make_aim: Callable[[], Aim] | None = None) -> Ended:
-    """Does an operation of the directory's workflow in a process of its own, which the aim may end."""
+def forked(path: Path, facts: Facts, work: Work, make_trigger: Callable[[], Trigger] | None = None) -> ForkResult:
+    """Run a workflow operation in a child process, which the trigger may kill."""
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
         os.close(reader)
         os.setsid()
-        said = asyncio.run(_guarded(path, facts, work, make_aim))
-        os.write(writer, json.dumps(said).encode())
+        report = asyncio.run(_guarded(path, facts, work, make_trigger))
+        os.write(writer, json.dumps(report).encode())
         os._exit(0)
     os.close(writer)
     with os.fdopen(reader, "rb") as pipe:
         data = pipe.read()
     _, status = os.waitpid(pid, 0)
     found: dict[str, str] = json.loads(data) if data else {}
-    return Ended(os.waitstatus_to_exitcode(status), **found)
+    return ForkResult(os.waitstatus_to_exitcode(status), **found)
 
 
 async def _guarded(
-    path: Path, facts: Facts, work: Work, make_aim: Callable[[], Aim] | None
-) -> dict[str, Any]:  # Any: what json takes
+    path: Path, facts: Facts, work: Work, make_trigger: Callable[[], Trigger] | None
+) -> dict[str, Any]:  # Any: JSON values
     try:
-        return await _run(path, facts, work, make_aim() if make_aim else None)
+        return await _run(path, facts, work, make_trigger() if make_trigger else None)
     except LockedError as error:
         return {"result": "locked", "what": str(error)}
     except CorotuiError as error:
@@ -107,23 +107,23 @@ async def _guarded(
         return {"result": "exception", "what": traceback.format_exc()[-2000:]}
 
 
-async def _run(path: Path, facts: Facts, work: Work, aim: Aim | None) -> dict[str, Any]:
+async def _run(path: Path, facts: Facts, work: Work, trigger: Trigger | None) -> dict[str, Any]:
     async def known_facts(shells: Shells, *, names: Sequence[str]) -> NodeResults[NodeFacts]:
         return NodeResults({**shells.errors, **{name: facts[name] for name in shells.ok}})
 
     def connect(
         cluster: Cluster, *, known_hosts: Path, prompter: Prompter, report: EventSink
-    ) -> Connections | AimedConnections:
-        made = partial(AimedConnections, aim) if aim else partial(Connections)
+    ) -> Connections | TriggeredConnections:
+        made = partial(TriggeredConnections, trigger) if trigger else partial(Connections)
         return made(cluster=cluster, known_hosts=known_hosts, prompter=prompter, report=report)
 
     directory = Directory.open(path)
     if work is recover:
-        # Without the new plan that a workflow makes afterwards: it costs each node as much as the recovery.
+        # Bypass the workflow. It would plan again after the recovery, which doubles the work on each node.
         async with Connections(
             directory.read_cluster(), known_hosts=directory.known_hosts, prompter=Operator()
         ) as connections:
-            return _said(await recover_nodes(await connections.open(), directory))
+            return _outcome_fields(await recover_nodes(await connections.open(), directory))
     use(connect=connect, gather_facts=known_facts)
     workflow = Workflow(directory, prompter=Operator())
     workflow.load()
@@ -133,21 +133,26 @@ async def _run(path: Path, facts: Facts, work: Work, aim: Aim | None) -> dict[st
         outcome = workflow.state.outcome
         if outcome is None:
             return {"result": "error", "what": "no outcome"}
-        return _said(outcome)
+        return _outcome_fields(outcome)
     finally:
         await workflow.close()
 
 
-def _said(outcome: Outcome) -> dict[str, str]:
+def _outcome_fields(outcome: Outcome) -> dict[str, str]:
     missing = "; ".join(f"{node}: {text}" for node, text in outcome.problems.items())
     return {"result": outcome.status.value, "what": f"{outcome.what} {missing}".strip()}
 
 
 async def apply(workflow: Workflow) -> None:
-    """Rolls the directory's configuration out, also where the machine of the rounds is busy."""
+    """Roll out the directory's configuration, even if the nodes respond slowly because the host is busy."""
     await applied(workflow, Override.SLOW)
 
 
+async def apply_with_outage(workflow: Workflow) -> None:
+    """Like `apply`, for a change that restarts all nodes simultaneously."""
+    await applied(workflow, Override.SLOW, Override.QUORUM)
+
+
 async def recover(workflow: Workflow) -> None:
-    """Finishes or undoes what was interrupted."""
+    """Finish or roll back the interrupted rollout."""
     await recovered(workflow)
