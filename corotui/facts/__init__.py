@@ -1,4 +1,4 @@
-"""What a node reports about itself: one script, one round trip, NodeFacts.
+"""Collect `NodeFacts` from a node with one script in one round trip.
 
-`facts.local_interfaces` needs netifaces and is imported only by those who use it.
+`facts.local_interfaces` requires netifaces, so it is imported only when needed.
 """

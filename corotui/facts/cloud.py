@@ -1,4 +1,4 @@
-"""The cloud out of the section `cloud`: its name by the firmware, and what its metadata service answered."""
+"""Parse the `cloud` section: the provider detected from the firmware, and its metadata service's responses."""
 
 from __future__ import annotations
 
@@ -12,61 +12,65 @@ from ipaddress import ip_address, ip_network
 from corotui.facts.addresses import mac_address
 from corotui.facts.model import Cloud, CloudInterface, IpAddress, IpNetwork
 
-_ANSWER = re.compile(r"(.*?)\n@@ http://169\.254\.169\.254/(\S*) (\d{3})(?:\n|\Z)", re.DOTALL)
+_RESPONSE = re.compile(r"(.*?)\n@@ http://169\.254\.169\.254/(\S*) (\d{3})(?:\n|\Z)", re.DOTALL)
 
 
 def parse_cloud(text: str) -> Cloud | None:
-    """The cloud, None if the firmware names none. Where its metadata is not as documented, only the name is known.
+    """Return the node's cloud, or None if the firmware does not identify one.
 
-    An answer that is missing counts as empty.
+    A missing response is treated as empty. If the metadata is malformed, only the provider is set.
     """
     _, _, rest = text.partition("provider ")
     provider, _, body = rest.partition("\n")
-    if provider not in _READERS:
+    if provider not in _PARSERS:
         return None
-    answers = defaultdict(str, {path: text.strip() for text, path, status in _ANSWER.findall(body) if status == "200"})
+    responses = defaultdict(
+        str, {path: text.strip() for text, path, status in _RESPONSE.findall(body) if status == "200"}
+    )
     with suppress(ValueError, LookupError, TypeError, AttributeError):
-        return _READERS[provider](answers)
+        return _PARSERS[provider](responses)
     return Cloud(provider)
 
 
-def _ec2(answers: Mapping[str, str]) -> Cloud:
+def _ec2(responses: Mapping[str, str]) -> Cloud:
     base = "latest/meta-data"
-    macs = dict.fromkeys(path.split("/")[5] for path in answers if path.startswith(f"{base}/network/interfaces/macs/"))
+    macs = dict.fromkeys(
+        path.split("/")[5] for path in responses if path.startswith(f"{base}/network/interfaces/macs/")
+    )
     interfaces = []
     for mac in macs:
         item = f"{base}/network/interfaces/macs/{mac}"
-        own = _addresses(answers[f"{item}/local-ipv4s"].split())  # the primary address comes first
+        own = _addresses(responses[f"{item}/local-ipv4s"].split())  # the primary address comes first
         interfaces.append(
             CloudInterface(
                 mac_address(mac),
-                answers[f"{item}/subnet-id"],
-                _networks([answers[f"{item}/subnet-ipv4-cidr-block"]]),
+                responses[f"{item}/subnet-id"],
+                _networks([responses[f"{item}/subnet-ipv4-cidr-block"]]),
                 own[:1],
                 own[1:],
-                tuple(answers[f"{item}/security-group-ids"].split()),
+                tuple(responses[f"{item}/security-group-ids"].split()),
             )
         )
     return Cloud(
         "ec2",
-        answers[f"{base}/instance-id"],
-        answers[f"{base}/instance-type"],
-        answers[f"{base}/placement/region"],
-        tuple(filter(None, answers[f"{base}/security-groups"].split("\n"))),
+        responses[f"{base}/instance-id"],
+        responses[f"{base}/instance-type"],
+        responses[f"{base}/placement/region"],
+        tuple(filter(None, responses[f"{base}/security-groups"].split("\n"))),
         tuple(interfaces),
     )
 
 
-def _azure(answers: Mapping[str, str]) -> Cloud:
-    by_name = {path.partition("?")[0].rpartition("/")[2]: answer for path, answer in answers.items()}
+def _azure(responses: Mapping[str, str]) -> Cloud:
+    by_name = {path.partition("?")[0].rpartition("/")[2]: response for path, response in responses.items()}
     interfaces = []
     for entry in json.loads(by_name["network"])["interface"]:
-        own = _addresses(each["privateIpAddress"] for family in ("ipv4", "ipv6") for each in entry[family]["ipAddress"])
+        own = _addresses(item["privateIpAddress"] for family in ("ipv4", "ipv6") for item in entry[family]["ipAddress"])
         first = {ip.version: ip for ip in reversed(own)}  # the first address of a family is the primary one
         interfaces.append(
             CloudInterface(
                 mac_address(":".join(re.findall("..", entry["macAddress"]))),
-                networks=_networks(f"{each['address']}/{each['prefix']}" for each in entry["ipv4"]["subnet"]),
+                networks=_networks(f"{item['address']}/{item['prefix']}" for item in entry["ipv4"]["subnet"]),
                 addresses=tuple(ip for ip in own if ip in first.values()),
                 secondary_addresses=tuple(ip for ip in own if ip not in first.values()),
             )
@@ -74,13 +78,13 @@ def _azure(answers: Mapping[str, str]) -> Cloud:
     return Cloud("azure", by_name["vmId"], by_name["vmSize"], by_name["location"], interfaces=tuple(interfaces))
 
 
-def _google(answers: Mapping[str, str]) -> Cloud:
+def _google(responses: Mapping[str, str]) -> Cloud:
     base = "computeMetadata/v1/instance"
-    zone = answers[f"{base}/zone"].rpartition("/")[2]
+    zone = responses[f"{base}/zone"].rpartition("/")[2]
     return Cloud(
         "google",
-        answers[f"{base}/id"],
-        answers[f"{base}/machine-type"].rpartition("/")[2],
+        responses[f"{base}/id"],
+        responses[f"{base}/machine-type"].rpartition("/")[2],
         zone.rpartition("-")[0],
         interfaces=tuple(
             CloudInterface(
@@ -91,42 +95,42 @@ def _google(answers: Mapping[str, str]) -> Cloud:
                 _addresses(text.removesuffix("/32") for key in ("forwardedIps", "ipAliases") for text in entry[key]),
                 mtu=int(entry["mtu"]),
             )
-            for entry in json.loads(answers[f"{base}/network-interfaces/?recursive=true"])
+            for entry in json.loads(responses[f"{base}/network-interfaces/?recursive=true"])
         ),
     )
 
 
-def _openstack(answers: Mapping[str, str]) -> Cloud:
+def _openstack(responses: Mapping[str, str]) -> Cloud:
     base = "latest/meta-data"
-    document = json.loads(answers["openstack/latest/network_data.json"])
+    document = json.loads(responses["openstack/latest/network_data.json"])
     interfaces = []
     for link in document["links"]:
-        networks = [each for each in document["networks"] if each["link"] == link["id"]]
-        with_address = [each for each in networks if "ip_address" in each]  # with DHCP none is named
+        networks = [network for network in document["networks"] if network["link"] == link["id"]]
+        with_address = [network for network in networks if "ip_address" in network]  # DHCP networks list no address
         interfaces.append(
             CloudInterface(
                 mac_address(link["ethernet_mac_address"]),
-                next((each["network_id"] for each in networks), ""),
-                _networks(f"{each['ip_address']}/{each['netmask']}" for each in with_address),
-                _addresses(each["ip_address"] for each in with_address),
+                next((network["network_id"] for network in networks), ""),
+                _networks(f"{network['ip_address']}/{network['netmask']}" for network in with_address),
+                _addresses(network["ip_address"] for network in with_address),
                 mtu=link["mtu"],
             )
         )
     return Cloud(
         "openstack",
-        answers[f"{base}/instance-id"],
-        answers[f"{base}/instance-type"],
-        answers[f"{base}/placement/availability-zone"],
-        tuple(filter(None, answers[f"{base}/security-groups"].split("\n"))),
+        responses[f"{base}/instance-id"],
+        responses[f"{base}/instance-type"],
+        responses[f"{base}/placement/availability-zone"],
+        tuple(filter(None, responses[f"{base}/security-groups"].split("\n"))),
         tuple(interfaces),
     )
 
 
-def _hetzner(answers: Mapping[str, str]) -> Cloud:
-    """Its list of private networks is YAML of one level: an entry begins with "- ", its aliases are items below it."""
+def _hetzner(responses: Mapping[str, str]) -> Cloud:
+    """Parse Hetzner's metadata. Private networks are a flat YAML list, with aliases as sub-items of each entry."""
     base = "hetzner/v1/metadata"
     interfaces = []
-    for text in re.split(r"^- ", answers[f"{base}/private-networks"], flags=re.MULTILINE)[1:]:
+    for text in re.split(r"^- ", responses[f"{base}/private-networks"], flags=re.MULTILINE)[1:]:
         entry = dict(re.findall(r"^ *(\w+): (.*)$", text, re.MULTILINE))
         aliases = re.findall(r"^ *- (\S+)$", text, re.MULTILINE)
         interfaces.append(
@@ -138,29 +142,31 @@ def _hetzner(answers: Mapping[str, str]) -> Cloud:
                 _addresses(aliases),
             )
         )
-    return Cloud("hetzner", answers[f"{base}/instance-id"], region=answers[f"{base}/region"], interfaces=(*interfaces,))
+    return Cloud(
+        "hetzner", responses[f"{base}/instance-id"], region=responses[f"{base}/region"], interfaces=(*interfaces,)
+    )
 
 
-def _digitalocean(answers: Mapping[str, str]) -> Cloud:
+def _digitalocean(responses: Mapping[str, str]) -> Cloud:
     base = "metadata/v1"
     interfaces = []
     for kind in ("private", "public"):
         item = f"{base}/interfaces/{kind}/0"
-        if address := answers[f"{item}/ipv4/address"]:
+        if address := responses[f"{item}/ipv4/address"]:
             interfaces.append(
                 CloudInterface(
-                    mac_address(answers[f"{item}/mac"]),
+                    mac_address(responses[f"{item}/mac"]),
                     kind,
-                    _networks([f"{address}/{answers[f'{item}/ipv4/netmask']}"]),
+                    _networks([f"{address}/{responses[f'{item}/ipv4/netmask']}"]),
                     _addresses([address]),
-                    # What a reserved IP, which may move to another machine, is translated to.
-                    _addresses([answers[f"{item}/anchor_ipv4/address"]]),
+                    # The anchor address is the NAT target of a reserved IP, which can move to another host.
+                    _addresses([responses[f"{item}/anchor_ipv4/address"]]),
                 )
             )
-    return Cloud("digitalocean", answers[f"{base}/id"], region=answers[f"{base}/region"], interfaces=(*interfaces,))
+    return Cloud("digitalocean", responses[f"{base}/id"], region=responses[f"{base}/region"], interfaces=(*interfaces,))
 
 
-_READERS: Mapping[str, Callable[[Mapping[str, str]], Cloud]] = {
+_PARSERS: Mapping[str, Callable[[Mapping[str, str]], Cloud]] = {
     "ec2": _ec2,
     "azure": _azure,
     "google": _google,
@@ -171,7 +177,7 @@ _READERS: Mapping[str, Callable[[Mapping[str, str]], Cloud]] = {
 
 
 def _addresses(texts: Iterable[str]) -> tuple[IpAddress, ...]:
-    """The addresses among the texts; an alias may be a whole network."""
+    """Return the texts that are IP addresses, skipping others (an alias may be an entire network)."""
     found: list[IpAddress] = []
     for text in texts:
         with suppress(ValueError):

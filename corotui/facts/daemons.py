@@ -1,6 +1,6 @@
-"""What a node says of corosync's service and of its processes: the sections `service` and `processes` of any script.
+"""Parse the `service` and `processes` sections that several node scripts print.
 
-The parsers never raise: what is not understood is left out.
+The parsers never raise. Unrecognized lines are ignored.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.text import lines_of, one_line
 
-_RUNS = ("active", "activating", "reloading")
-_STARTS_AT_BOOT = ("enabled", "enabled-runtime", "static", "alias", "")
+_ACTIVE_STATES = ("active", "activating", "reloading")
+_ENABLED_STATES = ("enabled", "enabled-runtime", "static", "alias", "")
 _STOPS_WITH_COROSYNC = 5_000_000
-"""Microseconds by which Pacemaker may have ended before corosync where one command stopped both."""
+"""If Pacemaker stopped at most this many microseconds before corosync, one command is assumed to have stopped both."""
 _PROCESS = re.compile(
     r"(?P<name>[a-z]+) (?P<pid>[0-9]{1,10})(?: (?P<state>[A-Za-z]) (?P<parent>[0-9]{1,10}))?"
     r"(?: since=(?P<since>[0-9]{1,12}) policy=(?P<policy>[0-9]?) in=(?P<container>\S*))? ?(?P<command>.*)"
@@ -23,80 +23,79 @@ _PROCESS = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """corosync's service, as the service manager reports it; with SysV in systemd's words."""
+    """The state of the corosync service. SysV states are translated to systemd's terms."""
 
     load: str = ""
-    """Whether there is such a service: loaded, not-found, masked …; "" without a service manager."""
+    """Load state, such as "loaded", "not-found" or "masked". Empty if there is no service manager."""
     active: str = ""
-    """active, inactive, failed, activating …"""
+    """Active state, such as "active", "inactive", "failed" or "activating"."""
     sub: str = ""
-    """The state in detail: running, dead …; "" with SysV."""
+    """Sub-state, such as "running" or "dead". Empty with SysV."""
     enabled: str = ""
-    """Whether it starts at boot: enabled, disabled …"""
+    """Unit file state, such as "enabled" or "disabled"."""
     exit_status: int | None = None
-    """Exit code of its last run (exec/util.h), or the number of the signal that ended it; None with SysV."""
+    """Exit code of the last run (exec/util.h), or the number of the signal that terminated it. None with SysV."""
     result: str = ""
-    """How it ended last: success, exit-code, signal, timeout, core-dump, oom-kill; "" with SysV."""
+    """Result of the last run: success, exit-code, signal, timeout, core-dump or oom-kill. Empty with SysV."""
     main_pid: int = 0
-    """0 where no process runs."""
+    """PID of the main process, or 0 if it is not running."""
     is_queued: bool = False
-    """Whether systemd has yet to start or stop it, as while the machine boots and its network is not there."""
+    """True if a start or stop job is pending, for example while a booting node waits for the network."""
     is_frozen: bool = False
-    """Whether systemd has frozen it (`systemctl freeze`)."""
+    """True if the service was frozen with `systemctl freeze`."""
 
     @property
     def is_active(self) -> bool:
-        """Whether corosync runs according to the service manager."""
-        return self.active in _RUNS
+        """True if the service manager reports corosync as running."""
+        return self.active in _ACTIVE_STATES
 
     @property
     def is_enabled(self) -> bool:
-        """Whether corosync starts at boot; True if the service manager does not say."""
-        return self.enabled in _STARTS_AT_BOOT
+        """True if corosync starts at boot, or if the service manager does not report this."""
+        return self.enabled in _ENABLED_STATES
 
     @property
     def exit_code(self) -> int | None:
-        """Exit code of its last run, None where a signal ended it."""
+        """Exit code of the last run, or None if a signal terminated it."""
         return None if self.result in ("signal", "core-dump", "oom-kill") else self.exit_status
 
     @property
     def is_changing(self) -> bool:
-        """Whether it starts or stops just now; one that fails and is tried again does not count."""
+        """True if the service is starting or stopping. An automatic restart after a failure does not count."""
         return self.is_queued or (self.active in ("activating", "deactivating") and self.sub != "auto-restart")
 
     @property
     def has_failed(self) -> bool:
-        """Whether its last run ended with a failure."""
+        """True if the last run failed."""
         return self.active == "failed" or (self.active != "active" and self.result not in ("", "success"))
 
 
 @dataclass(frozen=True, slots=True)
 class DaemonProcess:
-    """A process of a daemon."""
+    """A running daemon process."""
 
     pid: int
-    """Process id."""
     state: str = ""
-    """Letter as in /proc/PID/status: R, S, D, T (stopped by a signal), t (held by a debugger); F for frozen."""
+    """State letter from /proc/PID/status: R, S, D, T (stopped by a signal) or t (traced). F means frozen."""
     parent: int = 0
-    """Process id of the parent."""
+    """PID of the parent process."""
     command: str = ""
     """The command line."""
     container: str = ""
-    """The unit or container that it belongs to if it has other files than the node; "" for one of the node."""
+    """The unit or container of a process that sees a different file system than the node. Otherwise empty."""
     started: int | None = None
-    """When it started, in Unix seconds by the node's clock; None if that is unknown."""
+    """Start time in Unix seconds by the node's clock, or None if unknown."""
     scheduling_policy: int | None = None
-    """How the kernel schedules it, as in sched(7): 0 as any program, 2 realtime; None where unknown."""
+    """Scheduling policy from sched(7), such as 0 (normal) or 2 (real-time). None if unknown."""
 
 
 def service_manager(text: str) -> ServiceManager:
-    """What manages services on the node."""
+    """Parse the node's service manager from the `service` section."""
     return ServiceManager.from_text(_values(text).get("Manager", ""))
 
 
 def service(text: str) -> Service:
-    """The state of corosync's service."""
+    """Parse the state of the corosync service from the `service` section."""
     values = _values(text)
     return Service(
         load=values.get("LoadState", ""),
@@ -112,12 +111,13 @@ def service(text: str) -> Service:
 
 
 def pacemaker_follows(text: str) -> bool:
-    """Whether Pacemaker has to run where corosync does.
+    """Return True if Pacemaker should be started together with corosync.
 
-    It has run there before, and it starts with the machine or ended with corosync: `systemctl stop corosync` stops
-    both, and `systemctl start corosync` starts one.
+    This is the case if Pacemaker has run on the node before, and it is enabled at boot or stopped together with
+    corosync. `systemctl stop corosync` stops both, but `systemctl start corosync` starts only corosync.
     """
-    corosync, pacemaker = _values(text), _values(text, 1)
+    corosync = _values(text)
+    pacemaker = _values(text, 1)
     if not pacemaker or pacemaker.get("UnitFileState") == "masked":
         return False
     pacemaker_end = _number(pacemaker.get("InactiveEnterTimestampMonotonic", ""))
@@ -131,7 +131,7 @@ def pacemaker_follows(text: str) -> bool:
 
 
 def processes(text: str, name: str = "corosync") -> tuple[DaemonProcess, ...]:
-    """The processes of a daemon of this node."""
+    """Return the processes called `name` from the `processes` section."""
     found = (_PROCESS.fullmatch(one_line(line, limit=400).strip()) for line in lines_of(text))
     return tuple(
         DaemonProcess(
@@ -149,12 +149,12 @@ def processes(text: str, name: str = "corosync") -> tuple[DaemonProcess, ...]:
 
 
 def _values(text: str, position: int = 0) -> dict[str, str]:
-    """What the lines KEY=VALUE say of a service. `position`: 0 for corosync, 1 for Pacemaker."""
+    """Parse the KEY=VALUE lines of one service. `position` is 0 for corosync and 1 for Pacemaker."""
     blocks = text.strip().split("\n\n")
     lines = lines_of(blocks[position]) if position < len(blocks) else []
     return {key.strip(): value.strip() for key, equals, value in (line.partition("=") for line in lines) if equals}
 
 
 def _number(text: str) -> int:
-    """A number of systemd's, 0 for any other text."""
+    """Parse an integer printed by systemd, or return 0."""
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 20 else 0

@@ -1,4 +1,4 @@
-"""Gathers the facts of nodes: one round trip for each, all at once. What a node prints never makes the parser raise."""
+"""Gather facts from all nodes in parallel, in one round trip per node. Malformed output never raises."""
 
 from __future__ import annotations
 
@@ -24,45 +24,45 @@ _TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosy
 
 PROXMOX = "proxmox"
 PROXMOX_HA = "proxmox-ha"
-"""Proxmox VE has HA resources: a node that loses quorum resets itself."""
+"""Proxmox VE has HA resources configured, so a node that loses quorum resets itself."""
 MANAGERS = (PROXMOX, PROXMOX_HA, "pcsd", "crmsh")
-"""What else can manage a cluster, as the facts script names it."""
+"""Other cluster management tools, as reported by the facts script."""
 
 
 def parse_facts(
     node: str, texts: Mapping[str, str], *, names: Sequence[str] = (), sent: float, received: float
 ) -> NodeFacts:
-    """The facts in the texts of the script's sections, by name.
+    """Build NodeFacts from the script's output. `texts` maps each section name to its text.
 
-    `names` are the names that the resolver was asked for, in that order. `sent` and `received` are the operator's clock
-    around the round trip, in Unix seconds.
+    `names` are the host names that the script resolved, in order. `sent` and `received` are the local Unix times before
+    and after the round trip.
     """
 
     def text(name: str) -> str:
         return texts.get(name, "")
 
-    strange: dict[str, str] = {}
-    who = dict(machine.key_values(text("who")))
-    uid = who.get("uid", "")
+    unparsed: dict[str, str] = {}
+    identity = dict(machine.key_values(text("who")))
+    uid = identity.get("uid", "")
     programs = tuple(name for name, _ in machine.key_values(text("programs")))
-    interfaces, strange["addresses"] = addresses.parse_interfaces(text("addresses"))
+    interfaces, unparsed["addresses"] = addresses.parse_interfaces(text("addresses"))
     known_routes = machine.parse_routes(text("routes"))
     running = daemons.processes(text("processes"))
-    disks, directories, strange["disks"] = machine.disks(text("disks"))
+    disks, directories, unparsed["disks"] = machine.disks(text("disks"))
     resolved = machine.resolver_answers(text("names"))
     if machine.corosync_version(text("version"))[1] and not machine.corosync_version(text("version"))[0]:
-        strange["version"] = text("version")
+        unparsed["version"] = text("version")
     conf, left_out = bounded_conf(texts.get("conf", "").encode("latin-1", "replace"))
     return NodeFacts(
         node=node,
         taken_at=received,
-        hostname=who.get("hostname", ""),
+        hostname=identity.get("hostname", ""),
         fqdn=next(iter(re.findall(r"^fqdn (\S+)$", text("names"), re.MULTILINE)), ""),
-        user=who.get("user", ""),
+        user=identity.get("user", ""),
         uid=int(uid) if re.fullmatch(r"[0-9]{1,10}", uid) else None,
-        root=who.get("euid") == "0",
+        root=identity.get("euid") == "0",
         os=machine.operating_system(
-            text("release"), machine=who.get("machine", ""), kernel=who.get("kernel", ""), programs=programs
+            text("release"), machine=identity.get("machine", ""), kernel=identity.get("kernel", ""), programs=programs
         ),
         service_manager=daemons.service_manager(text("service")),
         corosync=_corosync(conf, texts, programs, running),
@@ -86,7 +86,7 @@ def parse_facts(
         selinux=text("selinux").strip(),
         directories=directories,
         left_out=left_out,
-        not_understood={name: rest for name, rest in strange.items() if rest.strip()},
+        not_understood={name: rest for name, rest in unparsed.items() if rest.strip()},
     )
 
 
@@ -114,13 +114,13 @@ def _corosync(
 
 
 def _is_sample(conf: bytes, text: str) -> bool:
-    """Whether the file is the one whose checksum dpkg keeps, in a line `packaged MD5`."""
+    """Return True if the file matches dpkg's checksum, given in `text` as a `packaged MD5` line."""
     packaged = dict(machine.key_values(text)).get("packaged", "")
     return packaged[:32] == hashlib.md5(conf, usedforsecurity=False).hexdigest()
 
 
 def _packages(text: str) -> dict[str, str]:
-    """Installed packages with their version, from lines `NAME VERSION Status` of dpkg and `NAME VERSION rpm`."""
+    """Return the version of each installed package, from `NAME VERSION STATUS` (dpkg) or `NAME VERSION rpm` lines."""
     versions: dict[str, str] = {}
     for name, rest in machine.key_values(text):
         version, *status = rest.split()
@@ -130,23 +130,23 @@ def _packages(text: str) -> dict[str, str]:
 
 
 def facts_script() -> FramedScript:
-    """The script; its arguments are the names to resolve."""
+    """Return the facts script. Its arguments are the host names to resolve."""
     return FramedScript(read_script("corotui.facts", "script.sh"), name="facts", limit=4 << 20, reuse_shell=True)
 
 
 async def gather_facts(shell: Shell, *, names: Sequence[str] = ()) -> NodeFacts:
-    """Gathers the facts of one node as root. `names`: host names for its resolver, besides its own.
+    """Gather one node's facts as root. The node resolves `names` in addition to its own host name.
 
-    Raises what `Shell.run` raises, and WorkError where the node's answer is not the output of the script.
-    Where a tool hangs, the facts hold what the others say, and name it.
+    If a tool hangs, it is listed in `NodeFacts.hung` and the remaining facts are still returned. Raises the same errors
+    as `Shell.run`, and WorkError if the node's output does not come from the script.
     """
-    # getent would take a leading dash for an option; no host name begins with one.
+    # getent would treat a leading dash as an option, and no valid host name starts with one.
     to_resolve = tuple(dict.fromkeys(name for name in names if name and not name.startswith("-") and "\0" not in name))
     sent = time.time()
     sections = await facts_script().run(shell, *to_resolve)
     received = time.time()
 
-    def parse_answer() -> NodeFacts:
+    def parse_output() -> NodeFacts:
         texts = {name: section.text for name, section in sections.items()}
         facts = parse_facts(shell.node, texts, names=to_resolve, sent=sent, received=received)
         hung, left_out = describe_limits(sections)
@@ -157,10 +157,10 @@ async def gather_facts(shell: Shell, *, names: Sequence[str] = ()) -> NodeFacts:
             return with_local_interfaces(facts)
         return facts
 
-    # In a thread, however small the answer is: 64 KiB hold 1,300 interfaces, which take 0.1 s.
-    return await asyncio.to_thread(parse_answer)
+    # Always parse in a thread: even 64 KiB of output can list 1,300 interfaces, which take 0.1 s.
+    return await asyncio.to_thread(parse_output)
 
 
 async def gather_all(shells: Shells, *, names: Sequence[str] = ()) -> NodeResults[NodeFacts]:
-    """Gathers the facts of all nodes at once. `names` as for `gather_facts`."""
+    """Run `gather_facts` on all nodes in parallel."""
     return await on_nodes(shells, lambda shell: gather_facts(shell, names=names))

@@ -1,6 +1,6 @@
-"""What lies under an interface: the members of a bond or bridge, the NIC of a VLAN, the network under a tunnel.
+"""Resolve how interfaces are stacked: bond and bridge members, a VLAN's NIC, a tunnel's underlying network.
 
-Bridges and cables of containers are known by their names.
+Bridges and virtual interfaces for containers are recognized by name.
 """
 
 from __future__ import annotations
@@ -32,47 +32,45 @@ _TUNNEL_KINDS = frozenset(
 
 
 def bridge_purpose(interface: Interface) -> str:
-    """What the interface is for, if it was made for containers or guests: "docker bridge"; "" for any other.
+    """Describe an interface created for containers or guests, such as "docker bridge". Return "" for any other.
 
-    Other nodes are behind it only if a port of it leads out of the host.
+    Such a bridge can reach other nodes only if one of its ports leads out of the host.
     """
     return next((purpose for pattern, purpose in _PURPOSES if pattern.fullmatch(interface.name)), "")
 
 
 def is_guest_end(interface: Interface) -> bool:
-    """Whether a container or a guest of this host is at its other end."""
+    """Return True if the interface connects to a local container or guest."""
     return _GUEST_END.fullmatch(interface.name) is not None
 
 
 def is_host_internal(interface: Interface) -> bool:
-    """Whether it is named like a bridge or cable for containers or guests of this host."""
+    """Return True if the interface is named like a bridge or virtual interface for local containers or guests."""
     return bool(bridge_purpose(interface)) or is_guest_end(interface)
 
 
 def is_tunnel(interface: Interface) -> bool:
-    """Whether it runs over another network, and so fails with it."""
+    """Return True if the interface is a tunnel, which fails when its underlying network does."""
     return interface.kind in _TUNNEL_KINDS
 
 
 _NO_WIRE = frozenset({"dummy", "ifb", "nlmon", "loopback"})
-"""Kinds that send no packet anywhere."""
+"""Interface kinds that never send packets off the host."""
 _OVS_SWITCH = "ovs-system"
-"""The master that the kernel names for every port of every bridge of Open vSwitch."""
+"""The master that the kernel reports for every Open vSwitch port."""
 _KIND_NAMES = {"vlan": "VLAN", "bond": "bond", "team": "team", "bridge": "bridge", "openvswitch": "Open vSwitch bridge"}
 
 
 @dataclass(frozen=True)
 class InterfaceStack:
-    """The interfaces of a node, with what each of them runs over."""
+    """A node's interfaces and the lower interfaces that each one uses."""
 
     interfaces: tuple[Interface, ...]
-    """The interfaces."""
     default: str = ""
-    """The interface of the default route, "" if there is none. A tunnel that names no other runs over it."""
+    """The default route's interface, or "". A tunnel with no known lower interface is assumed to use it."""
 
     @cached_property
     def by_name(self) -> Mapping[str, Interface]:
-        """The interfaces by name."""
         return {interface.name: interface for interface in self.interfaces}
 
     @cached_property
@@ -84,7 +82,7 @@ class InterfaceStack:
         return {master: tuple(names) for master, names in members.items()}
 
     def under(self, name: str) -> tuple[str, ...]:
-        """The interfaces right under this one. Of a bridge: its ports, those to guests and containers left out."""
+        """Return the interfaces directly below `name`. For a bridge, ports of guests and containers are excluded."""
         interface = self.by_name.get(name)
         if interface is None or interface.kind == "vrf":
             return ()
@@ -99,15 +97,17 @@ class InterfaceStack:
 
     def _under_tunnel(self, tunnel: Interface) -> tuple[str, ...]:
         if tunnel.source is not None:
-            holders = [each.name for each in self.interfaces if tunnel.source in {a.ip for a in each.addresses}]
+            holders = [
+                interface.name for interface in self.interfaces if tunnel.source in {a.ip for a in interface.addresses}
+            ]
             if holders and holders[0] != tunnel.name:
                 return (holders[0],)
         return (self.default,) if self.default in self.by_name and self.default != tunnel.name else ()
 
     def wires(self, name: str) -> frozenset[str]:
-        """The interfaces at the bottom, which lead out of the node; none if the interface ends on it.
+        """Return the lowest interfaces under `name`, which lead out of the node. Empty for a host-internal interface.
 
-        Two links with a wire in common fail together.
+        Two links that share one of these interfaces ("wires") fail together.
         """
         return self._wires(name, frozenset())
 
@@ -117,16 +117,16 @@ class InterfaceStack:
             return frozenset()
         under = self.under(name)
         if under:
-            return frozenset[str]().union(*(self._wires(each, above | {name}) for each in under))
+            return frozenset[str]().union(*(self._wires(lower, above | {name}) for lower in under))
         if interface.kind in ("bridge", "openvswitch") or bridge_purpose(interface) or is_guest_end(interface):
             return frozenset()
         return frozenset({name})
 
     def speed(self, name: str) -> int | None:
-        """Speed in Mbit/s; of what runs over other interfaces that of the slowest one. None if unknown.
+        """Return the speed in Mbit/s, or None if unknown. A stacked interface has the speed of its slowest member.
 
-        A bond and a team report a speed of their own. For others the kernel repeats what it has for the interface under
-        them, which may be a number without a meaning.
+        Bonds and teams report their own speed. For other stacked interfaces the kernel repeats the lower interface's
+        value, which may be meaningless.
         """
         return self._speed(name, frozenset())
 
@@ -137,12 +137,12 @@ class InterfaceStack:
         under = self.under(name)
         if interface.kind in ("bond", "team") or not under:
             return interface.speed if self.wires(name) else None
-        speeds = [self._speed(each, above | {name}) for each in under]
+        speeds = [self._speed(lower, above | {name}) for lower in under]
         known = [speed for speed in speeds if speed is not None]
         return min(known) if len(known) == len(speeds) else None
 
     def cards(self, name: str) -> frozenset[str]:
-        """Bus addresses of the cards that the wires are ports of, without the port's number; unknown ones left out."""
+        """Return the known bus addresses of the network cards under `name`, without the port number."""
         return frozenset(
             device.rpartition(".")[0] or device
             for wire in self.wires(name)
@@ -150,11 +150,11 @@ class InterfaceStack:
         )
 
     def switches(self, name: str) -> frozenset[str]:
-        """The switches that the wires lead to, as far as they are known."""
+        """Return the known switches that the interfaces under `name` are connected to."""
         return frozenset(switch for wire in self.wires(name) if (switch := self.by_name[wire].switch))
 
     def describe(self, name: str) -> str:
-        """What the interface is, as a phrase: "VLAN over eth0", "bond of ens1 and ens2"; "" for plain hardware."""
+        """Describe the interface, such as "VLAN over eth0" or "bond of ens1 and ens2". Empty for a plain NIC."""
         interface = self.by_name.get(name)
         if interface is None:
             return ""
@@ -167,7 +167,7 @@ class InterfaceStack:
         kind = _KIND_NAMES.get(interface.kind, interface.kind)
         match interface.kind:
             case "bridge" | "openvswitch":
-                return f"{kind} with {format_list(under)}" if under else f"{kind} without a port to other machines"
+                return f"{kind} with {format_list(under)}" if under else f"{kind} with no external port"
             case "bond" | "team":
                 return f"{kind} of {format_list(under)}" if under else f"{kind} without members"
             case "veth" | "":
@@ -176,16 +176,15 @@ class InterfaceStack:
 
 
 def stack_of(facts: NodeFacts) -> InterfaceStack:
-    """The interfaces of a node, stacked."""
     return InterfaceStack(facts.interfaces, default_interface(facts))
 
 
 def default_interface(facts: NodeFacts, version: int = 0) -> str:
-    """The interface of the first default route, of IPv4 before IPv6; "" if there is none. 0: any version."""
+    """Return the interface of the first default route, or "". With `version` 0, IPv4 is preferred over IPv6."""
     routes = (route for route in facts.routes if route.is_default and version in (0, route.network.version))
     return next((route.interface for route in routes), "")
 
 
 def format_speed(speed: int) -> str:
-    """A speed in Mbit/s as people say it: "10 Gbit/s"."""
+    """Format a speed given in Mbit/s, for example as "10 Gbit/s"."""
     return f"{speed / 1000:g} Gbit/s" if speed >= 1000 else f"{speed} Mbit/s"

@@ -1,4 +1,4 @@
-"""The interfaces and addresses of the machine corotui runs on, from netifaces."""
+"""Read the local machine's interfaces and addresses with netifaces."""
 
 from __future__ import annotations
 
@@ -15,29 +15,32 @@ _INET, _INET6 = netifaces.InterfaceType.AF_INET, netifaces.InterfaceType.AF_INET
 
 
 def with_local_interfaces(facts: NodeFacts) -> NodeFacts:
-    """The facts of this machine with the interfaces and addresses that netifaces names.
+    """Return the facts with the interfaces and addresses that netifaces reports.
 
-    What the node's own tools say about them is kept.
+    Details that the facts script collected about them are kept.
     """
-    told = {interface.name: interface for interface in facts.interfaces}
+    collected = {interface.name: interface for interface in facts.interfaces}
     names = sorted(netifaces.interfaces())
-    return replace(facts, interfaces=tuple(_with_addresses(told.get(name) or Interface(name)) for name in names))
+    return replace(facts, interfaces=tuple(_with_addresses(collected.get(name) or Interface(name)) for name in names))
 
 
 def _with_addresses(interface: Interface) -> Interface:
     known = {address.ip: address for address in interface.addresses}
     by_family = netifaces.ifaddresses(interface.name)
     found = [_address(entry) for family in (_INET, _INET6) for entry in by_family.get(family, [])]
-    return replace(interface, addresses=tuple(known.get(each.ip, each) for each in found if each is not None))
+    return replace(
+        interface, addresses=tuple(known.get(address.ip, address) for address in found if address is not None)
+    )
 
 
 def _address(entry: Mapping[Any, str]) -> Address | None:
-    """The address of an entry. netifaces2 calls the mask `mask`, netifaces calls it `netmask`.
+    """Parse a netifaces entry. The mask is called `mask` in netifaces2 and `netmask` in netifaces.
 
-    An IPv6 mask comes as "ffff:ffff::" or "ffff:ffff::/32".
+    An IPv6 mask has the form "ffff:ffff::" or "ffff:ffff::/32".
     """
-    ip, mask = entry.get("addr", ""), entry.get("mask") or entry.get("netmask") or ""
+    ip = entry.get("addr", "")
+    mask = entry.get("mask") or entry.get("netmask") or ""
     bits, _, prefix = mask.partition("/")
-    if ":" in bits and not prefix and (whole := make_address(bits, "")):
-        prefix = str(int(whole.ip).bit_count())
+    if ":" in bits and not prefix and (mask_address := make_address(bits, "")):
+        prefix = str(int(mask_address.ip).bit_count())
     return make_address(ip, prefix or mask)

@@ -1,6 +1,6 @@
-"""NodeFacts: what a node reports about itself, and its JSON.
+"""`NodeFacts`, the data collected from a node, and its JSON form.
 
-These types hold data only; the layers above decide what it means. Text that the parsers do not understand is kept raw.
+These types hold only data; higher layers interpret it. Text that the parsers do not recognize is kept unchanged.
 """
 
 from __future__ import annotations
@@ -34,19 +34,18 @@ class Address:
     """An IP address of an interface."""
 
     ip: IpAddress
-    """The address."""
     prefix: int
-    """Length of the network prefix, in bits. Of a point-to-point address it is the peer's."""
+    """Prefix length in bits. For a point-to-point address, this is the peer's prefix."""
     scope: str = "global"
     """One of "global", "link" or "host"."""
     secondary: bool = False
-    """Whether the kernel marks it as secondary, temporary or deprecated."""
+    """True if the kernel marks the address as secondary, temporary or deprecated."""
     peer: IpAddress | None = None
-    """The other end of a point-to-point address; None for any other address."""
+    """The remote end of a point-to-point address, otherwise None."""
     dynamic: bool = False
-    """Whether it expires, as addresses from DHCP and router advertisements do. False also if that was not reported."""
+    """True if the address is reported to expire, as addresses from DHCP and router advertisements do."""
     label: str = ""
-    """Its label, if that is not the interface's name: "eth0:vip"."""
+    """The address label, such as "eth0:vip", if it differs from the interface name."""
 
     @property
     def interface(self) -> IPv4Interface | IPv6Interface:
@@ -60,13 +59,13 @@ class Address:
 
     @property
     def is_single(self) -> bool:
-        """Whether its network has no other address: /32 or /128, and not point-to-point."""
+        """True for a /32 or /128 address that is not point-to-point."""
         return self.prefix == self.ip.max_prefixlen and self.peer is None
 
 
 @lru_cache(maxsize=1 << 14)
 def _network_of(ip: IpAddress, prefix: int) -> IpNetwork:
-    """Cached: links and firewalls are judged by thousands of them, and making one takes 5 us."""
+    """Cached because link and firewall checks need thousands of networks, and each takes 5 µs to build."""
     return ip_network((ip, prefix), strict=False)
 
 
@@ -77,39 +76,38 @@ class Interface:
     name: str
     """Name, such as "eth0"."""
     mac: str = ""
-    """Hardware address in lower case, "" where there is none."""
+    """MAC address in lower case, or "" if there is none."""
     mtu: int | None = None
-    """Largest packet in bytes; None if the node did not report it."""
+    """MTU in bytes, or None if unknown."""
     up: bool | None = None
-    """Whether it carries traffic: operstate UP, or UNKNOWN with LOWER_UP. None if the node did not report it."""
+    """True if the operstate is UP, or UNKNOWN with LOWER_UP. None if not reported."""
     loopback: bool = False
-    """Whether it is a loopback interface."""
     addresses: tuple[Address, ...] = ()
-    """Its addresses, in the node's order."""
+    """The addresses in the order that the node lists them."""
     kind: str = ""
-    """Kind as iproute2 names it ("veth", "bridge", "vlan", "wireguard"); "" for hardware or if not reported."""
+    """The iproute2 link type, such as "veth", "bridge" or "vlan". Empty for a physical NIC or if unknown."""
     parent: str = ""
-    """The interface that this one runs over, such as the NIC of a VLAN or of a VXLAN, or ""."""
+    """The underlying interface, such as the NIC of a VLAN or VXLAN, or ""."""
     enabled: bool | None = None
-    """Whether it is switched on (`ip link set up`); None if the node did not report it."""
+    """True if the interface is administratively up (`ip link set up`). None if unknown."""
     carrier: bool | None = None
-    """Whether it has a carrier, such as a cable. None while it is switched off, or if the node did not report it."""
+    """True if the interface has a carrier. None if it is disabled or the carrier state is unknown."""
     carrier_changes: int = 0
-    """How often the carrier came or went since the machine started; 0 if the node did not report it."""
+    """Number of carrier changes since boot, or 0 if unknown."""
     speed: int | None = None
-    """Speed in Mbit/s; None if the node did not report it, as for most virtual interfaces."""
+    """Speed in Mbit/s. None if unknown, as for most virtual interfaces."""
     master: str = ""
-    """The bond, bridge, team or VRF that it is a member of, or ""."""
+    """The bond, bridge, team or VRF that this interface belongs to, or ""."""
     source: IpAddress | None = None
-    """The local address that a tunnel's packets leave from; None for any other interface, or if it is not fixed."""
+    """A tunnel's fixed local address, otherwise None."""
     device: str = ""
-    """Bus address of the hardware, such as "0000:03:00.1"; "" for virtual interfaces, or if not reported."""
+    """Bus address, such as "0000:03:00.1". Empty for a virtual interface or if unknown."""
     switch: str = ""
-    """The switch behind it: its name by LLDP, or the kernel's id of the switch that it is a port of; "" if unknown."""
+    """The connected switch, identified by its LLDP name or the kernel's switch ID. Empty if unknown."""
 
 
 def describe_state(enabled: bool | None, carrier: bool | None, up: bool | None) -> str:
-    """The state of an interface in a word or two: "up", "off", "no carrier", "down"; "state unknown"."""
+    """Return the interface state as "up", "off", "no carrier", "down" or "state unknown"."""
     if enabled is False:
         return "off"
     if carrier is False:
@@ -122,38 +120,37 @@ class Route:
     """A route of the main routing table."""
 
     network: IpNetwork
-    """Where it leads; 0.0.0.0/0 or ::/0 for a default route."""
+    """The destination: 0.0.0.0/0 or ::/0 for a default route."""
     interface: str
-    """Name of the interface that packets leave by."""
+    """Name of the outgoing interface."""
     gateway: IpAddress | None = None
-    """The router; None where the network is on the interface itself."""
+    """The next hop, or None for a directly connected network."""
     metric: int = 0
-    """Its metric: of two routes to one network the kernel takes the lower."""
+    """Of two routes to the same network, the kernel uses the one with the lower metric."""
 
     @property
     def is_default(self) -> bool:
-        """Whether it is a default route."""
         return self.network.prefixlen == 0
 
 
 @dataclass(frozen=True, slots=True)
 class CloudInterface:
-    """A network interface of a machine, as its cloud knows it."""
+    """A network interface as described by the cloud's metadata."""
 
     mac: str
-    """Hardware address in lower case, "" if the cloud does not say it."""
+    """MAC address in lower case, or "" if the metadata does not include it."""
     subnet: str = ""
-    """The cloud's name of its subnet or network, or ""."""
+    """The provider's name for the subnet or network, or ""."""
     networks: tuple[IpNetwork, ...] = ()
-    """Networks of that subnet."""
+    """Address ranges of the subnet."""
     addresses: tuple[IpAddress, ...] = ()
-    """Addresses that the cloud gives it for itself."""
+    """The interface's primary addresses."""
     secondary_addresses: tuple[IpAddress, ...] = ()
-    """Further addresses that the cloud routes to it; they may be moved to another machine."""
+    """Additional addresses routed to the interface. They can be moved to another instance."""
     security_groups: tuple[str, ...] = ()
-    """Ids of its security groups."""
+    """Security group IDs."""
     mtu: int | None = None
-    """Its MTU in bytes by the cloud's word; None if the cloud does not say it."""
+    """MTU in bytes, or None if the metadata does not include it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,15 +160,12 @@ class Cloud:
     provider: str
     """Name of the provider: "ec2", "azure", "google", "openstack", "hetzner" or "digitalocean"."""
     instance_id: str = ""
-    """The provider's name of this machine."""
     instance_type: str = ""
-    """The provider's name of its size."""
     region: str = ""
-    """The provider's region."""
     security_groups: tuple[str, ...] = ()
-    """Names of the machine's security groups."""
+    """Security group names."""
     interfaces: tuple[CloudInterface, ...] = ()
-    """Its network interfaces; empty if the metadata service did not answer."""
+    """Empty if the metadata service did not respond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,11 +173,11 @@ class Os:
     """The operating system of a node."""
 
     id: str = ""
-    """ID of os-release, such as "debian"."""
+    """ID from os-release, such as "debian"."""
     version: str = ""
-    """VERSION_ID of os-release, such as "12"."""
+    """VERSION_ID from os-release, such as "12"."""
     name: str = ""
-    """Name for people, such as "Debian GNU/Linux 12 (bookworm)"."""
+    """Display name, such as "Debian GNU/Linux 12 (bookworm)"."""
     family: str = ""
     """One of "debian", "rhel", "suse", or "" for any other."""
     package_tool: str = ""
@@ -196,7 +190,7 @@ class Os:
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """A file on the node, without its content."""
+    """Metadata of a file on the node."""
 
     path: str
     """Absolute path."""
@@ -205,50 +199,50 @@ class File:
     mode: int
     """Permission bits."""
     owner: str
-    """Name of the owner, "UNKNOWN" if it has none."""
+    """Owner name, or "UNKNOWN" if the UID has no name."""
     group: str
-    """Name of the group, "UNKNOWN" if it has none."""
+    """Group name, or "UNKNOWN" if the GID has no name."""
     sha256: str = ""
     """SHA-256 in hex digits, "" if the file is unreadable."""
 
 
 @dataclass(frozen=True, slots=True)
 class Corosync:
-    """Corosync on a node: its program, service, files and tools."""
+    """The corosync installation on a node: executable, service, files and tools."""
 
     version: str = ""
     """Version as `corosync -v` prints it, "" if corosync is not installed."""
     path: str = ""
-    """Path of the program, "" if it is not installed."""
+    """Path of the executable, or "" if it is not installed."""
     running: int = 0
-    """Number of corosync's processes that are daemons of this node."""
+    """Number of corosync daemon processes that belong to this node."""
     processes: tuple[DaemonProcess, ...] = ()
     """The processes that `running` counts."""
     service: Service = field(default_factory=Service)
     """State of the corosync service."""
     conf: str | None = None
-    """Content of corosync.conf, its bytes decoded as latin-1, at most MAX_CONF_SIZE; None if there is no file."""
+    """Content of corosync.conf decoded as Latin-1, up to MAX_CONF_SIZE. None if the file does not exist."""
     conf_file: File | None = None
-    """The file corosync.conf; None if there is none."""
+    """Metadata of corosync.conf, or None if it does not exist."""
     authkey: File | None = None
-    """The file authkey; None if there is none."""
+    """Metadata of the authkey, or None if it does not exist."""
     tools: tuple[str, ...] = ()
     """Which of corosync-cmapctl, -cfgtool, -quorumtool, -keygen and -objctl are installed."""
     sample: bool = False
-    """Whether corosync.conf is the unchanged one-node sample of the distribution's package (Debian has one)."""
+    """True if corosync.conf is the package's unmodified single-node default, as shipped by Debian."""
     crypto: tuple[str, ...] | None = None
     """Crypto models that `corosync -v` lists; None if it prints no such line (before 3.0)."""
     features: tuple[str, ...] = ()
-    """What `corosync -v` lists of encryption and transports, by the names of `conf.version.FEATURES`."""
+    """Encryption and transport features from `corosync -v`, named as in `conf.version.FEATURES`."""
 
     @property
     def enforces_encryption(self) -> bool:
-        """Whether it has no unencrypted ring; False without a corosync."""
+        """True if corosync is installed and was built to require encryption."""
         return self.release is not None and self.release.enforces_encryption
 
     @property
     def release(self) -> Version | None:
-        """The version as numbers, with its features; None if corosync is not installed or prints none."""
+        """The parsed version and features, or None if corosync is not installed or prints no version."""
         release = version_or_none(self.version)
         return release and replace(release, features=self.features)
 
@@ -260,11 +254,11 @@ class Firewall:
     tool: str
     """One of "firewalld", "ufw", "nftables", "iptables" or "ip6tables"."""
     active: bool | None
-    """Whether it filters packets; None if that is unknown."""
+    """True if the firewall filters packets. None if unknown."""
     rules: str = ""
-    """Its rules as the tool prints them, at most 64 KiB."""
+    """The rules as printed by the tool, up to 64 KiB."""
     is_whole: bool = True
-    """Whether these are all of its rules."""
+    """False if `rules` was truncated."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,7 +274,7 @@ class PortUse:
     process: str = ""
     """Name of the process, "" if unknown."""
     user: str = ""
-    """Name of the user who opened the socket, the number where it has no name, "" if unknown."""
+    """Name of the socket's owner, or the UID if it has no name. Empty if unknown."""
     lookalike_pid: int | None = None
     """PID of the process if it is named corosync but was not recognized as the daemon."""
 
@@ -296,7 +290,6 @@ class Disk:
     total: int
     """Size of the file system in bytes."""
     read_only: bool = False
-    """Whether it is mounted read-only."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,78 +299,74 @@ class Clock:
     offset: float
     """The node's clock minus the operator's, in ms."""
     uncertainty: float
-    """How far off `offset` may be, in ms: half the round trip."""
+    """Maximum error of `offset` in ms, which is half the round-trip time."""
     synchronised: bool | None = None
-    """Whether the node says that its clock is synchronised; None if it says nothing."""
+    """True if the node reports a synchronized clock. None if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeFacts:
-    """All that a node reports in one round trip."""
+    """Everything collected from a node in one round trip."""
 
     node: str
     """Name of the node in cluster.toml."""
     taken_at: float
-    """When the answer arrived, by the operator's clock, in Unix seconds."""
+    """Local Unix time at which the response arrived."""
     hostname: str = ""
-    """Host name."""
     fqdn: str = ""
-    """Full host name as its resolver gives it, or ""."""
+    """Fully qualified host name according to the node's resolver, or ""."""
     user: str = ""
-    """User that logged in."""
+    """The login user."""
     uid: int | None = None
-    """Number of that user."""
+    """UID of the login user."""
     root: bool = False
-    """Whether the script ran as root."""
+    """True if the script ran as root."""
     os: Os = field(default_factory=Os)
-    """Operating system."""
     service_manager: ServiceManager = ServiceManager.UNKNOWN
-    """What manages services on the node."""
     corosync: Corosync = field(default_factory=Corosync)
-    """Corosync on this node."""
     pacemaker_running: bool = False
-    """Whether Pacemaker's daemon pacemakerd runs."""
+    """True if pacemakerd is running."""
     pacemaker_follows: bool = False
-    """Whether Pacemaker has run here before and has to run where corosync does."""
+    """True if Pacemaker has run on this node before and should be started together with corosync."""
     interfaces: tuple[Interface, ...] = ()
     """Network interfaces, in the node's order."""
     default_route: str = ""
     """Gateway and device of the first default route ("10.0.0.1 dev eth0"), or ""."""
     routes: tuple[Route, ...] = ()
-    """Routes of the main table: all of IPv4, the default ones of IPv6. A default route of lower metric comes first."""
+    """All IPv4 routes and the IPv6 default routes of the main table. Default routes come first, by metric."""
     own_name: tuple[IpAddress, ...] = ()
-    """What the node's resolver answers for its own host name."""
+    """The addresses that the node's own host name resolves to on the node."""
     resolves: Mapping[str, tuple[IpAddress, ...]] = field(default_factory=dict)
-    """What its resolver answers for the names of the cluster's nodes; a name that could not be asked is absent."""
+    """The addresses that each cluster node name resolves to on this node. Names that were not looked up are absent."""
     clock: Clock | None = None
-    """Its clock; None if it could not be read."""
+    """None if the clock could not be read."""
     firewalls: tuple[Firewall, ...] = ()
     """The firewalls that are installed."""
     ports: tuple[PortUse, ...] = ()
     """Ports in use."""
     disks: tuple[Disk, ...] = ()
-    """Space where corosync and a build keep files."""
+    """Free space in the directories that corosync and source builds write to."""
     cloud: Cloud | None = None
-    """The cloud it runs in; None if none is recognised."""
+    """The cloud that the node runs in, or None if none was detected."""
     commands: tuple[str, ...] = ()
-    """Which of the programs that the script looks for are installed."""
+    """The installed programs, among those that the script checks for."""
     packages: Mapping[str, str] = field(default_factory=dict)
-    """Which of the packages that the script looks for are installed, by name, with their version."""
+    """The version of each installed package, among those that the script checks for."""
     managers: tuple[str, ...] = ()
-    """What else manages the cluster there: "proxmox", "proxmox-ha", "pcsd", "crmsh"."""
+    """Other cluster management tools on the node: "proxmox", "proxmox-ha", "pcsd" or "crmsh"."""
     selinux: str = ""
     """One of "enforcing", "permissive", or "" if SELinux is off or absent."""
     directories: tuple[str, ...] = ()
     """Which of /var/lib/corosync, /var/log/corosync and /var/log/cluster exist."""
     not_understood: Mapping[str, str] = field(default_factory=dict)
-    """Cleaned text that no parser understood, by section of the script."""
+    """Sanitized output that could not be parsed, by script section."""
     hung: tuple[str, ...] = ()
-    """Tools that did not end in time, a sentence for each. What they would have said is missing."""
+    """One message for each tool that timed out. Its output is missing from the facts."""
     left_out: tuple[str, ...] = ()
-    """Answers that were longer than a node's can be, a sentence for each. They were cut."""
+    """One message for each output that exceeded the size limit and was truncated."""
 
     def addresses(self) -> tuple[tuple[Interface, Address], ...]:
-        """Every address that a ring may use, with its interface: also link-local ones, and real ones on loopback."""
+        """Return (interface, address) for all but loopback addresses. Includes link-local and routed `lo` addresses."""
         return tuple(
             (interface, address)
             for interface in self.interfaces
@@ -386,7 +375,7 @@ class NodeFacts:
         )
 
     def routable_addresses(self) -> tuple[tuple[Interface, Address], ...]:
-        """Every address that is neither link-local nor on loopback, with its interface."""
+        """Return (interface, address) for each address that is neither link-local nor on a loopback interface."""
         return tuple(
             (interface, address)
             for interface, address in self.addresses()
@@ -395,17 +384,17 @@ class NodeFacts:
 
 
 def to_json(facts: NodeFacts) -> dict[str, object]:
-    """The facts as a JSON object: field names as keys, addresses as text, tuples as lists."""
+    """Convert facts to a JSON object, with field names as keys and addresses as strings."""
     return cast("dict[str, object]", encode(facts))
 
 
 def from_json(document: Mapping[str, object]) -> NodeFacts:
-    """The facts that `to_json` wrote.
+    """Load facts written by `to_json`.
 
-    A field that an older corotui did not write gets its default. Unknown keys are ignored. Raises ValueError if the
-    document does not hold facts.
+    Fields that an older corotui did not write get their defaults, and unknown keys are ignored. Raises ValueError if
+    the document is invalid.
     """
     try:
         return decode(NodeFacts, document)
     except ValueError as error:
-        raise ValueError(f"not the facts of a node: {error}") from error
+        raise ValueError(f"invalid node facts: {error}") from error

@@ -1,9 +1,8 @@
-# What a node says about itself, in one round trip. POSIX sh; it reads and changes nothing. `section`, `limit`, `service_state`
-# and `processes` are those of ssh/functions.sh.
-# Arguments: names to resolve.
+# Collects a node's facts in one round trip. POSIX sh, read-only. `section`, `limit`, `service_state` and `processes`
+# are defined in ssh/functions.sh. The arguments are the host names to resolve.
 
 ETC=/etc SYS=/sys
-# Programs and packages that the checks of prerequisites look for.
+# Programs and packages needed by the prerequisite checks.
 programs="pacemakerd corosync-cmapctl corosync-cfgtool corosync-quorumtool corosync-keygen corosync-objctl gcc cc make autoconf \
     automake libtool pkg-config groff rpmbuild rpm dpkg-deb apt-get dnf yum zypper curl wget tar gzip xz git \
     sha256sum python3 perl nft iptables firewall-cmd ufw chronyc timedatectl systemctl ip ss ifconfig createrepo_c \
@@ -22,7 +21,7 @@ who() {
     user=root
     [ "$number" = 0 ] || user=$(id -un)
     printf 'user %s\nuid %s\neuid %s\n' "${SUDO_USER:-$user}" "${SUDO_UID:-$number}" "$number"
-    set -- $(uname -nrm) # whatever the order of the options, it prints name, kernel and machine
+    set -- $(uname -nrm) # prints name, kernel and machine, regardless of option order
     host=$1
     printf 'hostname %s\nmachine %s\nkernel %s\n' "$1" "$3" "$2"
 }
@@ -47,15 +46,15 @@ version() {
     limit 5 corosync -v 2>&1
 }
 
-# One byte more than is read of a corosync.conf tells that it is too long.
+# Read one byte more than the size limit, so that an oversized file can be detected.
 conf() { [ -f "$ETC/corosync/corosync.conf" ] && head -c 262145 "$ETC/corosync/corosync.conf"; }
 
 file() { [ -e "$1" ] && stat -L -c 'stat %s %a %U %G' "$1"; }
 
 authkey() { file "$ETC/corosync/authkey" && [ -f "$ETC/corosync/authkey" ] && limit 5 sha256sum <"$ETC/corosync/authkey"; }
 
-# Debian's package brings a one-node sample as corosync.conf: the checksum that dpkg keeps. The sample of every release
-# begins with a hint at the manual page.
+# Debian's package ships a single-node corosync.conf; print dpkg's checksum of it. In every release, that file begins
+# with a reference to the manual page.
 sample() {
     [ -f "$ETC/corosync/corosync.conf" ] || return
     case $(head -c 20 "$ETC/corosync/corosync.conf") in "# Please read the "*) ;; *) return ;; esac
@@ -67,7 +66,7 @@ addresses() {
     limit 5 ip -o addr
 }
 
-# Speed, changes of the carrier and hardware of each interface, and which switch its neighbour by LLDP is. sysfs costs no process.
+# Speed, carrier changes, bus address and LLDP switch name of each interface. Reading sysfs needs no extra process.
 links() {
     for folder in "$SYS"/class/net/*; do
         [ -r "$folder/speed" ] || continue
@@ -80,14 +79,15 @@ links() {
     limit 3 lldpctl -f keyvalue | sed -n 's/^lldp\.\([^.=]*\)\.chassis\.name=/\1 switch /p'
 }
 
-# The routes of IPv4, as many as a node may have that is no router, and the default ones of IPv6.
+# IPv4 routes (the limit is enough for any host that is not a router) and IPv6 default routes.
 routes() {
     limit 5 ip -o route | head -n 1000
     limit 5 ip -o -6 route show default
 }
 
-# Lines of one name begin with its number; 0 is the node's own. One getent prints the name with the first address of each.
-# Where it does not know them all, each has its own, all at once, so that a dead resolver costs once.
+# Each line begins with the index of the name; 0 is the node's own. A single getent call prints each name next to its
+# first address. If any name fails, look them all up separately in parallel, so that a dead resolver times out only
+# once.
 names() {
     set -- "$host" "$@"
     if found=$(limit 4 getent ahosts "$@"); then
@@ -103,7 +103,7 @@ names() {
     wait
 }
 
-# The ring uses UDP alone. To look for listeners of TCP as well costs a large machine as much again.
+# corosync uses only UDP. Listing TCP sockets as well would double the time on a large host.
 ports() {
     found=$(limit 4 ss -ulnpe)
     printf '%s\n' "$found"
@@ -114,14 +114,15 @@ ports() {
 
 firewalld() { limit 6 firewall-cmd --state 2>&1 && limit 6 firewall-cmd --list-all-zones; }
 
-# rules COMMAND...: what it prints, as much as is read, and its exit code.
+# rules COMMAND...: print the command's output, up to the size limit, and its exit code.
 rules() {
     { limit 5 "$@"; echo "# rc $?"; } | head -c 65536
 }
 
 nftables() { ! have nft || rules nft list ruleset; }
 
-# filter_table NAMES TOOL: the only table that is judged. It is asked for only where it is loaded: asking would load it.
+# filter_table NAMES TOOL: print the filter table, the only one that is evaluated. Skip it if it is not loaded, because
+# querying it would load it.
 filter_table() {
     grep -qx filter "$PROC/net/$1" || return
     echo "# $2"
@@ -133,8 +134,8 @@ synchronised() {
     limit 3 chronyc -n tracking
 }
 
-# A row of df for each directory that corosync writes to, with "rw", or "ro" where not even root can write.
-room() {
+# Print a df row for each directory that corosync writes to, marked "rw", or "ro" if not even root can write to it.
+free_space() {
     places="/etc/corosync /var/lib/corosync /var/log /dev/shm /tmp /var/tmp"
     set --
     for path in $places; do
@@ -158,7 +159,7 @@ room() {
 }
 
 disks() {
-    room
+    free_space
     for path in /var/lib/corosync /var/log/corosync /var/log/cluster; do [ ! -d "$path" ] || echo "directory $path"; done
 }
 
@@ -167,8 +168,8 @@ selinux() {
     if [ "$enforce" = 1 ]; then echo enforcing; else echo permissive; fi
 }
 
-# What else manages the cluster. Proxmox VE mounts its replicated files, corosync.conf among them, at /etc/pve (pmxcfs(8));
-# pcsd keeps its clusters below /var/lib/pcsd; crmsh writes a log of what it did.
+# Detect other cluster management tools. Proxmox VE mounts its replicated files, including corosync.conf, at /etc/pve
+# (pmxcfs(8)). pcsd stores its clusters in /var/lib/pcsd. crmsh writes a log of its actions.
 managers() {
     if grep -q " $ETC/pve fuse" "$PROC/mounts"; then
         echo proxmox
@@ -178,19 +179,19 @@ managers() {
     [ ! -s /var/log/crmsh/crmsh.log ] || echo crmsh
 }
 
-# The metadata service of a cloud. Nothing is sent to it unless the firmware names the cloud; no proxy, no redirect.
+# The cloud metadata service. It is contacted only if the firmware identifies a cloud, without proxies or redirects.
 METADATA=http://169.254.169.254
 
-# metadata HEADER PATH...: each answer, and after it a line `@@ URL STATUS`. One curl asks for all once the first has
-# an answer. The header may hold a token: it goes through a configuration on stdin, never through the arguments.
+# metadata HEADER PATH...: print each response, followed by a line `@@ URL STATUS`. If the first path responds, one curl
+# call fetches the rest. The header may contain a token, so it is passed on stdin and never as an argument.
 metadata() {
     header=$1
-    ask_curl 2 "$2" || return
+    fetch_metadata 2 "$2" || return
     shift 2
-    [ $# -eq 0 ] || ask_curl 4 "$@"
+    [ $# -eq 0 ] || fetch_metadata 4 "$@"
 }
 
-ask_curl() {
+fetch_metadata() {
     most=$1
     shift
     {
@@ -199,7 +200,7 @@ ask_curl() {
     } | limit "$most" curl -q -s -g -m 1 --noproxy '*' -K -
 }
 
-# The hardware addresses of the interfaces that are hardware, for the paths of EC2.
+# MAC addresses of the physical interfaces, used in EC2 metadata paths.
 macs() {
     for folder in "$SYS"/class/net/*; do
         [ -e "$folder/device" ] && read -r mac <"$folder/address" && echo "$mac"
@@ -207,7 +208,7 @@ macs() {
 }
 
 ec2() {
-    # A token for the session. A version of the service without it (IMDSv1) is not asked.
+    # Request a session token. A service without tokens (IMDSv1) is not queried.
     key=$(limit 2 curl -q -sf -m 1 --noproxy '*' -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' \
         $METADATA/latest/api/token)
     [ -n "$key" ] || return
@@ -221,7 +222,7 @@ ec2() {
     metadata "X-aws-ec2-metadata-token: $key" "$@"
 }
 
-# Only what is named here is asked for: the whole document of a cloud may hold passwords and start-up scripts.
+# Request only the listed items, because the full metadata document may contain passwords and startup scripts.
 cloud() {
     vendor= product= tag=
     for source in sys_vendor product_name chassis_asset_tag product_uuid bios_version; do

@@ -1,7 +1,7 @@
-"""What corosync, knet, libqb, the quorum device and systemd say, and what it means: a dictionary, as data.
+"""A dictionary of log messages and codes from corosync, knet, libqb, the quorum device and systemd.
 
-`explain` looks up a line or a code. `start_reasons` uses the same entries to tell why corosync does not start, stay up,
-form a ring or take over a reload.
+`explain` looks up a log line or a code. `start_reasons` uses the same entries to find out why corosync fails to start,
+keep running, form a membership or apply a reload.
 """
 
 from corotui.messages.dictionary import ExplainedMessage, Message

@@ -1,7 +1,7 @@
-"""The dictionary of messages: what corosync and its neighbours say, and what each sentence or code means.
+"""Types and loader for the message dictionary.
 
-The entries are in the TOML files beside this one, each named by the key of its message. `severity` and `means` are
-required, the other keys are those of `Message`, with `text` for the templates.
+The entries are in the TOML files of this directory, one table per message key. `severity` and `means` are required. The
+other keys are the fields of `Message`, except that the templates are listed under `text`.
 """
 
 from __future__ import annotations
@@ -16,45 +16,45 @@ from typing import Any, Literal
 
 from corotui.conf.version import Version, version_or_none
 
-_GAP = re.compile(r"\{(\w+)\}")
+_PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
 
 @dataclass(frozen=True, slots=True)
 class TemplateMatch:
-    """Where a template fits a line."""
+    """The result of matching a template against a log line."""
 
     sentence: str
-    """The part of the line that the template covers. If the template ends with a gap, that is the rest of the line."""
+    """The matched part of the line. If the template ends with a placeholder, this extends to the end of the line."""
     values: Mapping[str, str]
-    """Name of a gap -> the text that fills it."""
+    """The text that matched each placeholder, by placeholder name."""
 
 
 class Template:
-    """A sentence with gaps."""
+    """A log message pattern with `{name}` placeholders."""
 
     def __init__(self, text: str) -> None:
-        parts = _GAP.split(text)  # fixed texts and names of gaps in turn
+        parts = _PLACEHOLDER.split(text)  # literal text alternates with placeholder names
         self.text = text
         self.length = sum(map(len, parts[::2]))
-        """Number of fixed characters. Of several templates that match a line, the one with the most says the most."""
+        """Number of literal characters. If several templates match a line, the longest is the most specific."""
         self._fixed = parts[::2]
         self._names = parts[1::2]
         self.longest = max(self._fixed, key=len)
-        """The longest fixed text. A line without it cannot match, which is quick to see."""
+        """The longest literal part, used to skip lines that cannot match."""
 
     def match(self, line: str) -> TemplateMatch | None:
-        """The first place where the template fits; None where it does not."""
+        """Return the first match in `line`, or None."""
         start = end = line.find(self._fixed[0])
         if start < 0:
             return None
         end += len(self._fixed[0])
         values: dict[str, str] = {}
         for name, fixed in zip(self._names, self._fixed[1:], strict=True):
-            gap_end = line.find(fixed, end) if fixed else len(line)
-            if gap_end < 0:
+            value_end = line.find(fixed, end) if fixed else len(line)
+            if value_end < 0:
                 return None
-            values[name] = line[end:gap_end].strip()
-            end = gap_end + len(fixed)
+            values[name] = line[end:value_end].strip()
+            end = value_end + len(fixed)
         return TemplateMatch(line[start:end], values)
 
 
@@ -65,56 +65,55 @@ MessageRole = Literal["", "end", "consequence"]
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """Something that corosync, knet, libqb, a quorum device or systemd says."""
+    """A dictionary entry for a message from corosync, knet, libqb, a quorum device or systemd."""
 
     key: str
-    """Its name in the dictionary: "token-late"; for a code its kind and the code, "exit 8"."""
+    """Unique key, such as "token-late". For a code, the kind followed by the code, such as "exit 8"."""
     source: str
-    """Who says it."""
+    """The component that logs the message."""
     templates: tuple[Template, ...]
-    """The forms of the sentence, over all releases; none for a code that has no sentence."""
+    """The wording of the message in all releases. Empty for a code that has no message."""
     severity: MessageSeverity
-    """ "info" is what a healthy cluster says, too."""
+    """Messages with severity "info" also occur in a healthy cluster."""
     means: str
-    """What it means, in plain words."""
+    """The explanation shown to the user."""
     causes: tuple[str, ...] = ()
-    """What usually causes it, the most frequent first."""
+    """Typical causes, most common first."""
     next_steps: tuple[str, ...] = ()
-    """What to look at or to do next."""
+    """Suggested checks or fixes."""
     since: Version | None = None
-    """First release of `source` that says it, None for the oldest that is known."""
+    """First release of `source` that logs the message, or None if the oldest known release does."""
     until: Version | None = None
-    """First release that does not say it any more, None if all later ones do."""
+    """First release that no longer logs the message, or None if the latest release still does."""
     findings: tuple[str, ...] = ()
-    """Codes of the doctor's findings for which the message is evidence, the most frequent first."""
+    """Codes of the doctor's findings that this message is evidence for, most common first."""
     prevents: tuple[Prevented, ...] = ()
-    """What fails for the reason that the message gives: the start, a reload, the ring."""
+    """The operations that fail because of this problem: startup, reload, or forming a membership ("ring")."""
     role: MessageRole = ""
-    """ "end": how the service ended; "consequence": the message only repeats that something failed before."""
+    """Either "end" if the message reports how the service exited, "consequence" if it repeats a failure, or ""."""
     is_general: bool = False
-    """Whether the sentence quotes another message. An entry for the quoted message is preferred, as it says more."""
+    """True if the message wraps another message. The entry for the wrapped message is more specific and wins."""
 
     @property
     def is_telling(self) -> bool:
-        """Whether the message says more than that something started, ended or failed."""
+        """True if the message is neither routine nor a mere consequence of an earlier failure."""
         return self.severity != "info" and self.role != "consequence"
 
     @property
-    def spoken_by(self) -> str:
-        """Who says the message, with the releases that do."""
+    def source_and_releases(self) -> str:
+        """The component that logs the message, with the range of releases."""
         releases = [f"since {self.since}" if self.since else "", f"before {self.until}" if self.until else ""]
         return " ".join(filter(None, (self.source, *releases)))
 
     def describe(self) -> tuple[str, ...]:
-        """What the message means, what usually causes it and what to do next, a line for each."""
+        """Return the explanation, the typical causes and the next steps, one per line."""
         return (
             self.means,
-            *(f"often: {cause}" for cause in self.causes),
-            *(f"next: {step}" for step in self.next_steps),
+            *(f"common cause: {cause}" for cause in self.causes),
+            *(f"next step: {step}" for step in self.next_steps),
         )
 
     def to_json(self) -> dict[str, object]:
-        """All fields that explain it."""
         return {
             "key": self.key,
             "source": self.source,
@@ -131,18 +130,17 @@ class Message:
 
 @dataclass(frozen=True, slots=True)
 class ExplainedMessage:
-    """A line or a code with its entry."""
+    """A log line or code together with its dictionary entry."""
 
     message: Message
-    """The entry."""
     sentence: str = ""
-    """What the entry covers of the line; "" for a code."""
+    """The part of the line that matched the entry, or "" for a code."""
     values: Mapping[str, str] = field(default_factory=dict)
-    """What stands in the gaps of the sentence."""
+    """The text that matched each placeholder."""
 
     @property
     def title(self) -> str:
-        """The sentence; for a code its kind, the code and its name, such as "error 11, CS_ERR_ACCESS"."""
+        """The matched text or, for a code, its kind, number and name, such as "error 11, CS_ERR_ACCESS"."""
         if self.sentence:
             return self.sentence
         text = self.message.templates[0].text if self.message.templates else ""
@@ -150,7 +148,7 @@ class ExplainedMessage:
 
     @property
     def subject(self) -> str:
-        """What the sentence names: a path, a name, a number; "" for nothing."""
+        """The path, name or number that the message refers to, or ""."""
         return self.values.get("what", "")
 
 
@@ -165,12 +163,12 @@ SOURCES = {
     "systemd": "systemd",
     "codes": "corosync",
 }
-"""File -> the `source` of its messages, unless an entry names another one."""
+"""The default `source` of the entries in each TOML file."""
 
 
 @cache
 def load_messages() -> tuple[Message, ...]:
-    """All entries, in the order of the files."""
+    """Return all entries in file order."""
     return tuple(
         _message(key, {"source": source, **entry})
         for name, source in SOURCES.items()
@@ -179,6 +177,6 @@ def load_messages() -> tuple[Message, ...]:
 
 
 def _message(key: str, entry: dict[str, Any]) -> Message:
-    fields: dict[str, Any] = {name: tuple(each) if isinstance(each, list) else each for name, each in entry.items()}
+    fields: dict[str, Any] = {name: tuple(value) if isinstance(value, list) else value for name, value in entry.items()}
     fields |= {name: version_or_none(fields[name]) for name in ("since", "until") if name in fields}
     return Message(key, templates=tuple(map(Template, fields.pop("text", ()))), **fields)

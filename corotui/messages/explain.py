@@ -1,4 +1,4 @@
-"""What a line of a log, a code or a whole log means."""
+"""Look up log lines, codes and entire logs in the message dictionary."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from functools import cache
 from corotui.messages.dictionary import ExplainedMessage, Message, Template, load_messages
 
 _CODE_KINDS = ("exit", "signal", "result")
-"""Gaps of sentences that hold a code with an entry of its own."""
-_LONGEST = 2000
-"""Characters of a line that are looked at."""
-_STAMP = 15  # characters of the time that syslog puts before a line
+"""Placeholders whose value is a code that has its own entry."""
+_MAX_LINE_LENGTH = 2000
+"""Characters beyond this length are ignored."""
+_TIMESTAMP_LENGTH = 15  # length of a syslog timestamp
 _NUMBERS = re.compile(r"\d+")
 _MAX_UNKNOWN = 20
 
 
 def explain_line(line: str, wanted: Callable[[Message], bool] = lambda message: True) -> ExplainedMessage | None:
-    """The entry for a line of a log, None for a line that is not known.
+    """Return the entry for a log line, or None if the line is unknown.
 
-    Where several entries fit, it is the one with the longest sentence that is not general. `wanted` says which entries
-    count.
+    If several entries match, specific entries win over general ones, and then the longest template wins. Only entries
+    accepted by `wanted` are considered.
     """
-    line = line[:_LONGEST]
+    line = line[:_MAX_LINE_LENGTH]
     for fixed, template, message in _templates():
         if fixed in line and wanted(message) and (match := template.match(line)) is not None:
             return ExplainedMessage(message, match.sentence, match.values)
@@ -32,22 +32,22 @@ def explain_line(line: str, wanted: Callable[[Message], bool] = lambda message: 
 
 
 def find_message(key: str) -> Message | None:
-    """The entry of that key, None for none."""
+    """Return the entry with this key, or None."""
     return next((message for message in load_messages() if message.key == key), None)
 
 
 def last_line(lines: Sequence[str], *keys: str) -> str | None:
-    """The last of these lines that says what one of these entries is about, None for none."""
+    """Return the last line that matches one of the entries in `keys`, or None."""
     return next((line for line in reversed(lines) if says(line, *keys)), None)
 
 
 def says(line: str, *keys: str) -> bool:
-    """Whether a line says what one of these entries is about."""
+    """Return True if the line matches one of the entries in `keys`."""
     return explain_line(line, lambda message: message.key in keys) is not None
 
 
 def explain_with_codes(line: str) -> tuple[ExplainedMessage, ...]:
-    """The entry for a line of a log, followed by those for the codes that it names; empty for an unknown line."""
+    """Return the entry for a log line, followed by the entries for codes in it. Empty if the line is unknown."""
     found = explain_line(line)
     if found is None:
         return ()
@@ -57,43 +57,43 @@ def explain_with_codes(line: str) -> tuple[ExplainedMessage, ...]:
 
 
 def explain(text: str) -> tuple[ExplainedMessage, ...]:
-    """The entries for a code, the key of an entry, the code of a finding, or a line of a log; empty for none."""
+    """Return the entries for a code, an entry key, a finding code or a log line. Empty if nothing matches."""
     words = text.strip()
-    named = [each for each in load_messages() if words in (each.key, *each.key.split(" ")[1:], *each.findings)]
+    named = [entry for entry in load_messages() if words in (entry.key, *entry.key.split(" ")[1:], *entry.findings)]
     return tuple(map(ExplainedMessage, named)) if named else explain_with_codes(words)
 
 
 @cache
 def _templates() -> tuple[tuple[str, Template, Message], ...]:
-    """(longest fixed part, form of a sentence, its entry), the forms that say most first, general ones last."""
+    """Return (longest literal part, template, entry) tuples, most specific first."""
     forms = [(template.longest, template, message) for message in load_messages() for template in message.templates]
     return tuple(sorted(forms, key=lambda form: (form[2].is_general, -form[1].length)))
 
 
 @dataclass(frozen=True, slots=True)
 class LoggedMessage:
-    """A known message of a log."""
+    """A known message and its occurrences in a log."""
 
     explanation: ExplainedMessage
-    """Its entry, and what the last line said."""
+    """The entry, with the values from the last occurrence."""
     line: str
-    """The last line with it."""
+    """The last matching line."""
     count: int
-    """How many lines have it."""
+    """Number of matching lines."""
 
 
 @dataclass(frozen=True, slots=True)
 class LogSummary:
-    """The messages of a log."""
+    """The messages found in a log."""
 
     messages: tuple[LoggedMessage, ...]
-    """The known ones, in the order in which they first appear."""
+    """Known messages, in order of first occurrence."""
     line_count: int
-    """Lines that are not empty."""
+    """Number of non-empty lines."""
     unknown_count: int
-    """Lines that the dictionary does not know."""
+    """Number of lines that are not in the dictionary."""
     unknown: tuple[str, ...] = ()
-    """Some of them, the last of each kind."""
+    """A sample of the unknown lines: the last occurrence of each distinct message."""
 
     @property
     def trouble(self) -> tuple[LoggedMessage, ...]:
@@ -102,11 +102,12 @@ class LogSummary:
 
 
 def summarise_log(lines: Iterable[str], *, is_whole: bool = False) -> LogSummary:
-    """What these lines say. `is_whole`: the log has no gaps, so that a missing line tells something, too."""
+    """Group log lines by message. Set `is_whole` if the log has no gaps, so that a missing line is significant."""
     known: dict[str, LoggedMessage] = {}
     unknown: dict[str, str] = {}  # the line without its numbers -> the line
     total = unknown_count = 0
-    formed = last = ""  # the last "membership" line unless its members have synchronised since; the last line of all
+    formed = ""  # the last "membership" line, unless synchronization has completed since
+    last = ""
     for line in lines:
         if not line.strip():
             continue
@@ -115,17 +116,18 @@ def summarise_log(lines: Iterable[str], *, is_whole: bool = False) -> LogSummary
         found = explain_line(line)
         if found is None:
             unknown_count += 1
-            kind = _NUMBERS.sub("", line[_STAMP:_LONGEST])
+            kind = _NUMBERS.sub("", line[_TIMESTAMP_LENGTH:_MAX_LINE_LENGTH])
             if kind in unknown or len(unknown) < _MAX_UNKNOWN:
-                unknown[kind] = line.strip()[:_LONGEST]
+                unknown[kind] = line.strip()[:_MAX_LINE_LENGTH]
             continue
         before = known.get(found.message.key)
         known[found.message.key] = LoggedMessage(found, line.strip(), 1 if before is None else before.count + 1)
         if found.message.key in ("membership", "synchronised"):
             formed = line.strip() if found.message.key == "membership" else ""
     stuck = find_message("ring unsynchronised")
-    log_went_on = formed[:_STAMP] != last[:_STAMP]  # else it may end just before the members synchronise
-    if is_whole and stuck and formed and log_went_on:
-        title = "No synchronization follows the last membership."
+    # otherwise the log may end just before synchronization
+    log_continues = formed[:_TIMESTAMP_LENGTH] != last[:_TIMESTAMP_LENGTH]
+    if is_whole and stuck and formed and log_continues:
+        title = "Synchronization did not complete after the last membership change."
         known[stuck.key] = LoggedMessage(ExplainedMessage(stuck, title), formed, 1)
     return LogSummary(tuple(known.values()), total, unknown_count, tuple(unknown.values()))

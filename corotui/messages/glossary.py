@@ -1,4 +1,4 @@
-"""What words mean: those of Corosync and of corotui's screens, and the codes of findings."""
+"""Definitions of Corosync terms, corotui terms and finding codes."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ _ALIASES = {"bastion": "jump host", "qdevice": "quorum device", "stonith": "fenc
 
 
 def load_glossary() -> Mapping[str, str]:
-    """Each word of Corosync's world with its meaning, in the order of the alphabet."""
+    """Return the definition of each glossary term, in alphabetical order."""
     return _load("glossary")
 
 
 def load_finding_codes() -> Mapping[str, str]:
-    """Each code of a finding with its meaning, in the order of the alphabet."""
+    """Return the description of each finding code, in alphabetical order."""
     return _load("findings")
 
 

@@ -1,4 +1,4 @@
-"""Why corosync does not start, stay up, form a ring or take over a reload, from its own sentences."""
+"""Use corosync's log to find out why it fails to start, keep running, form a membership or apply a reload."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import NamedTuple
 from corotui.messages.dictionary import Message
 from corotui.messages.explain import explain_line, says
 
-# Codes of the findings.
+# Finding codes.
 AUTHKEY = "authkey-missing"
 NODELIST = "not-in-nodelist"
 LOG = "log-directory-missing"
@@ -28,39 +28,39 @@ _RELOAD_BEGAN = "reload-requested"
 
 
 class Reason(NamedTuple):
-    """A known sentence of corosync about why it does not start."""
+    """A known log message that explains a startup failure."""
 
     code: str
     text: str
-    """The sentence."""
+    """The matched part of the log line."""
     subject: str
-    """What it names: a path, a name, a number; "" for nothing."""
+    """The path, name or number that the message refers to, or ""."""
 
 
 def match_reason(text: str) -> Reason | None:
-    """The known sentence in a text that says most about why corosync does not start, None for none."""
+    """Return the most specific startup failure message in `text`, or None."""
     found = explain_line(text, lambda message: "start" in message.prevents and bool(message.findings))
     return None if found is None else Reason(found.message.findings[0], found.sentence, found.subject)
 
 
 def is_taken_over(lines: Sequence[str]) -> bool:
-    """Whether a node's daemon took over all of the last reload: since then its log names nothing that was refused."""
+    """Return True if the log shows no rejected setting since the last reload request."""
     began = max((number for number, line in enumerate(lines) if says(line, _RELOAD_BEGAN)), default=len(lines))
     return not any(explain_line(line, _is_refused_reload) for line in lines[began:])
 
 
 def causal_lines(lines: Sequence[str]) -> tuple[str, ...]:
-    """Returns the lines of a node's log that say why corosync failed, oldest first, at most three.
+    """Return up to three log lines that explain why corosync failed, oldest first.
 
-    These are the known causes. Without any, they are the lines that sound like trouble; else systemd's words on how the
-    service ended; else the last lines that are not routine. Empty where the log holds only routine.
+    Known causes are preferred, then lines that look like errors, then systemd's report of how the service exited, then
+    any other non-routine lines. The result is empty if the log contains only routine messages.
     """
     entries = {line: found.message if (found := explain_line(line)) else None for line in lines}
-    telling = [line for line in lines if (entry := entries[line]) is None or entry.is_telling]
-    known = [line for line in telling if (entry := entries[line]) is not None and entry.prevents]
-    ended = [line for line in telling if (entry := entries[line]) is not None and entry.role == "end"]
-    trouble = [line for line in telling if line not in ended and _TROUBLE.search(line)]
-    chosen = known or trouble or ended or telling
+    significant = [line for line in lines if (entry := entries[line]) is None or entry.is_telling]
+    known = [line for line in significant if (entry := entries[line]) is not None and entry.prevents]
+    ended = [line for line in significant if (entry := entries[line]) is not None and entry.role == "end"]
+    errors = [line for line in significant if line not in ended and _TROUBLE.search(line)]
+    chosen = known or errors or ended or significant
     newest_first = dict.fromkeys(reversed(chosen))
     return tuple(reversed(list(newest_first)[:_MAX_CAUSES]))
 

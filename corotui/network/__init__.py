@@ -1,1 +1,1 @@
-"""Possible links from the nodes' addresses, what speaks against them, and a probe that says what passes."""
+"""Propose cluster links from the nodes' addresses, check them, and test connectivity with a UDP probe."""

@@ -1,4 +1,4 @@
-"""Findings about the cloud that nodes run in: what its network does not carry."""
+"""Findings about the limitations of cloud networks."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from corotui.facts.model import Cloud, IpNetwork, NodeFacts
 
 
 class Provider(NamedTuple):
-    """A cloud and its network."""
+    """A cloud provider and the properties of its network."""
 
     name: str
-    """What people call it."""
+    """Display name."""
     firewall: str
-    """What it calls its own firewall."""
+    """The provider's term for its firewall."""
     is_unicast: bool
-    """Whether its networks surely carry neither multicast nor broadcast between machines as they are set up."""
-    opening: str
-    """Its command that lets UDP in. Words in capitals are for the operator to fill in."""
+    """True if its networks are known not to support multicast or broadcast by default."""
+    allow_command: str
+    """Template of the command that allows inbound UDP. Upper-case words are placeholders for the operator."""
 
 
-# A multicast service is extra on EC2, Azure and Google. Networks of Hetzner are routed (layer 3).
+# On EC2, Azure and Google Cloud, multicast requires an additional service. Hetzner's networks are routed (layer 3).
 _PROVIDERS = {
     "ec2": Provider(
         "EC2",
@@ -70,10 +70,10 @@ _PROVIDERS = {
 
 
 def open_command(cloud: Cloud, ports: tuple[int, int], networks: Sequence[IpNetwork]) -> str:
-    """The cloud's own command that lets UDP in from these networks. corotui does not run it."""
-    by_interface = [group for each in cloud.interfaces for group in each.security_groups]
+    """Return the provider's command that allows UDP from these networks. corotui only displays it."""
+    by_interface = [group for interface in cloud.interfaces for group in interface.security_groups]
     sources = [str(network) for network in networks] or ["NETWORK"]
-    return _PROVIDERS[cloud.provider].opening.format(
+    return _PROVIDERS[cloud.provider].allow_command.format(
         first=ports[0],
         last=ports[1],
         group=quote(next(iter([*by_interface, *cloud.security_groups]), "GROUP")),
@@ -85,65 +85,70 @@ def open_command(cloud: Cloud, ports: tuple[int, int], networks: Sequence[IpNetw
 
 
 def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    """What the nodes' clouds do not carry, and MTUs above what they carry."""
+    """Yield findings about missing multicast support and about MTUs that exceed the cloud's limit."""
     yield from _multicast(facts)
     yield from _mtu(facts)
 
 
 def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    """Whether the clouds carry multicast, before there is a configuration. In a configuration the transport udp is an
-    error of its own there, `conf-multicast-cloud`."""
+    """Report that the cloud may not support multicast.
+
+    This applies before a configuration exists. A configuration with the udp transport also gets the error
+    `conf-multicast-cloud`.
+    """
     by_provider: dict[str, dict[str, Cloud]] = {}
     for node, node_facts in facts.items():
         if node_facts.cloud is not None:
             by_provider.setdefault(node_facts.cloud.provider, {})[node] = node_facts.cloud
     for provider, nodes in by_provider.items():
         cloud = _PROVIDERS[provider]
-        carries = "carries neither multicast nor broadcast" if cloud.is_unicast else "may carry no multicast"
-        groups = sorted({group for each in nodes.values() for group in each.security_groups})
+        limitation = "does not support multicast or broadcast" if cloud.is_unicast else "may not support multicast"
+        groups = sorted({group for instance in nodes.values() for group in instance.security_groups})
         named = f" ({format_list(groups)})" if groups else ""
         yield Finding(
             Severity.INFO,
             "cloud-unicast",
-            f"{cloud.name} {carries} between {format_list([*nodes])}.",
+            f"{cloud.name} {limitation} between {format_list([*nodes])}.",
             place=provider,
-            why="With transport udp each node would stay alone. knet (corosync 3) and udpu (1.3 to 2.x) send unicast, "
-            "and new configurations have one of them.",
+            why="With the udp transport, the nodes would not reach each other. New configurations use a unicast "
+            "transport: knet (corosync 3) or udpu (1.3 to 2.x).",
             evidence=tuple(
-                Evidence(f"{provider} {each.instance_id} {each.instance_type}".strip(), node, "firmware and metadata")
-                for node, each in nodes.items()
+                Evidence(
+                    f"{provider} {instance.instance_id} {instance.instance_type}".strip(), node, "firmware and metadata"
+                )
+                for node, instance in nodes.items()
             ),
             remedies=(
                 Remedy(
-                    "let the ring through",
-                    manual=f"Its {cloud.firewall}{named} must let UDP {BASE_PORT} and up pass "
-                    "between the nodes. corotui cannot see that; the probe shows it.",
+                    "allow cluster traffic",
+                    manual=f"The {cloud.firewall}{named} must allow UDP ports {BASE_PORT} and above between the nodes. "
+                    "corotui cannot read these rules; test them with `corotui network --prove`.",
                 ),
             ),
         )
 
 
 def _mtu(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    """Interfaces whose MTU is above what the cloud says that it carries."""
+    """Report interfaces whose MTU exceeds the one in the cloud's metadata."""
     for node, node_facts in facts.items():
-        carried = {each.mac: each.mtu for each in (node_facts.cloud.interfaces if node_facts.cloud else ()) if each.mac}
+        cloud_mtus = {nic.mac: nic.mtu for nic in (node_facts.cloud.interfaces if node_facts.cloud else ()) if nic.mac}
         for interface in node_facts.interfaces:
-            mtu = carried.get(interface.mac)
-            # A VLAN or a bridge has the hardware address of its NIC.
+            mtu = cloud_mtus.get(interface.mac)
+            # A VLAN or bridge has the same MAC address as its NIC.
             if mtu is None or interface.mtu is None or interface.mtu <= mtu or interface.parent:
                 continue
             yield Finding(
                 Severity.WARNING,
                 "mtu-above-cloud",
-                f"{interface.name} of {node} has MTU {interface.mtu}, and the cloud carries {mtu}.",
+                f"{interface.name} on {node} has MTU {interface.mtu}, but the cloud network supports only {mtu}.",
                 node=node,
                 place=interface.name,
-                why="Larger packets get lost without a word; corosync may hang.",
+                why="Larger packets are silently dropped, and corosync may hang.",
                 evidence=(
                     Evidence(f"{interface.name} mtu {interface.mtu}", node, "ip link"),
-                    Evidence(f"{interface.mac} mtu {mtu}", node, "metadata of the cloud"),
+                    Evidence(f"{interface.mac} mtu {mtu}", node, "cloud metadata"),
                 ),
                 remedies=(
-                    Remedy("lower it", manual=f"Set MTU {mtu}, in the file that configures the interface, too."),
+                    Remedy("lower the MTU", manual=f"Set MTU {mtu} on the interface and in its configuration file."),
                 ),
             )

@@ -1,4 +1,4 @@
-"""What is wrong about the networks of the nodes, before a ring runs over them."""
+"""Findings about the nodes' networks that can be detected before corosync runs."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from corotui.network.proposals import NodesNetwork, by_value, mtus_by_value, pro
 
 
 def interface_remedy(end: Endpoint) -> Remedy:
-    """The remedy for the interface of a link's end that carries nothing."""
+    """Return the remedy for an endpoint whose interface is down."""
     if end.enabled is False:
         return Remedy(
-            f"bring {end.interface} up on {end.node}",
+            f"bring up {end.interface} on {end.node}",
             end.node,
             (command("ip", "link", "set", "dev", end.interface, "up"),),
-            consequence="Until the next boot; what configures the interface decides then.",
+            consequence="The change lasts until the next reboot, when the network configuration applies again.",
             verify=f"ip link show dev {quote(end.interface)} | grep -q LOWER_UP",
         )
-    under = "" if end.wires in ((), (end.interface,)) else f" ({format_list(list(end.wires))} under it)"
+    under = "" if end.wires in ((), (end.interface,)) else f" ({format_list(list(end.wires))})"
     return Remedy(
-        f"give {end.interface} of {end.node} a carrier",
-        manual=f"Look at its cable, the port of its switch, or what it runs over{under}: it is switched on.",
+        f"restore the carrier of {end.interface} on {end.node}",
+        manual=f"The interface is enabled. Check its cable, switch port and underlying interfaces{under}.",
     )
 
 
@@ -38,29 +38,32 @@ def findings(
     is_complete: bool = True,
     ip_version: str = "ipv6-4",
 ) -> tuple[Finding, ...]:
-    """All findings about names and networks of these nodes, worst first.
+    """Return all findings about name resolution and networks, most severe first.
 
-    `used` are the addresses of corosync.conf, and its names in place of addresses: a fault of theirs is an error.
-    `is_complete`: whether `facts` has all nodes of the cluster. `ip_version` is that of corosync.conf.
+    `used` contains the addresses and host names in corosync.conf; a problem with one of them is an error. `is_complete`
+    is True if `facts` covers all cluster nodes. `ip_version` is the value from corosync.conf.
     """
     proposals = propose_links(facts)
     used = frozenset(used)
-    ring = {ip for each in facts.values() for name in used for ip in each.resolves.get(name, ())}
-    ring |= {address.ip for each in facts.values() for _, address in each.addresses() if str(address.ip) in used}
+    cluster_ips = {ip for node in facts.values() for name in used for ip in node.resolves.get(name, ())}
+    cluster_ips |= {address.ip for node in facts.values() for _, address in node.addresses() if str(address.ip) in used}
     return by_severity(
         [
             *names.findings(facts, used, is_complete=is_complete, ip_version=ip_version),
-            *_links(facts, proposals, on_loopback=_is_on_loopback(facts, ring)),
-            *_addresses_twice(facts, proposals, ring),
+            *_links(facts, proposals, on_loopback=_is_on_loopback(facts, cluster_ips)),
+            *_duplicate_addresses(facts, proposals, cluster_ips),
             *clouds.findings(facts),
             *(finding for proposal in proposals for finding in _link(proposal)),
         ]
     )
 
 
-def _is_on_loopback(facts: Mapping[str, NodeFacts], ring: Collection[IpAddress]) -> bool:
-    """Whether each node has an address of the ring on `lo`, as routed hosts do."""
-    return all(any(on.loopback and each.ip in ring for on, each in node.addresses()) for node in facts.values())
+def _is_on_loopback(facts: Mapping[str, NodeFacts], cluster_ips: Collection[IpAddress]) -> bool:
+    """Return True if every node has a cluster address on `lo`, as routed hosts do."""
+    return all(
+        any(interface.loopback and address.ip in cluster_ips for interface, address in node.addresses())
+        for node in facts.values()
+    )
 
 
 def _links(
@@ -71,45 +74,53 @@ def _links(
         yield Finding(
             Severity.ERROR,
             "no-common-network",
-            "There is no network that every node has a usable address in.",
+            "The nodes have no usable network in common.",
             evidence=tuple(Evidence(f"{proposal.network}: {proposal.reason}") for proposal in proposals[:8]),
             remedies=(
-                Remedy("give each node an address in one network", manual="Or choose addresses that reach each other."),
+                Remedy(
+                    "give every node an address in the same network",
+                    manual="Alternatively, choose addresses that can reach each other.",
+                ),
             ),
         )
     if usable and usable[0].kind is LinkKind.ROUTED:
         yield Finding(
             Severity.INFO,
             "link-is-routed",
-            "The nodes are in different subnets; the link's packets pass a router.",
+            "The nodes are in different subnets, so cluster traffic passes through a router.",
             evidence=tuple(Evidence(note) for note in usable[0].notes),
-            why=f"It works where the router and the firewalls between them let UDP {BASE_PORT} pass both ways.",
+            why=f"This works if the routers and firewalls between the nodes allow UDP {BASE_PORT} in both directions.",
         )
 
 
-def _addresses_twice(
-    facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal], ring: Collection[IpAddress]
+def _duplicate_addresses(
+    facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal], cluster_ips: Collection[IpAddress]
 ) -> Iterator[Finding]:
-    """Addresses that two nodes have, whether or not a link uses them; those inside of hosts may repeat.
+    """Report addresses that several nodes have, except host-internal ones, even if no link uses them.
 
-    One that the ring does not use, in a network that it can do without, is a warning.
+    The finding is only a warning if the cluster needs neither the address nor its network.
     """
     networks = [proposal.network for proposal in proposals if proposal.usable]
     for ip, holders in NodesNetwork(facts).holders.items():
         if len(holders) > 1:
-            harms = not networks or ip in ring or any(ip in network for network in networks)
+            affects_cluster = not networks or ip in cluster_ips or any(ip in network for network in networks)
             yield Finding(
-                Severity.ERROR if harms else Severity.WARNING,
+                Severity.ERROR if affects_cluster else Severity.WARNING,
                 "address-twice",
                 f"{format_list([holder.end.node for holder in holders])} have the same address {ip}.",
                 place=str(ip),
-                why="Answers go to one of them or the other. A failover address must be on one node at a time."
-                if harms
-                else "The ring does not need it. It is no fault where each node is behind a NAT of its own, as with "
-                "VirtualBox; a failover address must be on one node at a time.",
+                why="Replies may go to either node. A virtual IP must be on only one node at a time."
+                if affects_cluster
+                else "The cluster does not use this address. A duplicate is harmless if each node is behind its "
+                "own NAT, "
+                "as with VirtualBox. A virtual IP must be on only one node at a time.",
                 evidence=tuple(
-                    Evidence(f"{each.interface.name} {each.address.ip}/{each.address.prefix}", each.end.node, "ip addr")
-                    for each in holders
+                    Evidence(
+                        f"{holder.interface.name} {holder.address.ip}/{holder.address.prefix}",
+                        holder.end.node,
+                        "ip addr",
+                    )
+                    for holder in holders
                 ),
             )
 
@@ -124,16 +135,16 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "mtu-differs",
-            f"The MTU differs in {network}: {mtus_by_value(proposal.endpoints)}.",
+            f"The nodes have different MTUs in {network}: {mtus_by_value(proposal.endpoints)}.",
             place=network,
-            why="Large packets get lost one way; corosync may hang without an error.",
+            why="Large packets are lost in one direction, and corosync may hang without logging an error.",
             evidence=tuple(
                 Evidence(f"{end.interface} mtu {end.mtu}", end.node, "ip link") for end in proposal.endpoints
             ),
             remedies=(
                 Remedy(
-                    "give all the same MTU",
-                    manual=f"Set MTU {min(proposal.mtus)} on all of them, in the file that configures them, too.",
+                    "use the same MTU on all nodes",
+                    manual=f"Set MTU {min(proposal.mtus)} on each interface and in its configuration file.",
                 ),
             ),
         )
@@ -142,26 +153,30 @@ def _link(proposal: LinkProposal) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "masks-differ",
-            f"The nodes have different masks in {network}: {by_value(prefixes)}.",
+            f"The nodes have different netmasks in {network}: {by_value(prefixes)}.",
             place=network,
-            why="A node sends what its mask leaves out to a router, and the answers take another way.",
+            why="A node sends packets for addresses outside its netmask to a router, so replies take a different path.",
             evidence=tuple(
                 Evidence(f"{end.interface} {end.address}/{end.prefix}", end.node, "ip addr")
                 for end in proposal.endpoints
             ),
-            remedies=(Remedy("give all the same mask", manual="In the file that configures the interface, too."),),
+            remedies=(
+                Remedy(
+                    "use the same netmask on all nodes", manual="Also change it in each interface's configuration file."
+                ),
+            ),
         )
 
 
 def _down(proposal: LinkProposal) -> Iterator[Finding]:
-    """Interfaces that carry nothing. Only one that is switched off is switched on by a remedy."""
+    """Report interfaces that are down. Only a disabled interface gets an automatic remedy."""
     for end in proposal.endpoints:
         if not end.fault:
             continue
         yield Finding(
             Severity.WARNING,
             "no-carrier" if end.carrier is False and end.enabled is not False else "interface-down",
-            f"{end.interface} of {end.node} {end.fault}; {proposal.network} cannot be a link.",
+            f"{end.interface} on {end.node} {end.fault}, so {proposal.network} cannot be used as a link.",
             node=end.node,
             place=end.interface,
             evidence=(Evidence(f"{end.interface} {end.fault}", end.node, "ip link"),),

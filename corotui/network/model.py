@@ -1,4 +1,4 @@
-"""Types of this package: possible links and their ends."""
+"""Candidate links and their endpoints."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from corotui.facts.model import Address, Interface, IpAddress, IpNetwork, descri
 
 
 class LinkKind(StrEnum):
-    """How the ends of a link reach each other."""
+    """How the endpoints of a link reach each other."""
 
     SUBNET = "subnet"  # in one network, without a router
     ROUTED = "routed"  # through a router
-    POINT_TO_POINT = "point-to-point"  # two addresses that name each other
+    POINT_TO_POINT = "point-to-point"  # two addresses configured as each other's peer
     LINK_LOCAL = "link-local"  # 169.254.0.0/16
     HOST_ONLY = "host-only"  # a network inside each host: containers, guests, dummy interfaces
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A node's end of a link."""
+    """One node's endpoint of a link."""
 
     node: str
     """Name of the node."""
@@ -36,23 +36,23 @@ class Endpoint:
     mtu: int | None = None
     """MTU of the interface in bytes; None if unknown."""
     up: bool | None = None
-    """Whether the interface carries traffic; None if unknown."""
+    """True if the interface is operational. None if unknown."""
     prefix: int | None = None
-    """Length of the network prefix that the node has for the address, in bits; None if unknown."""
+    """Prefix length of the address on this node, in bits. None if unknown."""
     enabled: bool | None = None
-    """Whether the interface is switched on; None if unknown."""
+    """True if the interface is administratively up. None if unknown."""
     carrier: bool | None = None
-    """Whether the interface has a carrier; None if that is unknown or it is switched off."""
+    """True if the interface has a carrier. None if it is disabled or the carrier state is unknown."""
     speed: int | None = None
     """Speed in Mbit/s; None if unknown."""
     wires: tuple[str, ...] = ()
-    """The interfaces at the bottom of it, such as the members of its bond."""
+    """The lowest underlying interfaces, such as the members of a bond."""
     what: str = ""
-    """What the interface is, as a phrase: "VLAN over eth0"; "" for plain hardware."""
+    """Description of the interface, such as "VLAN over eth0". Empty for a plain NIC."""
 
     @classmethod
     def of(cls, node: str, interface: Interface, address: Address, stack: InterfaceStack) -> Self:
-        """The end that an address of an interface makes. `stack`: the interfaces of the node."""
+        """Build the endpoint for one address of an interface. `stack` contains all of the node's interfaces."""
         return cls(
             node,
             interface.name,
@@ -69,62 +69,60 @@ class Endpoint:
 
     @property
     def network(self) -> IpNetwork:
-        """The network that the node has the address in; the address alone where its prefix is unknown."""
+        """The address's network on this node, or a single-address network if the prefix is unknown."""
         return ip_network(self.address if self.prefix is None else (self.address, self.prefix), strict=False)
 
     @property
     def state(self) -> str:
-        """The state of the interface in a word or two: "up", "off", "no carrier", "down"; "state unknown"."""
+        """The interface state: "up", "off", "no carrier", "down" or "state unknown"."""
         return describe_state(self.enabled, self.carrier, self.up)
 
     @property
     def fault(self) -> str:
-        """Why it carries nothing, as a predicate: "is switched off", "has no carrier", "is down"; "" if it does."""
-        return {"off": "is switched off", "no carrier": "has no carrier", "down": "is down"}.get(self.state, "")
+        """Why the interface is unusable: "is disabled", "has no carrier" or "is down". Empty if it is usable."""
+        return {"off": "is disabled", "no carrier": "has no carrier", "down": "is down"}.get(self.state, "")
 
 
 @dataclass(frozen=True, slots=True)
 class LinkProposal:
-    """A subnet as a possible link of the ring."""
+    """A network that could be used as a cluster link."""
 
     network: IpNetwork
-    """The subnet, or the smallest network that holds all addresses of a routed link."""
+    """The subnet or, for a routed link, the smallest network that contains all of its addresses."""
     endpoints: tuple[Endpoint, ...]
-    """The ends of the nodes that have an address in it."""
+    """The endpoints of the nodes that have an address in the network."""
     missing: tuple[str, ...] = ()
-    """Names of the nodes without an address in it."""
+    """Names of the nodes that have no address in the network."""
     usable: bool = True
-    """Whether every node has a usable address in it."""
+    """True if every node has a usable address in the network."""
     recommended: bool = False
-    """Whether it is used unless the operator chooses otherwise."""
+    """True if the link is selected by default."""
     reason: str = ""
-    """Why it is where it is among the proposals, or why it is not usable; a short sentence without a period."""
+    """The reason for the link's rank, or why it is unusable. A short phrase without a final period."""
     notes: tuple[str, ...] = field(default=())
-    """What else is worth knowing, as phrases without a period."""
+    """Additional remarks, as phrases without a final period."""
     kind: LinkKind = LinkKind.SUBNET
-    """How the ends reach each other."""
     is_tunnel: bool = False
-    """Whether an end is a tunnel, which fails with the network under it."""
+    """True if any endpoint is a tunnel, which fails when its underlying network does."""
     bindnetaddr: str = ""
-    """The bindnetaddr with which corosync binds to these addresses on every node, "" if no single one does."""
+    """A bindnetaddr that makes corosync bind to these addresses on every node, or "" if there is none."""
 
     def addresses(self) -> Mapping[str, str]:
-        """Address by node name, as they are written into corosync.conf."""
+        """Return each node's address as it is written to corosync.conf."""
         return {end.node: str(end.address) for end in self.endpoints}
 
     @property
     def shown_ends(self) -> tuple[Endpoint, ...]:
-        """The ends that are worth a line each: none where the link ends on each host, or is link-local."""
+        """The endpoints to display. Empty for an unusable host-internal or link-local network."""
         hidden = not self.usable and self.kind in (LinkKind.HOST_ONLY, LinkKind.LINK_LOCAL)
         return () if hidden else self.endpoints
 
     @property
     def mtus(self) -> frozenset[int]:
-        """The MTUs of its ends in bytes, as far as they are known."""
+        """The known MTUs of the endpoints, in bytes."""
         return frozenset(end.mtu for end in self.endpoints if end.mtu is not None)
 
     def to_json(self) -> dict[str, object]:
-        """The proposal as a JSON object."""
         return {
             "network": str(self.network),
             "kind": self.kind.value,

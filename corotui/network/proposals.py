@@ -1,4 +1,4 @@
-"""Which links the nodes could have: their addresses, grouped by network, judged, and put in order with the reasons."""
+"""Propose cluster links: group the nodes' addresses by network, evaluate each network and rank the results."""
 
 from __future__ import annotations
 
@@ -28,18 +28,15 @@ MAX_ADDRESSES = 256
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """An address that may become a node's end of a link."""
+    """An address that could become a node's endpoint of a link."""
 
     end: Endpoint
-    """The end that it makes."""
     interface: Interface
-    """The interface that has the address."""
     address: Address
-    """The address."""
 
     @property
     def kind(self) -> LinkKind:
-        """What a link over it could be. A single address is one that packets are routed to."""
+        """The kind of link that this address could form. A /32 or /128 address is treated as routed."""
         if self.address.ip.is_link_local:
             return LinkKind.LINK_LOCAL
         if not self.end.wires:
@@ -50,7 +47,7 @@ class Candidate:
 
     @property
     def network(self) -> IpNetwork:
-        """The network that a link over it is called by. That of a point-to-point address holds both of its ends."""
+        """The network that identifies the link. For a point-to-point address, it contains both endpoints."""
         if self.kind is LinkKind.POINT_TO_POINT and self.address.peer is not None:
             return widened(ip_network(self.address.ip), [self.address.peer])
         return _LINK_LOCAL if self.kind is LinkKind.LINK_LOCAL else self.address.network
@@ -60,7 +57,7 @@ _LINK_LOCAL = ip_network("169.254.0.0/16")
 
 
 def widened(network: IpNetwork, addresses: Collection[IpAddress]) -> IpNetwork:
-    """The smallest network around this one that holds all addresses of its family."""
+    """Return the smallest supernet of `network` that contains all `addresses` of the same IP version."""
     while any(ip.version == network.version and ip not in network for ip in addresses):
         network = network.supernet()
     return network
@@ -68,25 +65,25 @@ def widened(network: IpNetwork, addresses: Collection[IpAddress]) -> IpNetwork:
 
 @dataclass(frozen=True)
 class NodesNetwork:
-    """The network side of the facts of all nodes."""
+    """The network-related facts of all nodes."""
 
     facts: Mapping[str, NodeFacts]
-    """The facts, by name of the node."""
+    """Facts by node name."""
 
     @cached_property
     def oldest_release(self) -> Version | None:
-        """The oldest corosync that a node has; None where none is known."""
+        """The oldest corosync release on any node, or None if none is known."""
         releases = (node.corosync.release for node in self.facts.values())
         return min((release for release in releases if release is not None), default=None)
 
     @cached_property
     def stacks(self) -> Mapping[str, InterfaceStack]:
-        """The interfaces of each node, stacked."""
+        """The interface stack of each node."""
         return {node: stack_of(facts) for node, facts in self.facts.items()}
 
     @cached_property
     def candidates(self) -> tuple[Candidate, ...]:
-        """All addresses but those of loopback, multicast, and link-local ones of IPv6, which every interface has."""
+        """All addresses except loopback, multicast and IPv6 link-local ones (which every interface has)."""
         return tuple(found for node in self.facts for found in islice(self._candidates_of(node), MAX_ADDRESSES))
 
     def _candidates_of(self, node: str) -> Iterator[Candidate]:
@@ -100,7 +97,7 @@ class NodesNetwork:
 
     @cached_property
     def holders(self) -> Mapping[IpAddress, tuple[Candidate, ...]]:
-        """Who has an address, by address. Those inside a host and link-local ones may repeat and are left out."""
+        """The holders of each address. Host-internal and link-local addresses may repeat, so they are excluded."""
         holders: dict[IpAddress, dict[str, Candidate]] = {}
         for candidate in self.candidates:
             if candidate.kind not in (LinkKind.HOST_ONLY, LinkKind.LINK_LOCAL):
@@ -109,7 +106,7 @@ class NodesNetwork:
 
     @cached_property
     def _names(self) -> Mapping[str, frozenset[IpAddress]]:
-        """What the name of each node means, on the node itself and on the others."""
+        """The addresses that each node's name resolves to on any node."""
         names: dict[str, frozenset[IpAddress]] = {}
         for node, own in self.facts.items():
             answers = [own.own_name, *(other.resolves.get(node, ()) for other in self.facts.values())]
@@ -118,41 +115,47 @@ class NodesNetwork:
 
     @cached_property
     def default_wires(self) -> Mapping[str, frozenset[str]]:
-        """The wires under the interface of each node's default route."""
+        """The lowest interfaces under each node's default route."""
         return {node: self.stacks[node].wires(default_interface(facts)) for node, facts in self.facts.items()}
 
-    def own_first(self, candidates: Sequence[Candidate]) -> list[tuple[Candidate, str]]:
-        """Addresses of one node in one network: the one that it keeps for itself first, movable ones last.
+    def rank_addresses(self, candidates: Sequence[Candidate]) -> list[tuple[Candidate, str]]:
+        """Sort one node's addresses in one network: its permanent address first, likely virtual IPs last.
 
-        Each comes with what speaks against it, as a phrase. Those of the same kind keep the node's order.
+        Each candidate is paired with the reason not to use it. Equally ranked candidates keep the node's order.
         """
         node = candidates[0].end.node
-        named, cloud = self._names[node], self.facts[node].cloud
+        named = self._names[node]
+        cloud = self.facts[node].cloud
         by_cloud = {ip for interface in (cloud.interfaces if cloud else ()) for ip in interface.secondary_addresses}
-        any_named = any(each.address.ip in named for each in candidates)
-        any_dynamic = any(each.address.dynamic for each in candidates)
-        any_wide = any(not each.address.is_single for each in candidates)
+        any_named = any(candidate.address.ip in named for candidate in candidates)
+        any_dynamic = any(candidate.address.dynamic for candidate in candidates)
+        any_wide = any(not candidate.address.is_single for candidate in candidates)
 
-        def doubts(each: Candidate) -> tuple[str, ...]:
-            """Why the address may move to another node, the strongest reason first; "" for each that does not hold."""
-            address, fault = each.address, each.end.fault
-            # DHCP gives a machine its own address. In IPv6 an address that expires comes from a router, and a fixed one
-            # is what the operator gave.
-            expected = any_dynamic and address.dynamic == (each.address.ip.version == 6)
+        def objections(candidate: Candidate) -> tuple[str, ...]:
+            """Return the reasons to avoid the address, strongest first, with "" for each that does not apply."""
+            address = candidate.address
+            fault = candidate.end.fault
+            # In IPv4, DHCP assigns a host's own address. In IPv6, an expiring address comes from a router, and the
+            # operator's choice is the static one.
+            expected = any_dynamic and address.dynamic == (candidate.address.ip.version == 6)
             reasons = {
-                f"{each.interface.name} {fault}": fault,
-                "another node has it, too": len(self.holders.get(each.address.ip, ())) > 1,
-                f"a single address (/{address.prefix}), as failover addresses are": address.is_single and any_wide,
-                f"labelled {address.label}, as failover addresses are": address.label,
-                "the cloud calls it secondary": each.address.ip in by_cloud,
-                f"{node} does not mean it": any_named and each.address.ip not in named,
-                "a router gave it" if address.dynamic else "DHCP did not give it": expected,
-                "secondary": address.secondary,
+                f"{candidate.interface.name} {fault}": fault,
+                "also present on another node": len(self.holders.get(candidate.address.ip, ())) > 1,
+                f"a /{address.prefix} address, typical of a virtual IP": address.is_single and any_wide,
+                f"labelled {address.label}, typical of a virtual IP": address.label,
+                "listed as secondary in the cloud metadata": candidate.address.ip in by_cloud,
+                f"may be a virtual IP because the name {node} does not resolve to it": any_named
+                and candidate.address.ip not in named,
+                "autoconfigured from a router advertisement" if address.dynamic else "not assigned by DHCP": expected,
+                "a secondary address": address.secondary,
             }
             return tuple(reason if holds else "" for reason, holds in reasons.items())
 
-        ordered = sorted(candidates, key=lambda each: [bool(reason) for reason in doubts(each)])
-        return [(each, next(filter(None, doubts(each)), "it comes later")) for each in ordered]
+        ordered = sorted(candidates, key=lambda candidate: [bool(reason) for reason in objections(candidate)])
+        return [
+            (candidate, next(filter(None, objections(candidate)), "not the first address listed"))
+            for candidate in ordered
+        ]
 
 
 def _is_for_links(address: Address) -> bool:
@@ -161,22 +164,22 @@ def _is_for_links(address: Address) -> bool:
 
 
 def bound_address(interfaces: Iterable[Interface], bindnetaddr: IpAddress) -> IpAddress | None:
-    """The address that corosync binds to; None if none fits, where 1.x and 2.x fall back to loopback.
+    """Return the address that corosync binds to, or None if none matches (1.x and 2.x then use loopback).
 
-    An address that is equal wins. Else it is the first, in the node's order, whose network is that of `bindnetaddr` by
-    the address's own mask (corosync 2.4 and 3.1, exec/totemip.c, totemip_iface_check).
+    An exact match wins. Otherwise corosync uses the first address, in the node's order, whose own network contains
+    `bindnetaddr` (totemip_iface_check in exec/totemip.c of corosync 2.4 and 3.1).
     """
-    fitting = [
+    matching = [
         address.ip
         for interface in interfaces
         for address in interface.addresses
         if interface.enabled is not False and bindnetaddr in address.network
     ]
-    return bindnetaddr if bindnetaddr in fitting else next(iter(fitting), None)
+    return bindnetaddr if bindnetaddr in matching else next(iter(matching), None)
 
 
 def common_bindnetaddr(endpoints: Sequence[Endpoint], facts: Mapping[str, NodeFacts]) -> str:
-    """The bindnetaddr with which every node binds to its end; "" if no single one does."""
+    """Return a bindnetaddr that makes every node bind to its endpoint, or "" if there is none."""
     for address in dict.fromkeys(end.network.network_address for end in endpoints):
         if all(bound_address(facts[end.node].interfaces, address) == end.address for end in endpoints):
             return str(address)
@@ -186,11 +189,11 @@ def common_bindnetaddr(endpoints: Sequence[Endpoint], facts: Mapping[str, NodeFa
 def _link(
     group: Sequence[Candidate], nodes: NodesNetwork, kind: LinkKind, network: IpNetwork | None = None
 ) -> LinkProposal:
-    """The link over these addresses, of which each node takes its own. `network`: None for the smallest around them."""
+    """Build a link from each node's best address in `group`. `network` defaults to the smallest that contains them."""
     by_node: dict[str, list[Candidate]] = {}
     for candidate in group:
         by_node.setdefault(candidate.end.node, []).append(candidate)
-    own = [nodes.own_first(by_node[node]) for node in nodes.facts if node in by_node]
+    own = [nodes.rank_addresses(by_node[node]) for node in nodes.facts if node in by_node]
     chosen = [candidates[0][0] for candidates in own]
     ends = tuple(candidate.end for candidate in chosen)
     missing = tuple(node for node in nodes.facts if node not in by_node)
@@ -215,50 +218,53 @@ def _link(
 def _ambiguity(own: Sequence[tuple[Candidate, str]]) -> Iterator[str]:
     (best, _), *others = own
     if others:
-        listed = "; ".join(f"not {other.address.ip} ({other.interface.name}: {why})" for other, why in others[:4])
+        listed = "; ".join(f"{other.address.ip} ({other.interface.name}, {why})" for other, why in others[:4])
         more = f" and {len(others) - 4} more" if len(others) > 4 else ""
-        yield f"{best.end.node} has {len(own)} addresses in it: {best.address.ip} is taken, {listed}{more}"
+        yield (
+            f"using {best.address.ip} for {best.end.node}, which has {len(own)} addresses in this network; "
+            f"skipping {listed}{more}"
+        )
     if {other.interface.name for other, _ in others} - {best.interface.name}:
-        yield f"{best.end.node} is in it with more than one interface: answers may leave by the other one"
+        yield f"{best.end.node} has several interfaces in this network, so replies may leave through a different one"
 
 
 def _why_unusable(chosen: Sequence[Candidate], missing: Sequence[str], kind: LinkKind) -> str:
-    """Why these addresses make no link, or "" if they do."""
+    """Return why these addresses cannot form a link, or "" if they can."""
     ends = [candidate.end for candidate in chosen]
     if kind is LinkKind.HOST_ONLY:
-        purposes = dict.fromkeys(bridge_purpose(each.interface) or each.end.what for each in chosen)
-        what = format_list([purpose for purpose in purposes if purpose]) or "an interface inside the host"
-        return f"{what}: it ends on each host, no other machine is behind it"
+        purposes = dict.fromkeys(bridge_purpose(candidate.interface) or candidate.end.what for candidate in chosen)
+        what = format_list([purpose for purpose in purposes if purpose]) or "virtual interface"
+        return f"internal to each host ({what}), so it cannot reach other nodes"
     if kind is LinkKind.LINK_LOCAL:
-        return "link-local addresses: an interface makes one up where it got none, and may make up another"
+        return "link-local addresses are self-assigned and may change"
     if kind is LinkKind.POINT_TO_POINT and len(ends) > 2:
-        return "point-to-point: each address leads to one other node only"
+        return "a point-to-point address reaches only one other node"
     for ip, count in Counter(end.address for end in ends).items():
         if count > 1:
             return f"{format_list([end.node for end in ends if end.address == ip])} have the same address {ip}"
     if missing:
-        return f"{format_list(missing)} {'has' if len(missing) == 1 else 'have'} no address in it"
+        return f"{format_list(missing)} {'has' if len(missing) == 1 else 'have'} no address in this network"
     if faults := [f"{end.interface} on {end.node} {end.fault}" for end in ends if end.fault]:
         return format_list(faults, most=4)
-    apart = _outside_of_a_mask(ends) if kind is LinkKind.SUBNET else None
+    apart = _outside_netmask(ends) if kind is LinkKind.SUBNET else None
     if apart is not None:
         one, other = apart
         return f"{_masks(ends)}, and {other.address} of {other.node} is outside the network of {one.node}"
     return ""
 
 
-def _outside_of_a_mask(ends: Sequence[Endpoint]) -> tuple[Endpoint, Endpoint] | None:
-    """A node, and another whose address is not in the network that the first node's mask makes."""
+def _outside_netmask(ends: Sequence[Endpoint]) -> tuple[Endpoint, Endpoint] | None:
+    """Return a pair of endpoints in which the second is outside the first one's subnet, or None."""
     pairs = permutations(ends, 2)
     return next(((one, other) for one, other in pairs if other.address not in one.network), None)
 
 
 def _masks(ends: Sequence[Endpoint]) -> str:
-    return "the masks differ: " + by_value((f"/{end.prefix}", end.node) for end in ends)
+    return "the netmasks differ (" + by_value((f"/{end.prefix}", end.node) for end in ends) + ")"
 
 
 def by_value(values: Iterable[tuple[str, str]]) -> str:
-    """Which nodes have which value, the most frequent value first: "9000 on node1 and node2, 1500 on node3"."""
+    """Group nodes by value, most common first: "9000 on node1 and node2, 1500 on node3"."""
     nodes: dict[str, list[str]] = {}
     for value, node in values:
         nodes.setdefault(value, []).append(node)
@@ -267,37 +273,37 @@ def by_value(values: Iterable[tuple[str, str]]) -> str:
 
 
 def mtus_by_value(ends: Sequence[Endpoint]) -> str:
-    """Which nodes have which MTU."""
+    """Describe which nodes have which MTU."""
     return by_value((str(end.mtu), end.node) for end in ends if end.mtu is not None)
 
 
 def _notes(network: IpNetwork, ends: Sequence[Endpoint], kind: LinkKind, *, is_tunnel: bool) -> Iterator[str]:
     if len({end.mtu for end in ends} - {None}) > 1:
         yield "the MTU differs: " + mtus_by_value(ends)
-    if kind is LinkKind.SUBNET and len({end.prefix for end in ends}) > 1 and _outside_of_a_mask(ends) is None:
+    if kind is LinkKind.SUBNET and len({end.prefix for end in ends}) > 1 and _outside_netmask(ends) is None:
         yield _masks(ends)
     if network.version == 4 and network.prefixlen == 31:
-        yield "a /31 has room for two nodes only"
+        yield "a /31 network can hold only two nodes"
     if is_tunnel:
-        yield "a tunnel: it fails with the network under it"
+        yield "this link is a tunnel and fails if the underlying network does"
     if kind is LinkKind.ROUTED:
         yield "subnets: " + ", ".join(f"{end.node} {end.address}/{end.prefix}" for end in ends)
-        yield "transport udp needs a ttl above 1 there; knet and udpu do not"
-        yield "set token to 10 times the longest round trip at least; the probe measures it"
+        yield "on a routed link, the udp transport needs a ttl above 1; knet and udpu do not"
+        yield "set token to at least 10 times the longest round-trip time, which the probe measures"
 
 
 def _groups(nodes: NodesNetwork, kind: LinkKind) -> Mapping[IpNetwork, Sequence[Candidate]]:
-    """The addresses of this kind by their network. A point-to-point address needs a node at its other end.
+    """Group the addresses of this kind by network. A point-to-point address counts only if its peer is a node.
 
-    Nodes may have different masks for one network: the narrower one belongs to the wider one then. If a node is in
-    both, they are two networks.
+    If nodes use different netmasks for one network, the smaller network is merged into the larger. They stay separate
+    if any node is in both.
     """
     groups: dict[IpNetwork, list[Candidate]] = {}
     for candidate in nodes.candidates:
         if candidate.kind is kind and (candidate.address.peer is None or candidate.address.peer in nodes.holders):
             groups.setdefault(candidate.network, []).append(candidate)
     merged: dict[IpNetwork, list[Candidate]] = {}
-    for network in sorted(groups, key=lambda each: each.prefixlen):
+    for network in sorted(groups, key=lambda subnet: subnet.prefixlen):
         holders = {candidate.end.node for candidate in groups[network]}
         around = (
             wide
@@ -312,9 +318,9 @@ _ROUTABLE = (LinkKind.SUBNET, LinkKind.ROUTED, LinkKind.POINT_TO_POINT)
 
 
 def _routed(nodes: NodesNetwork) -> Iterator[LinkProposal]:
-    """Links over the interfaces with the default routes, all of one family, where each node has such an address.
+    """Yield a routed link for each IP version in which every node has an address on its default route interface.
 
-    The peer of a point-to-point address may be the gateway, as on virtual machines of Hetzner.
+    The peer of a point-to-point address may be the gateway, as on Hetzner's virtual machines.
     """
     for version in (4, 6):
         group = []
@@ -333,12 +339,14 @@ def _routed(nodes: NodesNetwork) -> Iterator[LinkProposal]:
             yield _link(group, nodes, LinkKind.ROUTED)
 
 
-def _typed(network: IpNetwork, nodes: NodesNetwork) -> LinkProposal:
-    """The link of a network that the operator names: each node's own address in it, whatever mask the node has.
+def _requested_link(network: IpNetwork, nodes: NodesNetwork) -> LinkProposal:
+    """Build the link for a network that the operator specified, from each node's address in it, ignoring netmasks.
 
-    It is routed where not all of its ends are in one network of the nodes.
+    The link is routed unless all endpoints are in the same subnet.
     """
-    group = [each for each in nodes.candidates if each.address.ip in network and each.kind in _ROUTABLE]
+    group = [
+        candidate for candidate in nodes.candidates if candidate.address.ip in network and candidate.kind in _ROUTABLE
+    ]
     is_routed = len({candidate.address.network for candidate in group}) > 1
     return _link(group, nodes, LinkKind.ROUTED if is_routed else LinkKind.SUBNET, network)
 
@@ -347,19 +355,18 @@ _USUAL_MTU = 1500  # bytes
 
 
 def rank_links(
-    links: Sequence[LinkProposal], nodes: NodesNetwork, typed: Collection[IpNetwork] = ()
+    links: Sequence[LinkProposal], nodes: NodesNetwork, requested: Collection[IpNetwork] = ()
 ) -> tuple[LinkProposal, ...]:
-    """The links, best first, with the recommended ones marked and the reason of each usable one.
+    """Sort the links best first, mark the recommended ones, and give each usable link a reason.
 
-    Usable links come before others; real interfaces before routed links, tunnels and bridges inside of hosts; links
-    with one MTU and one mask on all nodes before others; dedicated interfaces before those of the default route; fast
-    before slow; of two networks on the interface of the default route the gateway's; IPv4 before IPv6; then the lowest
-    address. Networks that the operator `typed` are not recommended.
+    In order of priority, the ranking prefers: usable links; physical interfaces over routed links, tunnels and
+    host-internal bridges; a uniform MTU and netmask; dedicated interfaces over the default route's; higher speed; the
+    gateway's network; IPv4 over IPv6; the lowest address. Networks in `requested` are never recommended.
     """
     ranked = sorted(links, key=lambda link: _rank(link, nodes))
-    usable = [link for link in ranked if link.usable and link.network not in typed]
-    taken = _recommended(usable, nodes)
-    return tuple(_with_reason(link, taken, nodes) if link.usable else link for link in ranked)
+    usable = [link for link in ranked if link.usable and link.network not in requested]
+    selected = _recommended(usable, nodes)
+    return tuple(_with_reason(link, selected, nodes) if link.usable else link for link in ranked)
 
 
 def _rank(link: LinkProposal, nodes: NodesNetwork) -> tuple[object, ...]:
@@ -381,117 +388,122 @@ def _rank(link: LinkProposal, nodes: NodesNetwork) -> tuple[object, ...]:
 
 
 def _speed(link: LinkProposal) -> int | None:
-    """Speed of the slowest end in Mbit/s; None if one is unknown."""
+    """Return the speed of the slowest endpoint in Mbit/s, or None if any speed is unknown."""
     speeds = [end.speed for end in link.endpoints]
     return min((speed for speed in speeds if speed), default=None) if all(speeds) else None
 
 
 def _on_default_route(link: LinkProposal, nodes: NodesNetwork) -> list[str]:
-    """The nodes whose default route uses a wire of this link."""
+    """Return the nodes whose default route shares an underlying interface with this link."""
     return [end.node for end in link.endpoints if not nodes.default_wires[end.node].isdisjoint(end.wires)]
 
 
 def _has_gateway(link: LinkProposal, nodes: NodesNetwork) -> bool:
-    """Whether the gateway of a node's default route is in the network of the link."""
+    """Return True if any node's default gateway is in the link's network."""
     routes = [route for end in link.endpoints for route in nodes.facts[end.node].routes if route.is_default]
     return any(route.gateway is not None and route.gateway in link.network for route in routes)
 
 
 def _recommended(usable: Sequence[LinkProposal], nodes: NodesNetwork) -> list[LinkProposal]:
-    """The best link, and a second one that shares no wire with it; rather one of the same family, on another card."""
-    taken = list(usable[:1])
-    others = [link for link in usable[1:] if not _why_not(link, taken, nodes)]
+    """Return the best link and a second, independent one, preferably with the same IP version on another card."""
+    selected = list(usable[:1])
+    others = [link for link in usable[1:] if not _why_not_recommended(link, selected, nodes)]
     others.sort(
-        key=lambda link: (link.network.version != taken[0].network.version, _same_failure(link, taken[0], nodes) != "")
+        key=lambda link: (
+            link.network.version != selected[0].network.version,
+            _shared_hardware(link, selected[0], nodes) != "",
+        )
     )
-    return taken + others[:1]
+    return selected + others[:1]
 
 
-def _why_not(link: LinkProposal, taken: Sequence[LinkProposal], nodes: NodesNetwork) -> str:
-    """Why the link is not recommended beside those that are, as a phrase; "" if it could be."""
-    for other in taken:
+def _why_not_recommended(link: LinkProposal, selected: Sequence[LinkProposal], nodes: NodesNetwork) -> str:
+    """Return why the link is not recommended in addition to `selected`, or "" if it could be."""
+    for other in selected:
         if why := why_not_beside(link, other):
             return why
     oldest = nodes.oldest_release
-    if taken and link.network.version != taken[0].network.version and oldest is not None and oldest.grammar < 3:
-        return f"corosync {oldest} takes one IP family for all links"
+    if selected and link.network.version != selected[0].network.version and oldest is not None and oldest.grammar < 3:
+        return f"corosync {oldest} requires the same IP version on all links"
     if len(link.mtus) > 1:
-        return "its MTU differs"
+        return "the MTU differs between nodes"
     if link.kind is LinkKind.ROUTED:
-        return "a better link is there"
+        return "a better link is available"
     return ""
 
 
 def why_not_beside(link: LinkProposal, other: LinkProposal) -> str:
-    """Why the link adds nothing to `other`, as a phrase: a wire in common, networks that overlap; "" if it does."""
+    """Return why the link adds no redundancy to `other` (shared interface or overlapping network), or ""."""
     shared = _shared_wires(link, other)
     if shared:
-        return f"the same wire as {other.network}: {shared}"
+        return f"it uses the same interface as {other.network} ({shared})"
     return f"it overlaps {other.network}" if link.network.overlaps(other.network) else ""
 
 
 def _shared_wires(one: LinkProposal, other: LinkProposal) -> str:
-    """Which wires both links use on which nodes: "eth0 on node1 and node2"; "" if none."""
+    """Describe the underlying interfaces that both links use, such as "eth0 on node1 and node2", or return ""."""
     wires = {end.node: end.wires for end in other.endpoints}
     return by_value((wire, end.node) for end in one.endpoints for wire in end.wires if wire in wires.get(end.node, ()))
 
 
-def _same_failure(one: LinkProposal, other: LinkProposal, nodes: NodesNetwork) -> str:
-    """What besides a wire both links would fail with: a card with two ports, a switch; "" if nothing is known."""
+def _shared_hardware(one: LinkProposal, other: LinkProposal, nodes: NodesNetwork) -> str:
+    """Describe a network card or switch that both links depend on, or return "" if none is known."""
     ends = {end.node: end for end in other.endpoints}
     for end in one.endpoints:
         if end.node not in ends:
             continue
-        stack, beside = nodes.stacks[end.node], ends[end.node].interface
+        stack = nodes.stacks[end.node]
+        beside = ends[end.node].interface
         if cards := stack.cards(end.interface) & stack.cards(beside):
-            return f"{end.interface} and {beside} of {end.node} are ports of one card ({min(cards)})"
+            return f"{end.interface} and {beside} on {end.node} are ports of the same card ({min(cards)})"
         if switches := stack.switches(end.interface) & stack.switches(beside):
-            return f"{end.interface} and {beside} of {end.node} are on one switch ({min(switches)})"
+            return f"{end.interface} and {beside} on {end.node} are connected to the same switch ({min(switches)})"
     return ""
 
 
-def _with_reason(link: LinkProposal, taken: Sequence[LinkProposal], nodes: NodesNetwork) -> LinkProposal:
-    """The usable link with its reason; a recommended one is marked."""
+def _with_reason(link: LinkProposal, selected: Sequence[LinkProposal], nodes: NodesNetwork) -> LinkProposal:
+    """Return a usable link with `reason` and `recommended` filled in."""
     phrases = list(_properties(link, nodes))
-    if link in taken:
-        before = taken[: taken.index(link)]
-        failure = next((text for other in before if (text := _same_failure(link, other, nodes))), "")
+    if link in selected:
+        before = selected[: selected.index(link)]
+        failure = next((text for other in before if (text := _shared_hardware(link, other, nodes))), "")
         if before:
-            phrases.append(f"other wires than {before[0].network}")
+            phrases.append(f"on different interfaces than {before[0].network}")
             if link.network.version != before[0].network.version:
-                phrases.append("of the other IP family: no link of the same one is left")
+                phrases.append("uses the other IP version because no other link is available")
         notes = (*link.notes, failure) if failure else link.notes
         return replace(link, recommended=True, reason=", ".join(phrases), notes=notes)
-    why = _why_not(link, taken, nodes) or "2 links are enough"
+    why = _why_not_recommended(link, selected, nodes) or "2 links are enough"
     return replace(link, reason=", ".join([*phrases, f"not used: {why}"]))
 
 
 def _properties(link: LinkProposal, nodes: NodesNetwork) -> Iterator[str]:
     if link.kind is LinkKind.ROUTED:
-        yield "no subnet is common, packets pass a router"
+        yield "routed because the nodes have no common subnet"
     elif link.kind is LinkKind.POINT_TO_POINT:
-        yield "point-to-point between both nodes"
+        yield "point-to-point between the two nodes"
     default = _on_default_route(link, nodes)
     if default and link.kind is LinkKind.SUBNET:
         some = "" if len(default) == len(link.endpoints) else f" of {format_list(default)}"
         where = "carries" if _has_gateway(link, nodes) else "on the interface of"
         yield f"{where} the default route{some}"
     elif link.kind is LinkKind.SUBNET and any(nodes.default_wires.values()):
-        yield "dedicated, no default route on it"
+        yield "dedicated (no default route)"
     elif link.kind is LinkKind.SUBNET:
-        yield "every node has it"
-    speed, speeds = _speed(link), {end.speed for end in link.endpoints}
+        yield "available on all nodes"
+    speed = _speed(link)
+    speeds = {end.speed for end in link.endpoints}
     if speed is not None:
         yield format_speed(speed) if len(speeds) == 1 else f"{format_speed(speed)} on the slowest node"
     if len(link.mtus) == 1 and link.mtus != {_USUAL_MTU}:
         yield f"MTU {min(link.mtus)}"
 
 
-def propose_links(facts: Mapping[str, NodeFacts], typed: Sequence[IpNetwork] = ()) -> tuple[LinkProposal, ...]:
-    """Every network that a node is in, as a possible link, best first; and those that the operator typed.
+def propose_links(facts: Mapping[str, NodeFacts], requested: Sequence[IpNetwork] = ()) -> tuple[LinkProposal, ...]:
+    """Return a link proposal for each of the nodes' networks and each `requested` network, best first.
 
-    `rank_links` says what is better. If no network is common to all nodes, the addresses on the default routes make one
-    link through a router. A network that ends on each host gets a proposal that says so.
+    See `rank_links` for the order. If the nodes have no common network, the addresses on their default routes form one
+    routed link. Host-internal networks are included and marked as unusable.
     """
     nodes = NodesNetwork(facts)
     # One proposal for each network, since the console refers to a link by its network.
@@ -502,11 +514,11 @@ def propose_links(facts: Mapping[str, NodeFacts], typed: Sequence[IpNetwork] = (
     if not any(link.usable for link in links.values()):
         for link in _routed(nodes):
             links.setdefault(link.network, link)
-    only_typed = set(typed).difference(links)
-    links |= {network: _typed(network, nodes) for network in only_typed}
-    return rank_links(tuple(links.values()), nodes, only_typed)
+    only_requested = set(requested).difference(links)
+    links |= {network: _requested_link(network, nodes) for network in only_requested}
+    return rank_links(tuple(links.values()), nodes, only_requested)
 
 
 def judge_network(facts: Mapping[str, NodeFacts], network: IpNetwork) -> LinkProposal:
-    """What a network would be as a link, whether or not it is one that the nodes have."""
+    """Evaluate any network as a link, even if it is not one of the nodes' subnets."""
     return next(link for link in propose_links(facts, (network,)) if link.network == network)

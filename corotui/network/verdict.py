@@ -1,8 +1,8 @@
-"""What the observations of a probe mean: causes, each with the region of the network that it affects.
+"""Derive causes from a probe's observations, each with the region of the network that it affects.
 
-Senders and receivers are a matrix. A cause affects a region of it, such as all that one node receives. What is known of
-single pairs comes first: what a kernel or a host said, and which node's own filter drops the packets. The rest is what
-the packets show.
+Senders and receivers form a matrix. A cause affects a region of that matrix, such as everything that one node receives.
+Direct evidence about single pairs (kernel errors, ICMP errors, firewall rules) is used first. The remaining causes are
+inferred from the packet counts.
 """
 
 from __future__ import annotations
@@ -31,41 +31,40 @@ Cell = tuple[str, str]
 
 
 class Scope(StrEnum):
-    """What a region is, from the widest to the narrowest. The values are words of the JSON."""
+    """The shape of a region, from widest to narrowest. The values appear in JSON output."""
 
     LINK = "link"  # every pair
-    SPLIT = "split"  # all pairs of two different groups, both ways
-    ONE_WAY = "one-way"  # all that one group sends to another
-    NODE = "node"  # all that one node sends and receives
-    INTO = "into"  # all that one node receives
-    OUT_OF = "out-of"  # all that one node sends
+    SPLIT = "split"  # all pairs between different groups, in both directions
+    ONE_WAY = "one-way"  # everything that one group sends to another
+    NODE = "node"  # everything that one node sends and receives
+    INTO = "into"  # everything that one node receives
+    OUT_OF = "out-of"  # everything that one node sends
     PAIR = "pair"  # one sender, one receiver
 
 
 @dataclass(frozen=True, slots=True)
 class Region:
-    """A part of the matrix."""
+    """A part of the sender/receiver matrix."""
 
     scope: Scope
-    """What it is."""
     groups: tuple[tuple[str, ...], ...]
-    """The nodes: those of the link; the groups of a split; the one node; the senders and the receivers."""
+    """Depending on `scope`: all nodes, the groups of a split, a single node, or the senders and the receivers."""
 
     @property
     def node(self) -> str | None:
-        """The node at fault, None where it is no single one."""
+        """The affected node, or None if the region is not specific to one node."""
         return self.groups[0][0] if self.scope in (Scope.NODE, Scope.INTO, Scope.OUT_OF) else None
 
     @property
     def rank(self) -> tuple[int, tuple[tuple[str, ...], ...]]:
-        """Its place in an order from the widest to the narrowest."""
+        """Sort key that orders regions from widest to narrowest."""
         return list(Scope).index(self.scope), self.groups
 
     def cells(self, nodes: Iterable[str]) -> frozenset[Cell]:
-        """Its cells in a matrix of these nodes."""
-        return frozenset(cell for cell in permutations(nodes, 2) if self._holds(*cell))
+        """Return the region's cells in the matrix of these nodes."""
+        return frozenset(cell for cell in permutations(nodes, 2) if self._contains(*cell))
 
-    def _holds(self, sender: str, receiver: str) -> bool:
+    def _contains(self, sender: str, receiver: str) -> bool:
         groups = self.groups
         match self.scope:
             case Scope.LINK:
@@ -83,34 +82,39 @@ class Region:
 
 
 def explain(nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Cell]) -> tuple[Region, ...]:
-    """The regions that together hold all `marked` cells and no `clean` one, the widest first.
+    """Return regions that together cover every `marked` cell and no `clean` cell, widest first.
 
-    `marked`: pairs with a symptom. `clean`: pairs that are known to be without it. Nothing is known of other pairs.
+    `marked` are the pairs with a symptom, and `clean` are the pairs known not to have it. Other pairs are unknown.
 
-    Groups of nodes that hear each other and no other group are a split. Then each node is looked at that hears nobody,
-    or that nobody hears. What is left is between single nodes, or between groups.
+    Groups that are connected internally but not to each other form a split. Next come nodes that receive nothing or
+    whose packets reach no other node. The remaining cells are faults between single nodes or groups.
     """
     if not marked:
         return ()
     known = [node for node in nodes if any(node in cell for cell in (*marked, *clean))]
     if not clean and len(marked) > 1:
         return (Region(Scope.LINK, (tuple(known),)),)
-    groups = _hearing_groups(known, clean)
+    groups = _connected_groups(known, clean)
     found = [Region(Scope.SPLIT, groups)] if len(groups) > 1 else []
     left = {*marked}.difference(*(region.cells(known) for region in found))
     found += _sides(known, marked, clean, left)
     left = left.difference(*(region.cells(known) for region in found))
     senders: dict[tuple[str, ...], list[str]] = {}
     for sender in known:
-        if deaf := tuple(receiver for receiver in known if (sender, receiver) in left):
-            senders.setdefault(deaf, []).append(sender)
-    for deaf, unheard in senders.items():
-        found.append(Region(Scope.PAIR if len(deaf) == len(unheard) == 1 else Scope.ONE_WAY, (tuple(unheard), deaf)))
-    return tuple(sorted({*_joined(found)}, key=lambda each: each.rank))
+        if receivers := tuple(receiver for receiver in known if (sender, receiver) in left):
+            senders.setdefault(receivers, []).append(sender)
+    for receivers, blocked_senders in senders.items():
+        found.append(
+            Region(
+                Scope.PAIR if len(receivers) == len(blocked_senders) == 1 else Scope.ONE_WAY,
+                (tuple(blocked_senders), receivers),
+            )
+        )
+    return tuple(sorted({*_joined(found)}, key=lambda region: region.rank))
 
 
-def _hearing_groups(nodes: Sequence[str], clean: Collection[Cell]) -> tuple[tuple[str, ...], ...]:
-    """The groups of at least two nodes that clean cells hold together. A single node is a fault of its own."""
+def _connected_groups(nodes: Sequence[str], clean: Collection[Cell]) -> tuple[tuple[str, ...], ...]:
+    """Return the groups of two or more nodes connected by clean cells. An isolated node is a separate fault."""
     group_of = {node: frozenset({node}) for node in nodes}
     for sender, receiver in clean:
         group = group_of[sender] | group_of[receiver]
@@ -122,24 +126,24 @@ def _hearing_groups(nodes: Sequence[str], clean: Collection[Cell]) -> tuple[tupl
 def _sides(
     nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Cell], left: Collection[Cell]
 ) -> Iterator[Region]:
-    """The nodes that hear nobody, or that nobody hears, as far as that explains the cells that are `left`.
+    """Yield the inbound or outbound regions of single nodes that explain the cells in `left`.
 
-    A cell may be explained by its sender or by its receiver. Cells that only one of the two explains are settled first.
+    Either the sender or the receiver may explain a cell. Cells with only one explanation are assigned first.
     """
     regions = [Region(scope, ((node,),)) for scope in (Scope.INTO, Scope.OUT_OF) for node in nodes]
     sides = {region: region.cells(nodes) for region in regions}
     sides = {region: cells & {*marked} for region, cells in sides.items() if cells.isdisjoint(clean)}
     by_cell = {cell: [side for side, cells in sides.items() if cell in cells and len(cells) > 1] for cell in left}
     left = {*left}
-    for cell in sorted(left, key=lambda each: (len(by_cell[each]), each)):
+    for cell in sorted(left, key=lambda key: (len(by_cell[key]), key)):
         if cell in left and by_cell[cell]:
-            side = max(by_cell[cell], key=lambda each: len(sides[each] & left))
+            side = max(by_cell[cell], key=lambda region: len(sides[region] & left))
             left -= sides[side]
             yield side
 
 
 def _joined(regions: Collection[Region]) -> Iterator[Region]:
-    """The regions, with the two directions of one fault joined: for a node, and for each pair of two groups."""
+    """Yield the regions, merging the two directions of a fault for a node and for each pair between two groups."""
     for region in regions:
         both_sides = {Region(scope, region.groups) for scope in (Scope.INTO, Scope.OUT_OF)}
         if region in both_sides and both_sides <= {*regions}:
@@ -156,82 +160,82 @@ PathKey = tuple[int, int]
 
 
 class Symptom(StrEnum):
-    """What is wrong with the packets. The values are words of the JSON; the gravest comes first."""
+    """What happens to the packets, most severe first. The values appear in JSON output."""
 
-    ADDRESS_GONE = "address-gone"  # the node has no such address
-    INTERFACE_DOWN = "interface-down"  # the interface carries nothing
-    NO_ROUTE = "no-route"  # the sender's kernel knows no way
-    BLOCKED = "blocked"  # they vanish
-    REJECTED = "rejected"  # a host answers that they may not pass
-    RING_LINK = "ring-link"  # corosync calls its link down, and packets beside its port pass
-    SOURCE = "source"  # they come from another address than the node's own
-    LOSS = "loss"  # some vanish
-    SIZE = "size"  # the large ones vanish
-    DELAY = "delay"  # they take long
+    ADDRESS_GONE = "address-gone"  # the address is no longer on the node
+    INTERFACE_DOWN = "interface-down"
+    NO_ROUTE = "no-route"  # the sender has no route
+    BLOCKED = "blocked"  # packets are silently dropped
+    REJECTED = "rejected"  # a host rejects the packets with an ICMP error
+    RING_LINK = "ring-link"  # corosync reports the link as down, although other ports are reachable
+    SOURCE = "source"  # packets arrive with an unexpected source address
+    LOSS = "loss"  # some packets are lost
+    SIZE = "size"  # large packets are lost
+    DELAY = "delay"  # latency is high
 
 
 class Owner(StrEnum):
-    """Who has to change something. The values are words of the JSON."""
+    """The component that needs to be fixed. The values appear in JSON output."""
 
-    FIREWALL = "host-firewall"  # a packet filter of the node itself
-    ROUTE = "route"  # the routes of the node
+    FIREWALL = "host-firewall"  # the node's own packet filter
+    ROUTE = "route"  # the node's routing table
     INTERFACE = "interface"  # the node's NIC, its cable or its configuration
     NETWORK = "network"  # outside of the nodes: security group, switch, router
-    UNKNOWN = "unknown"  # the node or what lies before it: no evidence for either
+    UNKNOWN = "unknown"  # no evidence shows whether the node or the network is at fault
 
 
 class DroppingRule(NamedTuple):
-    """A rule of a node's own packet filter that drops packets of the ring."""
+    """A rule in a node's packet filter that drops cluster traffic."""
 
     node: str
     """Name of the node."""
     incoming: bool
-    """Whether it drops what comes in; else what goes out."""
+    """True if the rule drops incoming packets, False if outgoing."""
     tool: str
-    """The tool that lists it: "nftables", "iptables" or "ip6tables"."""
+    """The tool that lists the rule: "nftables", "iptables" or "ip6tables"."""
     chain: tuple[str, ...]
-    """Its chain, word by word as the tool names it: ("inet", "filter", "input"), ("INPUT",)."""
+    """The path of the chain, such as ("inet", "filter", "input") or ("INPUT",)."""
     text: str
     """The rule as the tool prints it."""
 
     @property
     def location(self) -> str:
-        """Its chain in words."""
+        """The tool and chain, for display."""
         return f"{self.tool} chain {' '.join(self.chain)}"
 
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """One cause, on all paths where it shows."""
+    """A single fault, merged across all paths on which it appears."""
 
     symptom: Symptom
-    """What is wrong."""
     region: Region
-    """Which pairs it affects."""
+    """The affected pairs."""
     paths: tuple[PathKey, ...]
-    """The paths it affects."""
+    """The affected paths."""
     owner: Owner = Owner.UNKNOWN
-    """Who has to change something."""
+    """The component that needs to be fixed."""
     host: str = ""
-    """The node that has to change something, "" where only the region says it."""
+    """The node that needs to be fixed, or "" if only the region identifies it."""
     by: str = ""
-    """Address of the host that rejects, where that is no node, or the wrong source address."""
+    """The address of a rejecting host that is not a node, or the unexpected source address."""
     rule: DroppingRule | None = None
-    """The rule of a node's own filter that does it, None if it is none, or not known."""
+    """The firewall rule responsible, if one is known."""
     amount: float = 0.0
-    """Of LOSS: the share that is lost, 0 to 1. Of SIZE: bytes of the largest packet that passes. Of DELAY: ms there and
-    back."""
+    """For LOSS, the lost fraction (0 to 1). For SIZE, the largest packet that arrives, in bytes. For DELAY, the
+    round-trip time in ms.
+    """
     instead: Region | None = None
-    """What else would explain the same. Not None: it is not certain."""
+    """An alternative region that explains the same observations. If set, the cause is uncertain."""
 
     @property
     def node(self) -> str | None:
-        """The node on whose side it is, None if it is between nodes."""
+        """The node at fault, or None if the fault is between nodes."""
         return self.host or self.region.node
 
     @property
     def direction(self) -> str:
-        """ "in", "out" or "both", seen from `node`; "" if it is between nodes."""
+        """The direction as seen from `node`: "in", "out" or "both". Empty if the fault is between nodes."""
         if self.node is None:
             return ""
         if self.region.scope in (Scope.NODE, Scope.LINK, Scope.SPLIT):
@@ -239,7 +243,6 @@ class Cause:
         return "out" if self.region.scope is not Scope.INTO and self.node in self.region.groups[0] else "in"
 
     def to_json(self) -> dict[str, object]:
-        """The cause as a JSON object."""
         return {
             "symptom": self.symptom.value,
             "scope": self.region.scope.value,
@@ -255,20 +258,19 @@ class Cause:
         }
 
 
-_FEW = 3
-"""Packets below which nothing is concluded from their silence."""
+_MIN_PACKETS = 3
+"""Minimum number of packets sent before a path on which none arrived counts as blocked."""
 
 
 @dataclass(frozen=True, slots=True)
 class PathPairs:
-    """One path with what was seen on it."""
+    """A probe path and its observations."""
 
     path: ProbePath
-    """The path."""
     ends: Mapping[str, EndObservation]
-    """What the node of each end did."""
+    """The observation of each endpoint, by node."""
     pairs: Mapping[Cell, PairObservation]
-    """The pairs whose both ends took part."""
+    """The pairs in which both nodes took part."""
 
     @property
     def key(self) -> PathKey:
@@ -276,17 +278,18 @@ class PathPairs:
         return self.path.link, self.path.port
 
     def passed(self, cell: Cell) -> bool | None:
-        """Whether packets arrive; None if that is not known."""
-        seen, back = self.pairs.get(cell), self.pairs.get(cell[::-1])
+        """Return True if packets arrive for this pair, False if they do not, and None if unknown."""
+        seen = self.pairs.get(cell)
+        back = self.pairs.get(cell[::-1])
         if seen is None:
             return None
         if seen.ring_connected or seen.arrived or seen.milliseconds or (back is not None and back.milliseconds):
             return True
-        return None if seen.sent < _FEW and not seen.error else False
+        return None if seen.sent < _MIN_PACKETS and not seen.error else False
 
     @property
     def all_cells(self) -> frozenset[Cell]:
-        """Each ordered pair of the path's ends, whether it took part or not."""
+        """Every ordered pair of the path's nodes, including those that did not take part."""
         return frozenset(permutations(self.ends, 2))
 
     @property
@@ -295,71 +298,71 @@ class PathPairs:
         return frozenset(cell for cell in self.pairs if self.passed(cell))
 
     @property
-    def is_proved(self) -> bool:
-        """Whether packets are known to arrive from each end at each other one."""
+    def is_verified(self) -> bool:
+        """True if packets are known to arrive between all endpoints in both directions."""
         return self.open_cells >= self.all_cells
 
     def explain(self, marked: Collection[Cell], clean: Collection[Cell] | None = None) -> tuple[Region, ...]:
-        """The faults that explain the marked cells. `clean`: all others, unless given."""
+        """Return the regions that explain the marked cells. `clean` defaults to all other cells."""
         return explain(tuple(self.ends), marked, self.pairs.keys() - {*marked} if clean is None else clean)
 
     def cause(self, symptom: Symptom, region: Region, amount: float = 0.0) -> Cause:
-        """What only the packets show: it lies between the nodes, or nobody knows on which side of a single node."""
+        """Build a cause from packet counts alone. Its owner is the network, or unknown if it affects one node."""
         owner = Owner.UNKNOWN if region.node else Owner.NETWORK
         return Cause(symptom, region, (self.key,), owner, amount=amount)
 
 
 def pairs_by_path(observations: Observations) -> tuple[PathPairs, ...]:
-    """The observations path by path."""
+    """Group the observations by path."""
     found = []
     for path in observations.paths:
         key = (path.link, path.port)
         ends = {end.node: end for end in observations.ends if (end.link, end.port) == key}
-        pairs = {(each.sender, each.receiver): each for each in observations.pairs if (each.link, each.port) == key}
+        pairs = {(pair.sender, pair.receiver): pair for pair in observations.pairs if (pair.link, pair.port) == key}
         found.append(PathPairs(path, ends, pairs))
     return tuple(found)
 
 
-def judge(observations: Observations, facts: Mapping[str, NodeFacts]) -> tuple[Cause, ...]:
-    """Returns the causes, the gravest first. One that shows on several paths is one cause.
+def find_causes(observations: Observations, facts: Mapping[str, NodeFacts]) -> tuple[Cause, ...]:
+    """Return the causes, most severe first. A cause that appears on several paths is returned once.
 
-    `facts` of the nodes tell their packet filters.
+    `facts` supplies the nodes' firewall rules.
     """
     same: dict[Cause, list[Cause]] = {}
     for path in pairs_by_path(observations):
         for cause in _causes(path, facts):
             same.setdefault(replace(cause, paths=(), amount=0.0, instead=None), []).append(cause)
     symptoms = list(Symptom)
-    causes = map(_as_one, same.values())
-    return tuple(sorted(causes, key=lambda each: (symptoms.index(each.symptom), each.paths, each.region.rank)))
+    causes = map(_merge, same.values())
+    return tuple(sorted(causes, key=lambda cause: (symptoms.index(cause.symptom), cause.paths, cause.region.rank)))
 
 
-def _as_one(causes: Sequence[Cause]) -> Cause:
-    """The same cause on several paths, with the greatest loss or delay, or the smallest size."""
+def _merge(causes: Sequence[Cause]) -> Cause:
+    """Merge occurrences of one cause on several paths, keeping the highest loss or delay, or the smallest size."""
     worst = min if causes[0].symptom is Symptom.SIZE else max
-    doubts = [cause.instead for cause in causes]
+    alternatives = [cause.instead for cause in causes]
     return replace(
         causes[0],
         paths=tuple(dict.fromkeys(path for cause in causes for path in cause.paths)),
         amount=worst(cause.amount for cause in causes),
-        instead=None if None in doubts else doubts[0],
+        instead=None if None in alternatives else alternatives[0],
     )
 
 
 def _causes(path: PathPairs, facts: Mapping[str, NodeFacts]) -> Iterator[Cause]:
-    """All that is wrong on one path."""
-    gone = list(_of_ends(path))
+    """Yield all causes on one path."""
+    gone = list(_endpoint_causes(path))
     yield from gone
     faulty = {cause.node for cause in gone}
     silent: set[Cell] = set()
-    told: dict[Reason, set[Cell]] = {}
+    by_reason: dict[Reason, set[Cell]] = {}
     for cell in path.pairs:
         if faulty.isdisjoint(cell):
             if reason := _reason(path, cell, facts):
-                told.setdefault(reason, set()).add(cell)
+                by_reason.setdefault(reason, set()).add(cell)
             elif path.passed(cell) is False:
                 silent.add(cell)
-    for (symptom, owner, host, by, rule), cells in told.items():
+    for (symptom, owner, host, by, rule), cells in by_reason.items():
         for region in path.explain(cells):
             yield Cause(symptom, region, (path.key,), owner, host, by, rule)
     yield from _silent(path, silent)
@@ -371,14 +374,14 @@ def _causes(path: PathPairs, facts: Mapping[str, NodeFacts]) -> Iterator[Cause]:
     }
     for region, cell in _worst_first(path, missing, 1):
         yield path.cause(Symptom.SIZE, region, path.pairs[cell].largest or 0)
-    # The shortest round trip counts: a busy node delays some.
+    # Use the minimum round-trip time, because a busy node delays some packets.
     delays = {cell: seen.milliseconds.minimum for cell, seen in path.pairs.items() if seen.milliseconds}
-    for region, cell in _worst_first(path, delays, LEAST_DELAY):
+    for region, cell in _worst_first(path, delays, MIN_DELAY):
         yield path.cause(Symptom.DELAY, region, delays[cell])
 
 
-def _of_ends(path: PathPairs) -> Iterator[Cause]:
-    """Addresses that are gone, and interfaces that carry nothing while no packet of the node arrives."""
+def _endpoint_causes(path: PathPairs) -> Iterator[Cause]:
+    """Yield causes for missing addresses, and for interfaces that are down and passed no packets."""
     for node, end in path.ends.items():
         region = Region(Scope.NODE, ((node,),))
         if end.state is EndState.NO_ADDRESS:
@@ -392,13 +395,15 @@ Reason = tuple[Symptom, Owner, str, str, DroppingRule | None]
 
 
 def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reason | None:
-    """What corosync, a kernel, a host or a packet filter says about one pair; None if they say nothing."""
-    seen, (sender, receiver) = path.pairs[cell], cell
+    """Return the direct evidence about one pair from corosync, the kernel, ICMP or a firewall rule, or None."""
+    seen = path.pairs[cell]
+    sender, receiver = cell
     if path.passed(cell) is not False:
         if seen.source:
             return Symptom.SOURCE, Owner.ROUTE, sender, seen.source, None
         return (Symptom.RING_LINK, Owner.UNKNOWN, "", "", None) if seen.ring_connected is False else None
-    error, by = seen.error, seen.rejected_by
+    error = seen.error
+    by = seen.rejected_by
     if error in (SendError.NETWORK_UNREACHABLE, SendError.ADMINISTRATIVELY) and not by:
         return Symptom.NO_ROUTE, Owner.ROUTE, sender, "", None
     if rule := _dropping_rule(path.path, cell, facts):
@@ -413,16 +418,16 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
         case SendError.REFUSED if not by:
             node = receiver
         case SendError.HOST_UNREACHABLE if not by or node == sender:
-            return None  # ARP had no answer: a kernel names itself then
+            return None  # no ARP reply: the sender's kernel reports its own address
     return Symptom.REJECTED, Owner.FIREWALL if node else Owner.NETWORK, node, "" if node else by, None
 
 
-_COUNTED = re.compile(r" packets \d+ bytes \d+")
-"""What a rule had counted before the probe."""
+_COUNTERS = re.compile(r" packets \d+ bytes \d+")
+"""Matches a rule's packet counters, which predate the probe."""
 
 
 def _dropping_rule(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) -> DroppingRule | None:
-    """The rule with which one of two nodes certainly drops what the first sends to the second."""
+    """Return a rule on the sender or receiver that definitely drops the pair's packets, or None."""
     sender, receiver = (next(end for end in path.ends if end.node == node) for node in cell)
     for end in (sender, receiver):
         incoming = end is receiver
@@ -432,21 +437,21 @@ def _dropping_rule(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) 
             (receiver.address,),
             frozenset({end.interface}),
             outgoing=not incoming,
-            # Both send from the port that they listen on, so a stateful filter takes what comes for an answer.
+            # Both nodes send from their listening port, so a stateful filter treats incoming packets as replies.
             is_reply=incoming,
         )
         for firewall in facts[end.node].firewalls if end.node in facts else ():
             for outcome in filter_packet(firewall.tool, firewall.rules, packet) if firewall.is_whole else ():
                 if outcome.is_refused:
                     chain, rule = outcome.refusals[-1]
-                    return DroppingRule(end.node, incoming, firewall.tool, chain, _COUNTED.sub("", rule))
+                    return DroppingRule(end.node, incoming, firewall.tool, chain, _COUNTERS.sub("", rule))
     return None
 
 
 def _silent(path: PathPairs, cells: Collection[Cell]) -> Iterator[Cause]:
-    """Who does not hear whom without a word about it.
+    """Yield causes for packets that are dropped without any error.
 
-    A node is in doubt where a single pair would explain the same.
+    A cause attributed to a node is uncertain if a fault in a single pair would explain the same observations.
     """
     regions = path.explain(cells, path.open_cells)
     for region in regions:
@@ -459,16 +464,16 @@ def _silent(path: PathPairs, cells: Collection[Cell]) -> Iterator[Cause]:
         yield cause
 
 
-LEAST_DELAY = 5.0
-"""Ms there and back below which nothing is said. Light in glass takes 5 ms to a town 500 km away and back."""
+MIN_DELAY = 5.0
+"""Round-trip times below this many ms are not reported. 5 ms corresponds to about 500 km of fibre."""
 _LEVELS = 4
-"""Different sizes and delays that are told apart on one path."""
+"""Maximum number of distinct sizes or delays reported for one path."""
 
 
 def _worst_first(path: PathPairs, values: Mapping[Cell, float], least: float) -> Iterator[tuple[Region, Cell]]:
-    """The regions with large values, the largest first, each with the cell that has its largest one.
+    """Yield the regions with values of at least `least`, highest first, each with its highest cell.
 
-    Half of the largest belongs to the same fault, a third is clean beside it. `least`: what counts at all.
+    Values of at least half the maximum belong to the same fault. Values below a third of it count as clean.
     """
     left = dict(values)
     for _ in range(_LEVELS):
@@ -481,37 +486,38 @@ def _worst_first(path: PathPairs, values: Mapping[Cell, float], least: float) ->
         left = {cell: value for cell, value in left.items() if cell not in marked}
 
 
-LEAST_LOSS = 0.005
-"""Share of lost packets below which nothing is said: a busy node drops some by itself."""
-LEAST_LOST = 5
-"""Lost packets below which nothing is said."""
-_CHANCE = 5.0
-"""Standard deviations by which a part must lose more than the rest to have a loss of its own."""
+MIN_LOSS = 0.005
+"""Loss below this fraction is not reported, because a busy node drops a few packets on its own."""
+MIN_LOST_PACKETS = 5
+"""Fewer lost packets than this are not reported."""
+_SIGNIFICANCE = 5.0
+"""A subset has a separate fault if its loss exceeds that of the rest by this many standard deviations."""
 Counts = Mapping[Cell, tuple[int, int]]
-"""Packets that got lost, and that were sent, by sender and receiver."""
+"""The number of packets lost and sent, by sender and receiver."""
 
 
 def _lossy(path: PathPairs) -> Iterator[Cause]:
-    """Regions that lose a part of their packets: those that lose more than the rest, and the rest."""
+    """Yield causes for partial loss: first for regions that lose more than the rest, then for the rest."""
     counts = {
         cell: (max(0, seen.sent - seen.arrived), seen.sent)
         for cell, seen in path.pairs.items()
         if seen.arrived and seen.sent
     }
     rest = frozenset(counts)
-    while apart := _loses_more(counts, rest):
+    while apart := _excess_loss(counts, rest):
         rest -= apart
     for marked, clean in ((counts.keys() - rest, rest), (rest, frozenset[Cell]())):
         for region in path.explain(marked, clean):
             lost, sent = _sum(counts, region.cells(path.ends) & marked)
-            if lost >= max(LEAST_LOST, LEAST_LOSS * sent):
+            if lost >= max(MIN_LOST_PACKETS, MIN_LOSS * sent):
                 yield path.cause(Symptom.LOSS, region, lost / sent)
 
 
-def _loses_more(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
-    """The part of the cells that loses more than the others beyond all chance, if there is one.
+def _excess_loss(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
+    """Return the subset of cells with significantly more loss than the others, or an empty set.
 
-    Such a part may be one pair, all that a node receives or sends, or what passes between two sites.
+    The subsets considered are a single pair, everything that one node receives or sends, and the traffic between two
+    sites.
     """
     all_lost, all_sent = _sum(counts, cells)
     nodes = sorted({node for cell in cells for node in cell})
@@ -520,7 +526,7 @@ def _loses_more(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
     parts += [_between_halves(counts, cells, nodes)]
 
     def excess(part: frozenset[Cell]) -> float:
-        """In standard deviations."""
+        """Return the excess loss of `part` in standard deviations."""
         lost, sent = _sum(counts, part)
         if not 0 < sent < all_sent:
             return 0.0
@@ -528,14 +534,14 @@ def _loses_more(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
         return (lost - expected) / sqrt(expected * all_sent / (all_sent - sent) + 1)
 
     most = max(parts, key=excess, default=frozenset())
-    return most if excess(most) > _CHANCE else frozenset()
+    return most if excess(most) > _SIGNIFICANCE else frozenset()
 
 
 def _between_halves(counts: Counts, cells: frozenset[Cell], nodes: Sequence[str]) -> frozenset[Cell]:
-    """What passes between two halves of the nodes, each of which loses less within than to the other."""
+    """Return the cells between two groups of nodes that lose fewer packets internally than to each other."""
 
     def share(node: str, group: Collection[str]) -> float:
-        """Of the packets between the node and a group, the share that got lost."""
+        """Return the fraction of packets lost between `node` and `group`."""
         lost, sent = _sum(counts, {cell for cell in cells if node in cell and {*cell} - {node} <= {*group}})
         return lost / sent if sent else 0.0
 

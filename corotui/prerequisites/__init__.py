@@ -1,4 +1,4 @@
-"""Facts of the nodes -> findings about prerequisites of a ring -> the commands that fix them. Pure."""
+"""Check node facts against the prerequisites for a cluster, and build the commands that fix problems. No I/O."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ __all__ = ["findings", "install_packages", "install_service", "is_installed"]
 def findings(
     facts: Mapping[str, NodeFacts], install: Install, ports: Sequence[int] = (BASE_PORT,)
 ) -> tuple[Finding, ...]:
-    """Every prerequisite that is not met, worst first. The commands of all remedies are safe to run twice.
+    """Return a finding for each unmet prerequisite, most severe first. All remedy commands are idempotent.
 
-    `ports`: the UDP ports of the ring.
+    `ports` are the cluster's UDP ports.
     """
     found = [*node.findings(facts, ports), *corosync.findings(facts, install), *firewalls.findings(facts, ports)]
     if install.method is InstallMethod.SOURCE and not all(map(is_installed, facts.values())):

@@ -1,4 +1,4 @@
-"""Findings about corosync on the nodes: missing, broken, of different versions, running already, or its file wrong."""
+"""Findings about corosync on the nodes: missing, broken, mismatched, already running or misconfigured."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.finding import COROSYNC_MISSING, Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
-from corotui.cluster.phrasing import excerpt
+from corotui.cluster.phrasing import excerpt, format_count
 from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import Document
@@ -25,23 +25,23 @@ from corotui.prerequisites.packages import (
 )
 
 OLDEST_RELEASE = Version(1, 4)
-"""Older series have neither udpu (1.3) nor the tools that corotui reads."""
+"""Older series lack udpu (added in 1.3) and the tools that corotui uses."""
 
 
 def is_installed(facts: NodeFacts) -> bool:
-    """Whether corosync is installed and runs at all (`corosync -v` answered)."""
+    """Return True if corosync is installed and `corosync -v` works."""
     return bool(facts.corosync.version)
 
 
 def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Finding]:
-    """All findings about corosync itself."""
-    for node, told in facts.items():
-        if not is_installed(told):
-            yield _broken(node, told) if told.corosync.path else _missing(node, told, install)
+    """Yield all findings about the corosync installation."""
+    for node, node_facts in facts.items():
+        if not is_installed(node_facts):
+            yield _broken(node, node_facts) if node_facts.corosync.path else _missing(node, node_facts, install)
         else:
-            yield from _present(node, told)
-        if install.pacemaker and "pacemakerd" not in told.commands:
-            yield _without_pacemaker(node, told)
+            yield from _present(node, node_facts)
+        if install.pacemaker and "pacemakerd" not in node_facts.commands:
+            yield _without_pacemaker(node, node_facts)
     yield from _versions(facts)
 
 
@@ -51,25 +51,27 @@ def _missing(node: str, facts: NodeFacts, install: Install) -> Finding:
         case InstallMethod.PACKAGE:
             commands = install_service(facts)
             title = f"install corosync on {node}"
-            remedy = Remedy(title, node, commands, consequence="It stays stopped until the rollout starts it.")
+            remedy = Remedy(
+                title, node, commands, consequence="corosync will stay stopped until the rollout starts it."
+            )
             if not commands:
                 remedy = Remedy(title, node, manual=manual_install_hint(facts))
             why = repository_hint(facts)
             if not commands:
-                why = f"{facts.os.name or 'This distribution'} has no package of corosync that corotui knows."
+                why = f"corotui does not know of a corosync package for {facts.os.name or 'this distribution'}."
             return Finding(Severity.ERROR, COROSYNC_MISSING, what, node=node, why=why, remedies=(remedy,))
         case InstallMethod.SOURCE:
             return Finding(
-                Severity.INFO, COROSYNC_MISSING, what, node=node, why="The build from source brings it there."
+                Severity.INFO, COROSYNC_MISSING, what, node=node, why="It will be built from source and installed."
             )
         case InstallMethod.PRESENT:
-            manual = 'Install it there, or set method = "package" or "source" in [install] of cluster.toml.'
+            manual = 'Install corosync manually, or set method = "package" or "source" under [install] in cluster.toml.'
             return Finding(
                 Severity.ERROR,
                 COROSYNC_MISSING,
                 what,
                 node=node,
-                why='cluster.toml says that it is there (method = "present").',
+                why='cluster.toml expects corosync to be installed already (method = "present").',
                 remedies=(Remedy(f"install corosync on {node}", node, manual=manual),),
             )
 
@@ -82,28 +84,30 @@ def _without_pacemaker(node: str, facts: NodeFacts) -> Finding:
     return Finding(
         planned if commands else Severity.ERROR,
         "pacemaker-missing",
-        f"Pacemaker is not installed on {node}, and cluster.toml wants it.",
+        f"Pacemaker is not installed on {node}, but cluster.toml requires it.",
         node=node,
         remedies=(
             Remedy(
                 f"install Pacemaker on {node}",
                 node,
                 commands,
-                consequence="It stays stopped until the rollout starts it.",
-                manual="" if commands else "Install it there, or take `pacemaker` out of [install] in cluster.toml.",
+                consequence="Pacemaker will stay stopped until the rollout starts it.",
+                manual=""
+                if commands
+                else "Install Pacemaker manually, or remove `pacemaker` from [install] in cluster.toml.",
             ),
         ),
     )
 
 
 def _broken(node: str, facts: NodeFacts) -> Finding:
-    said = excerpt(facts.not_understood.get("version", "").partition("\n")[2].strip(), 2000)
-    library = re.search(r"(\S+\.so\S*): cannot open shared object file", said)
+    output = excerpt(facts.not_understood.get("version", "").partition("\n")[2].strip(), 2000)
+    library = re.search(r"(\S+\.so\S*): cannot open shared object file", output)
     remedies: tuple[Remedy, ...] = ()
     if library:
         remedies = (
             Remedy(
-                f"bring {library[1]} back on {node}",
+                f"restore {library[1]} on {node}",
                 node,
                 bring_library(facts, library[1]),
                 verify=command(facts.corosync.path, "-v"),
@@ -112,10 +116,10 @@ def _broken(node: str, facts: NodeFacts) -> Finding:
     return Finding(
         Severity.ERROR,
         "corosync-broken",
-        f"{facts.corosync.path} is on {node} and does not run.",
+        f"{facts.corosync.path} is installed on {node} but fails to run.",
         node=node,
-        why=f"The library {library[1]} is not found." if library else "",
-        evidence=(Evidence(said, node, "corosync -v"),) if said else (),
+        why=f"The library {library[1]} was not found." if library else "",
+        evidence=(Evidence(output, node, "corosync -v"),) if output else (),
         remedies=remedies,
     )
 
@@ -126,33 +130,33 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "corosync-too-old",
-            f"corosync {corosync.version} on {node} is too old; 1.4 is the oldest series that corotui sets up.",
+            f"corosync {corosync.version} on {node} is too old. corotui requires 1.4 or later.",
             node=node,
         )
     if corosync.service.load == "not-found" and facts.service_manager:
         yield Finding(
             Severity.WARNING,
             "corosync-service-missing",
-            f"corosync is on {node} without a service: it would not start at boot.",
+            f"corosync is installed on {node} but has no service, so it will not start at boot.",
             node=node,
-            why=f"{facts.service_manager} knows no service of that name, as after a build without it.",
+            why=f"{facts.service_manager} has no corosync service. corosync may have been built without one.",
         )
     if corosync.service.load == "masked":
         unmask = ("systemctl unmask corosync.service", "systemctl --runtime unmask corosync.service")
         yield Finding(
             Severity.ERROR,
             "corosync-masked",
-            f"The service corosync is masked on {node}: nothing can start it.",
+            f"The corosync service is masked on {node} and cannot be started.",
             node=node,
-            why="An installation that was cut off may have left it so.",
+            why="An interrupted installation may have left it masked.",
             remedies=(Remedy(f"unmask corosync on {node}", node, unmask),),
         )
-    if corosync.crypto == ():  # `corosync -v` has a line of crypto models that names none
+    if corosync.crypto == ():  # `corosync -v` prints an empty list of crypto models
         commands = install_packages(facts, ("libknet1-crypto-nss-plugin",)) if facts.os.family != "debian" else ()
         yield Finding(
             Severity.WARNING,
             "crypto-plugin-missing",
-            f"corosync on {node} has no crypto model: with crypto_cipher or crypto_hash it does not start.",
+            f"corosync on {node} has no crypto model, so it cannot start if crypto_cipher or crypto_hash is set.",
             node=node,
             remedies=(
                 Remedy(
@@ -167,31 +171,33 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.INFO,
             "corosync-sample-running",
-            f"The sample of the corosync package runs on {node}, alone on loopback. The rollout replaces it.",
+            f"{node} is running the package's default configuration (one node, 127.0.0.1). The rollout will "
+            "replace it.",
             node=node,
         )
     elif corosync.running:
         name = _conf_value(corosync.conf, "cluster_name")
         count = len(re.findall(r"^\s*(?:node|member)\s*\{", corosync.conf or "", re.MULTILINE))
-        cluster = f'cluster "{name}"' if name else "a cluster without a name"
+        cluster = f'cluster "{name}"' if name else "unnamed cluster"
         yield Finding(
             Severity.INFO,
             "corosync-running",
-            f"corosync {corosync.version} runs on {node} already: {cluster}, {count} nodes in its corosync.conf.",
+            f"corosync {corosync.version} is already running on {node} ({cluster}, "
+            f"{format_count(count, 'node')} in its corosync.conf).",
             node=node,
         )
     if corosync.running > 1:
         yield Finding(
             Severity.WARNING,
             "corosync-runs-twice",
-            f"{corosync.running} processes named corosync run on {node}; one was started by hand.",
+            f"{corosync.running} corosync processes are running on {node}. At least one was started manually.",
             node=node,
         )
     yield from _log_directory(node, facts)
 
 
 def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    """A log directory that the node's own corosync.conf names and that does not exist: exit 7 at start."""
+    """Report a missing log directory in the node's corosync.conf, which makes corosync exit with code 7."""
     corosync = facts.corosync
     if corosync.sample or corosync.conf is None:
         return
@@ -202,12 +208,12 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "log-directory-missing",
-            f"corosync.conf on {node} names a log file in {directory}, which is not there: corosync does not start.",
+            f"corosync cannot start on {node} because its configured log directory {directory} does not exist.",
             node=node,
             place=directory,
             remedies=(
                 Remedy(
-                    f"make {directory} on {node}",
+                    f"create {directory} on {node}",
                     node,
                     (command("install", "-d", "-m", "0750", directory), set_selinux_label),
                     verify=command("test", "-d", directory),
@@ -217,13 +223,13 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
 
 
 def _conf_value(conf: str | None, key: str) -> str:
-    """The last value of a key in the text, in whatever section. Good enough for a hint."""
+    """Return the last value of `key` in any section. This is accurate enough for a hint."""
     found = re.findall(rf"^[ \t]*{key}[ \t]*:[ \t]*([^\n]*)$", conf or "", re.MULTILINE)
     return excerpt(str(found[-1]).strip(), 2000) if found else ""
 
 
 def _versions(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    versions = {node: told.corosync.version for node, told in facts.items() if is_installed(told)}
+    versions = {node: node_facts.corosync.version for node, node_facts in facts.items() if is_installed(node_facts)}
     if len(set(versions.values())) < 2:
         return
     releases = [version_or_none(version) for version in versions.values()]
@@ -233,19 +239,19 @@ def _versions(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
         yield Finding(
             Severity.ERROR,
             "corosync-series-differ",
-            f"The nodes have corosync of different series, which cannot form one ring: {listed}.",
-            why="The packets of corosync 1, 2 and 3 are not understood by the others.",
+            f"The nodes have different major versions of corosync and cannot form a cluster ({listed}).",
+            why="corosync 1, 2 and 3 use incompatible network protocols.",
         )
     else:
         yield Finding(
-            Severity.WARNING, "corosync-versions-differ", f"The nodes have different versions of corosync: {listed}."
+            Severity.WARNING, "corosync-versions-differ", f"The nodes have different versions of corosync ({listed})."
         )
 
 
 def conf_environment(facts: Iterable[NodeFacts], *, latency_ms: float | None = None) -> Environment:
-    """The cloud, the nodes' addresses, and what names resolve to on each node.
+    """Build the environment for configuration checks: the cloud, the nodes' addresses and their resolved names.
 
-    `latency_ms` is the longest round trip between two nodes, None if it was not measured.
+    `latency_ms` is the longest round-trip time between two nodes, or None if it was not measured.
     """
     nodes = list(facts)
     return Environment(
@@ -261,9 +267,9 @@ def conf_environment(facts: Iterable[NodeFacts], *, latency_ms: float | None = N
 def conf_diagnostics(
     document: Document, release: Version, facts: Mapping[str, NodeFacts], latency_ms: float | None = None
 ) -> tuple[Finding, ...]:
-    """A finding for each diagnostic, in the order of the file's lines; its code begins with `conf-`.
+    """Return a finding for each configuration diagnostic, in line order, with `conf-` prefixed to its code.
 
-    `latency_ms`: the longest round trip between two nodes, None if it was not measured.
+    `latency_ms` is the longest round-trip time between two nodes, or None if it was not measured.
     """
     return tuple(
         Finding(

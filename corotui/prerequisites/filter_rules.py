@@ -1,7 +1,7 @@
-"""What the rules of nftables and iptables do with a packet.
+"""Evaluate nftables and iptables rules for a given packet.
 
-A condition that is not understood may or may not hold: None stands for that. nft's rules are read as text, not as JSON:
-findings quote them, and the facts and reports that people have stored hold them so.
+An unrecognized condition evaluates to None, meaning unknown. nft rules are parsed as text instead of JSON because
+findings quote them, and because stored facts and reports contain the text form.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ from corotui.facts.model import IpAddress, IpNetwork
 
 @dataclass(frozen=True, slots=True)
 class Packet:
-    """A UDP packet between a peer and the ring's port."""
+    """A UDP packet between a peer and a cluster port."""
 
     port: int
     """Destination port."""
     sources: tuple[IpAddress, ...] = ()
-    """Possible source addresses; empty if none is known, so that any is possible."""
+    """Possible source addresses. Empty if unknown, which means any address."""
     destinations: tuple[IpAddress, ...] = ()
     """Possible destination addresses; empty if none is known."""
     interfaces: frozenset[str] = frozenset()
-    """Interfaces that it may pass."""
+    """The interfaces that the packet may pass through."""
     outgoing: bool = False
-    """Whether it leaves this node; the sources are then its own addresses."""
+    """True if this node sends the packet, in which case `sources` are its own addresses."""
     is_reply: bool = False
-    """Whether a packet passed the other way between the same ports before, so that a stateful filter accepts it."""
+    """True if a packet was already sent the other way between the same ports, so a stateful filter accepts this one."""
 
     def is_seen_by(self, family: str) -> bool:
-        """Whether tables of this family of nftables, or of this tool, filter its version of IP."""
+        """Return True if this nftables family, or iptables tool, filters the packet's IP version."""
         addresses = (*self.sources, *self.destinations)
         return not addresses or any(family in _FAMILIES[ip.version] for ip in addresses)
 
@@ -45,17 +45,17 @@ _PROTOCOLS = {4: "ip", 6: "ip6"}
 
 
 class Condition(NamedTuple):
-    """A condition of a rule, in the words of nft."""
+    """A match condition of a rule, in nft's terms."""
 
     what: str
-    """What is compared; "" for a condition that is not understood."""
+    """The field that is compared, or "" if the condition is not recognized."""
     values: tuple[str, ...] = ()
-    """The values of which it must have one."""
+    """The field must have one of these values."""
     is_inverted: bool = False
-    """Whether it must have none of them."""
+    """True if the field must have none of the values."""
 
     def holds(self, packet: Packet) -> bool | None:
-        """Whether the packet meets it; None if that is not known, or depends on the peer."""
+        """Return whether the packet matches, or None if that is unknown or depends on the peer."""
         with suppress(ValueError):  # a name in place of a number, or a range of addresses
             holds = self._has_value(packet)
             return holds if holds is None else holds is not self.is_inverted
@@ -69,7 +69,7 @@ class Condition(NamedTuple):
             case "ct state":
                 return ("established" if packet.is_reply else "new") in values
             case "ct status" | "fib saddr":
-                return False  # it holds only for a translated connection, or a sender to which no route leads back
+                return False  # matches only NAT connections, or senders with no return route
             case "fib daddr type":
                 return "local" in values and not packet.outgoing
             case "nfproto":
@@ -83,36 +83,36 @@ class Condition(NamedTuple):
                 addresses = packet.sources if self.what == "saddr" else packet.destinations
                 return _common(any(ip in network for network in networks) for ip in addresses)
             case "iif" | "iifname" | "oif" | "oifname" if self.what.startswith("o") is packet.outgoing:
-                return _common(any(_is_named(name, value) for value in values) for name in packet.interfaces)
+                return _common(any(_matches_name(name, value) for value in values) for name in packet.interfaces)
             case "iif" | "iifname" | "oif" | "oifname":
                 return False
         return None
 
 
-def _common(answers: Iterable[bool]) -> bool | None:
-    """The answer that all give; None if they differ, or there are none."""
-    found = {*answers}
+def _common(results: Iterable[bool]) -> bool | None:
+    """Return the common value of `results`, or None if they differ or there are none."""
+    found = {*results}
     return found.pop() if len(found) == 1 else None
 
 
 @lru_cache(maxsize=4096)
 def _network(text: str) -> IpNetwork:
-    """The network that a rule names. Cached, since each rule is judged for several packets."""
+    """Parse a network in a rule. Cached because each rule is evaluated for several packets."""
     return ip_network(text, strict=False)
 
 
 _SERVICES = {"netsupport": "5405", "hpoms-dps-lstn": "5404"}
-"""Names of /etc/services, which nft prints before 0.9.1."""
+"""Service names from /etc/services, which nft before 0.9.1 prints instead of port numbers."""
 
 
 def _ports(text: str) -> range:
-    """The ports in "5405", "5404-5412" or "5404:5412". Raises ValueError for the name of another service."""
+    """Parse "5405", "5404-5412" or "5404:5412". Raises ValueError for an unknown service name."""
     first, _, last = _SERVICES.get(text, text).replace(":", "-").partition("-")
     return range(int(first), int(last or first) + 1)
 
 
-def _is_named(name: str, pattern: str) -> bool:
-    """ "eth*" of nft and "eth+" of iptables stand for many."""
+def _matches_name(name: str, pattern: str) -> bool:
+    """Match an interface name, including the wildcards "eth*" (nft) and "eth+" (iptables)."""
     return name.startswith(pattern[:-1]) if pattern.endswith(("*", "+")) else name == pattern
 
 
@@ -121,62 +121,63 @@ class FilterRule:
     """One rule of a chain."""
 
     conditions: tuple[Condition, ...]
-    """What a packet must meet."""
+    """The conditions that a packet must match."""
     verdict: str
-    """One of accept, drop, return, "jump NAME", "goto NAME"; "jump ?" for what may do anything."""
+    """One of accept, drop, return, "jump NAME" or "goto NAME". "jump ?" means that the effect is unknown."""
     text: str
     """The rule as the tool prints it."""
 
     def matches(self, packet: Packet) -> bool | None:
-        """Whether the packet meets all conditions; None if that is not known."""
-        answers = {condition.holds(packet) for condition in self.conditions}
-        return False if False in answers else None if None in answers else True
+        """Return whether the packet matches all conditions, or None if unknown."""
+        results = {condition.holds(packet) for condition in self.conditions}
+        if False in results:
+            return False
+        return None if None in results else True
 
 
 @dataclass(slots=True)
 class Chain:
-    """A chain of a table."""
+    """A firewall chain."""
 
     path: tuple[str, ...]
-    """The chain as its tool names it, word by word: ("inet", "filter", "input"), ("INPUT",)."""
+    """The path of the chain, such as ("inet", "filter", "input") or ("INPUT",)."""
     hook: str = ""
-    """Where the kernel calls it for a packet to or from this node, "" for any other chain."""
+    """The netfilter hook of a base chain that filters this node's traffic, otherwise ""."""
     policy: str = "accept"
-    """What happens to a packet at its end, if it has a hook."""
+    """The default verdict of a base chain."""
     devices: frozenset[str] = frozenset()
-    """The interfaces whose packets it sees; empty for all."""
+    """The interfaces that the chain applies to. Empty means all."""
     rules: list[FilterRule] = field(default_factory=list)
-    """Its rules in order."""
 
 
 class RefusingRule(NamedTuple):
     """A rule that may drop a packet."""
 
     chain: tuple[str, ...]
-    """`Chain.path` of its chain."""
+    """The `Chain.path` of the rule's chain."""
     rule: str
     """The rule as the tool prints it, or "policy drop"."""
 
 
 @dataclass(frozen=True, slots=True)
 class FilterOutcome:
-    """What a chain with a hook, and all that it leads to, does with a packet."""
+    """The result of passing a packet through a base chain and the chains that it jumps to."""
 
     chain: tuple[str, ...]
-    """`Chain.path` of that chain."""
+    """The `Chain.path` of the base chain."""
     refusals: tuple[RefusingRule, ...]
-    """The rules that may drop the packet, the first one first; empty if it passes."""
+    """The rules that may drop the packet, in evaluation order. Empty if the packet is accepted."""
     is_refused: bool
-    """Whether the packet is certainly dropped."""
+    """True if the packet is definitely dropped."""
 
 
 _HOOKS = {False: ("ingress", "prerouting", "input"), True: ("output", "postrouting", "egress")}
 
 
 def filter_packet(tool: str, text: str, packet: Packet) -> Iterator[FilterOutcome]:
-    """What each chain on the packet's way does with it.
+    """Yield the outcome of each base chain that the packet passes through.
 
-    `tool` is nftables, iptables or ip6tables; `text` is what `nft list ruleset` or `iptables-save` prints.
+    `tool` is nftables, iptables or ip6tables. `text` is the output of `nft list ruleset` or `iptables-save`.
     """
     for family, chains in read_tables(tool, text):
         for chain in chains.values() if packet.is_seen_by(family) else ():
@@ -199,9 +200,9 @@ def _walk(
     above: tuple[str, ...],
     refusals: dict[RefusingRule, None],
 ) -> set[str]:
-    """What may become of the packet in a chain: accept, drop, or return to where it came from.
+    """Return the packet's possible outcomes in a chain: accept, drop or return.
 
-    `above`: the chains that led here. A rule that leads to an unknown chain may do anything.
+    `above` lists the calling chains. A jump to an unknown chain can have any outcome.
     """
     ends = set()
     for rule in chain.rules:
@@ -215,27 +216,27 @@ def _walk(
             found = {"accept", "drop", "return"} if target else {word}
             if "drop" in found:
                 refusals[RefusingRule(chain.path, rule.text)] = None
-        goes_on = word == "jump" and "return" in found  # a `goto` that returns leaves this chain, too
-        ends |= found - {"return"} if goes_on else found
-        if matches and not goes_on:
+        continues = word == "jump" and "return" in found  # a `goto` that returns also leaves this chain
+        ends |= found - {"return"} if continues else found
+        if matches and not continues:
             return ends
     return ends | {"return"}
 
 
 @lru_cache(maxsize=256)
 def read_tables(tool: str, text: str) -> tuple[tuple[str, Mapping[str, Chain]], ...]:
-    """The tables that filter packets: the family of each, and its chains by name."""
+    """Parse the filter tables into (family, chains by name) pairs."""
     return tuple(_read_nftables(text)) if tool == "nftables" else ((tool, _read_iptables(tool, text)),)
 
 
 @lru_cache(maxsize=4096)
 def read_rules(tool: str, line: str) -> tuple[FilterRule, ...]:
-    """What a line of a chain says, as the tool prints it; empty if it decides nothing."""
+    """Parse one rule line. The result is empty if the line has no verdict."""
     return tuple(_nft_rules(line) if tool == "nftables" else _iptables_rules(line))
 
 
 _WRAPPED = re.compile(r",\n\s*")
-_BESIDE_ELEMENTS = re.compile(r'^elements = | (?:timeout|expires|counter packets|bytes) \w+| comment "[^"]*"')
+_ELEMENT_METADATA = re.compile(r'^elements = | (?:timeout|expires|counter packets|bytes) \w+| comment "[^"]*"')
 
 
 def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
@@ -246,24 +247,28 @@ def _read_nftables(text: str) -> Iterator[tuple[str, Mapping[str, Chain]]]:
     for line in map(str.strip, _WRAPPED.sub(", ", text).split("\n")):
         match line.split():
             case ["table", family, name, "{", *_]:
-                table, chains, chain, sets = (family, name), {}, None, {}
+                table = (family, name)
+                chains = {}
+                chain = None
+                sets = {}
                 yield family, chains
             case ["chain", name, "{"]:
                 chain = chains[name] = Chain((*table, name))
             case ["set" | "map", name, "{"]:
                 sets[last_set := f"@{name}"] = "{ }"
             case ["elements", "=", *_] if sets:
-                sets[last_set] = _BESIDE_ELEMENTS.sub("", line)
+                sets[last_set] = _ELEMENT_METADATA.sub("", line)
             case ["type", "filter", "hook", hook, *rest] if chain:
-                chain.hook, chain.policy = hook, "drop" if "drop;" in rest else "accept"
-                # `device "eth0"` or `devices = { eth0, eth1 }` stands before the priority.
+                chain.hook = hook
+                chain.policy = "drop" if "drop;" in rest else "accept"
+                # `device "eth0"` or `devices = { eth0, eth1 }` precedes the priority.
                 names = rest[: rest.index("priority")] if "priority" in rest else []
                 chain.devices = frozenset(name.strip('",') for name in names[1:] if name not in "={}")
             case ["}"]:
                 chain = None
             case [first, *_] if chain and first not in ("type", "comment", "#"):
-                written_out = " ".join(sets.get(word, word) for word in line.split())
-                chain.rules += (replace(rule, text=line) for rule in read_rules("nftables", written_out))
+                expanded = " ".join(sets.get(word, word) for word in line.split())
+                chain.rules += (replace(rule, text=line) for rule in read_rules("nftables", expanded))
 
 
 _TOKEN = re.compile(r'"[^"]*"|\{|\}|,|!=|<=|>=|==|<|>|[^\s{},"]+')
@@ -274,7 +279,7 @@ _OTHER_PACKETS = frozenset(
 
 
 def _nft_rules(line: str) -> Iterator[FilterRule]:
-    """The rule of a line; of a verdict map, such as `ct state vmap { established : accept }`, one for each entry."""
+    """Yield the rule on a line, or one rule per entry of a verdict map (`ct state vmap { established : accept }`)."""
     tokens = _TOKEN.findall(line)
     if "vmap" in tokens:
         at = tokens.index("vmap")
@@ -292,7 +297,7 @@ def _nft_rules(line: str) -> Iterator[FilterRule]:
 
 
 def _nft_conditions(tokens: list[str]) -> Iterator[Condition]:
-    """Each `key [op] value` before the verdict. What follows one that is not understood is not understood either."""
+    """Yield each `key [op] value` condition before the verdict. Parsing stops at the first unrecognized one."""
     rest = [token.strip('"') for token in tokens]
     while rest:
         match rest:
@@ -326,7 +331,7 @@ def _nft_conditions(tokens: list[str]) -> Iterator[Condition]:
             return
         is_inverted = rest[:1] == ["!="]
         rest = rest[is_inverted:]
-        # A set is in braces; nft writes `ct state a,b` without.
+        # A set is enclosed in braces, but nft prints `ct state a,b` without them.
         size = rest.index("}") + 1 if rest[:1] == ["{"] and "}" in rest else 1
         while rest[size : size + 1] == [","]:
             size += 2
@@ -346,13 +351,13 @@ _OPTIONS = {
     "--ctstate": "ct state",
     "--dst-type": "fib daddr type",
 }
-"""Options of iptables, and what nft calls the same."""
+"""The nft equivalent of each iptables option."""
 _TARGETS = {"ACCEPT": "accept", "DROP": "drop", "REJECT": "drop", "RETURN": "return", "LOG": "", "NFLOG": ""}
 _COMMENT = re.compile(r' --comment (?:"(?:\\.|[^"\\])*"|\S+)')
 
 
 def _read_iptables(tool: str, text: str) -> Mapping[str, Chain]:
-    """The chains of the table `filter`."""
+    """Parse the chains of the `filter` table."""
     chains: dict[str, Chain] = {}
     for line in text.partition("*filter\n")[2].partition("\nCOMMIT")[0].split("\n"):
         match line.split(" ", 2):
@@ -365,7 +370,7 @@ def _read_iptables(tool: str, text: str) -> Mapping[str, Chain]:
 
 
 def _iptables_rules(line: str) -> Iterator[FilterRule]:
-    """The rule of a line, if it decides anything."""
+    """Yield the rule on a line, if it has a verdict."""
     if rule := re.fullmatch(r"-A \S+(.*?) -([jg]) (\S+).*", _COMMENT.sub("", line)):
         options, jump, target = rule.groups()
         if verdict := _TARGETS.get(target, f"{'jump' if jump == 'j' else 'goto'} {target}"):
@@ -375,6 +380,7 @@ def _iptables_rules(line: str) -> Iterator[FilterRule]:
 def _iptables_conditions(options: str) -> Iterator[Condition]:
     for inverted, option, value in re.findall(r"( !)? (--?[a-z][\w-]*)((?: [^-! ]\S*)*)", options):
         what = _OPTIONS.get(option, "")
-        if option != "-m":  # the options of a module say what it looks at
-            values = value.strip().lower() if " " in what else value.strip()  # states and types, in capitals there
+        if option != "-m":  # -m only loads a module; its options carry the conditions
+            # iptables prints states and types in upper case
+            values = value.strip().lower() if " " in what else value.strip()
             yield Condition(what, tuple(values.split(",")), bool(inverted))

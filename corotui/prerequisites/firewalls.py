@@ -1,4 +1,4 @@
-"""Nodes whose own firewall blocks the ring's UDP, and the commands that open it, at once and in its stored rules."""
+"""Detect host firewalls that block cluster traffic, and build commands that open them immediately and persistently."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from corotui.prerequisites.filter_rules import FilterOutcome, Packet, filter_pac
 
 BASE_PORT_RANGE = (BASE_PORT, BASE_PORT + 7)
 FIREWALLD_SERVICE = "high-availability"
-"""firewalld's own service: udp 5404-5412, and tcp 2224, 3121, 5403, 21064 for pcsd, pacemaker_remote, qnetd and dlm."""
+"""Predefined service: UDP 5404-5412, plus TCP 2224, 3121, 5403 and 21064 (pcsd, pacemaker_remote, qnetd, dlm)."""
 
 FRONT_ENDS = {"firewalld": "firewalld", "ufw": "filter"}
-"""Front end -> the nftables table whose rules it keeps. Its next reload drops a rule that was added beside its own."""
+"""The nftables table that each front end manages. A rule added to it directly is lost at the next reload."""
 _ZONE = re.compile(r"(?:filter_)?IN_([\w-]+?)(?:_(?:pre|deny|allow|post))?")
-"""Matches the name of a chain that firewalld makes for a zone."""
+"""Matches the name of a firewalld zone chain."""
 
 PortRange = tuple[int, int]
 """First and last UDP port."""
@@ -29,47 +29,46 @@ PortRange = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class FirewallBlock:
-    """A chain, or a front end such as ufw, that drops packets of the ring."""
+    """A chain, or a front end such as ufw, that drops cluster traffic."""
 
     location: str
-    """The chain or front end, in words."""
+    """The chain or front end, for display."""
     rule: str
     """The rule that drops the packets."""
     certain: bool
-    """Whether the packets are certainly dropped; False if only perhaps."""
+    """True if the packets are definitely dropped, False if they may be."""
     replies_pass: bool
-    """Whether the firewall is stateful, so that replies between the same two ports pass."""
+    """True if the firewall is stateful and accepts replies between the same two ports."""
     remedy: Remedy | None
-    """What lets the packets pass; None if no command is known."""
+    """The remedy that allows the packets, or None if no command is known."""
     incoming: bool = True
-    """Whether incoming packets are dropped; False for the node's own packets."""
+    """True if incoming packets are dropped, False if outgoing."""
     ports: tuple[int, ...] = (BASE_PORT,)
-    """The ports of the ring that are blocked."""
+    """The cluster ports that are blocked."""
 
 
 def findings(facts: Mapping[str, NodeFacts], ports: Sequence[int] = (BASE_PORT,)) -> Iterator[Finding]:
-    """Findings `host-firewall` for nodes whose firewall blocks a port of the ring; an error if one cannot join it.
+    """Yield `host-firewall` for each node whose firewall blocks a cluster port. It is an error if the node cannot join.
 
-    knet sends from the port that it listens on. So two nodes open each other's stateful firewall, and a ring of
-    corosync 3 forms with a policy of drop on all nodes (seen with 3.1.7). udpu of 1.x and 2.x sends from other ports.
+    knet sends from its listening port, so two nodes open each other's stateful firewall. A corosync 3 cluster (verified
+    with 3.1.7) therefore forms even with a drop policy on all nodes. udpu in 1.x and 2.x sends from other ports.
     """
     for node, node_facts in facts.items():
         release = node_facts.corosync.release
         knet = release is None or release.major >= 3
         for blocked in find_blocks(node, facts, ports):
-            grave = blocked.certain and not (blocked.replies_pass and knet)
-            verb = "stops" if blocked.certain else "may stop"
-            exception = " except answers" if blocked.replies_pass else ""
+            prevents_joining = blocked.certain and not (blocked.replies_pass and knet)
+            effect = "blocks" if blocked.certain else "may block"
+            exception = ", except for replies" if blocked.replies_pass else ""
             yield Finding(
-                Severity.ERROR if grave else Severity.WARNING,
+                Severity.ERROR if prevents_joining else Severity.WARNING,
                 "host-firewall",
-                f"The firewall of {node} {verb} {_udp(blocked.ports)}{exception}: {blocked.location}.",
+                f"The firewall on {node} {effect} {_udp(blocked.ports)}{exception} ({blocked.location}).",
                 node=node,
                 place=blocked.location,
-                why="With knet each packet is an answer to the other end's, so a ring may form all the same; with udpu "
-                "it does not."
+                why="The firewall treats knet packets as replies, so the cluster may still form. With udpu it cannot."
                 if blocked.replies_pass
-                else f"The ring speaks {_udp(ports)}. A node that hears nobody stays alone, silently.",
+                else f"The cluster uses {_udp(ports)}. A node that receives no packets cannot join and logs no error.",
                 evidence=(Evidence(blocked.rule, node, blocked.location),),
                 remedies=(blocked.remedy,) if blocked.remedy else (),
                 certain=blocked.certain,
@@ -83,16 +82,16 @@ def _udp(ports: Sequence[int]) -> str:
 def find_blocks(
     node: str, facts: Mapping[str, NodeFacts], ports: Sequence[int] = (BASE_PORT,)
 ) -> tuple[FirewallBlock, ...]:
-    """What blocks the ring's packets on a node; empty if nothing does, as far as the rules are understood."""
+    """Return the firewall rules that block cluster traffic on a node, as far as the rules can be evaluated."""
     found: dict[FirewallBlock, dict[int, None]] = {}
     for port in ports:
         for block in _blocks_of_port(node, facts, port, port_range(ports, port)):
             found.setdefault(block, {})[port] = None
-    return tuple(replace(block, ports=tuple(concerned)) for block, concerned in found.items())
+    return tuple(replace(block, ports=tuple(blocked_ports)) for block, blocked_ports in found.items())
 
 
 def _blocks_of_port(node: str, facts: Mapping[str, NodeFacts], port: int, opened: PortRange) -> Iterator[FirewallBlock]:
-    """The chains that drop one port in each network of the ring. `opened`: the ports that the remedies open."""
+    """Yield the chains that drop `port` in every cluster network. `opened` is the range that the remedies open."""
     networks = shared_networks(node, facts)
     incoming = _packets(node, facts, networks, port)
     outgoing = [
@@ -100,25 +99,25 @@ def _blocks_of_port(node: str, facts: Mapping[str, NodeFacts], port: int, opened
     ]
     for firewall in facts[node].firewalls:
         for packets in (incoming, outgoing) if firewall.active and firewall.tool not in FRONT_ENDS else ():
-            answers = _outcomes(firewall, [replace(packet, is_reply=True) for packet in packets])
+            replies = _outcomes(firewall, [replace(packet, is_reply=True) for packet in packets])
             for chain, outcomes in _outcomes(firewall, packets).items():
                 if all(outcome.refusals for outcome in outcomes):
                     refusing_chain, rule = outcomes[0].refusals[0]
-                    # firewalld is opened by zone. Elsewhere a rule at the top of the outer chain is enough.
+                    # firewalld is opened per zone. Otherwise, a rule at the top of the base chain is enough.
                     opened_chain = refusing_chain if _ZONE.fullmatch(refusing_chain[-1]) else chain
                     opening = Opening(node, facts[node], firewall.tool, opened_chain, packets is incoming)
                     yield FirewallBlock(
                         location=opening.location,
                         rule=rule,
                         certain=firewall.is_whole and all(outcome.is_refused for outcome in outcomes),
-                        replies_pass=not any(outcome.refusals for outcome in answers[chain]),
+                        replies_pass=not any(outcome.refusals for outcome in replies[chain]),
                         remedy=opening.remedy(networks, opened),
                         incoming=packets is incoming,
                     )
 
 
 def _outcomes(firewall: Firewall, packets: Iterable[Packet]) -> Mapping[tuple[str, ...], list[FilterOutcome]]:
-    """What each chain does with the packets."""
+    """Return the outcomes for the packets, grouped by chain."""
     by_chain: dict[tuple[str, ...], list[FilterOutcome]] = {}
     for packet in packets:
         for outcome in filter_packet(firewall.tool, firewall.rules, packet):
@@ -127,23 +126,25 @@ def _outcomes(firewall: Firewall, packets: Iterable[Packet]) -> Mapping[tuple[st
 
 
 def shared_networks(node: str, facts: Mapping[str, NodeFacts]) -> tuple[IpNetwork, ...]:
-    """Networks of the node that another node is in too."""
-    others = {address.network for name in facts if name != node for _, address in _ring_addresses(facts[name])}
-    return tuple(dict.fromkeys(each.network for _, each in _ring_addresses(facts[node]) if each.network in others))
+    """Return the node's networks that at least one other node is also in."""
+    others = {address.network for name in facts if name != node for _, address in _cluster_addresses(facts[name])}
+    return tuple(
+        dict.fromkeys(address.network for _, address in _cluster_addresses(facts[node]) if address.network in others)
+    )
 
 
-def _ring_addresses(facts: NodeFacts) -> list[tuple[Interface, Address]]:
-    return [each for each in facts.routable_addresses() if not is_host_internal(each[0])]
+def _cluster_addresses(facts: NodeFacts) -> list[tuple[Interface, Address]]:
+    return [pair for pair in facts.routable_addresses() if not is_host_internal(pair[0])]
 
 
 def _packets(node: str, facts: Mapping[str, NodeFacts], networks: Sequence[IpNetwork], port: int) -> tuple[Packet, ...]:
-    """One incoming packet per shared network; without one, a packet from any address of the other nodes.
+    """Return one incoming packet per shared network or, if there is none, one from any address of the other nodes.
 
-    Hosts that route to addresses on `lo` have one more packet, between those addresses.
+    Hosts with routed addresses on `lo` get an additional packet between those addresses.
     """
-    own = _ring_addresses(facts[node])
+    own = _cluster_addresses(facts[node])
     others = [
-        each for name in facts if name != node for each in facts[name].addresses() if not each[1].ip.is_link_local
+        pair for name in facts if name != node for pair in facts[name].addresses() if not pair[1].ip.is_link_local
     ]
 
     def packet(own: Sequence[tuple[Interface, Address]], sources: Iterable[IpAddress]) -> Packet:
@@ -151,63 +152,67 @@ def _packets(node: str, facts: Mapping[str, NodeFacts], networks: Sequence[IpNet
         return Packet(port, tuple(sources), tuple(address.ip for _, address in own), names)
 
     within = [
-        packet([each for each in own if each[1].ip in net], [each.ip for _, each in others if each.ip in net])
+        packet([pair for pair in own if pair[1].ip in net], [peer.ip for _, peer in others if peer.ip in net])
         for net in networks
     ]
-    whole = packet(own, [address.ip for interface, address in others if not interface.loopback])
+    from_any = packet(own, [address.ip for interface, address in others if not interface.loopback])
     on_lo = tuple(address.ip for interface, address in facts[node].addresses() if interface.loopback)
     # Servers behind a load balancer all have its address on `lo`.
-    routed = tuple(each.ip for interface, each in others if interface.loopback and each.ip not in on_lo)
-    return (*(within or [whole]), *([replace(whole, sources=routed, destinations=on_lo)] if routed and on_lo else []))
+    routed = tuple(peer.ip for interface, peer in others if interface.loopback and peer.ip not in on_lo)
+    return (
+        *(within or [from_any]),
+        *([replace(from_any, sources=routed, destinations=on_lo)] if routed and on_lo else []),
+    )
 
 
 def port_range(ports: Sequence[int], port: int) -> PortRange:
-    """The ports that a remedy opens for `port`: the default range if it holds all `ports` of the ring, else only it."""
-    usual = all(BASE_PORT_RANGE[0] <= each <= BASE_PORT_RANGE[1] for each in ports)
+    """Return the range to open for `port`: the default range if it covers all cluster `ports`, otherwise
+    only `port`.
+    """
+    usual = all(BASE_PORT_RANGE[0] <= number <= BASE_PORT_RANGE[1] for number in ports)
     return BASE_PORT_RANGE if usual else (port, port)
 
 
 def _span(ports: PortRange, between: str = "-") -> str:
-    """The ports as the tools print them: "5405-5412", or "5505" for a single one."""
+    """Format a port range as "5405-5412", or a single port as "5505"."""
     return str(ports[0]) if ports[0] == ports[1] else f"{ports[0]}{between}{ports[1]}"
 
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """A chain that drops the ring's packets, and how it is opened."""
+    """A chain that drops cluster traffic, with the means to open it."""
 
     node: str
     """Name of the node."""
     facts: NodeFacts
-    """Its facts."""
     tool: str
     """The tool that lists the chain."""
     chain: tuple[str, ...]
-    """The chain, word by word as the tool names it."""
+    """The path of the chain, as in `Chain.path`."""
     incoming: bool = True
-    """Whether it drops what comes in."""
+    """True if the chain drops incoming packets."""
 
     @property
     def front_end(self) -> str:
-        """The program that keeps the rules of the chain: "firewalld" or "ufw"; "" for none."""
+        """The front end that manages the chain: "firewalld", "ufw" or ""."""
         active = [firewall.tool for firewall in self.facts.firewalls if firewall.active]
         tables = [table for table in FRONT_ENDS if table in active]
-        return next((each for each in tables if self.tool != "nftables" or FRONT_ENDS[each] == self.chain[1]), "")
+        return next((name for name in tables if self.tool != "nftables" or FRONT_ENDS[name] == self.chain[1]), "")
 
     @property
     def zone(self) -> str:
-        """The zone of firewalld whose chain it is; "" for another chain."""
+        """The firewalld zone that the chain belongs to, or ""."""
         zone = _ZONE.fullmatch(self.chain[-1])
         return zone[1] if zone and self.front_end == "firewalld" else ""
 
     @property
     def location(self) -> str:
-        """The chain or its front end, in words."""
+        """The chain or its front end, for display."""
         zone = f" zone {self.zone}" if self.zone else ""
         return f"{self.front_end}{zone}" if self.front_end else f"{self.tool} chain {' '.join(self.chain)}"
 
     def remedy(self, networks: Sequence[IpNetwork], ports: PortRange) -> Remedy | None:
-        """What lets the ports pass, from the networks of the other nodes; None if no command is known."""
+        """Return a remedy that opens the ports to the other nodes' networks, or None if no command is known."""
         if self.front_end == "firewalld":
             return firewalld_remedy(self.node, self.zone, ports) if self.incoming else None
         if self.front_end == "ufw":
@@ -216,23 +221,23 @@ class Opening:
 
 
 def firewalld_remedy(node: str, zone: str, ports: PortRange) -> Remedy:
-    """Opens ports in a zone of firewalld, the default one for ""."""
+    """Return a remedy that opens the ports in a firewalld zone. An empty `zone` means the default zone."""
     usual = ports == BASE_PORT_RANGE
     what = f"service={FIREWALLD_SERVICE}" if usual else f"port={_span(ports)}/udp"
     where = [f"--zone={zone}"] if zone else []
-    covers = f"The service covers UDP {_span(ports)} and cluster ports of TCP. " if usual else ""
+    covers = f"The service covers UDP {_span(ports)} and the TCP ports of cluster services. " if usual else ""
     undo = command("firewall-cmd", *where, f"--remove-{what}")
     return Remedy(
         f"open UDP {_span(ports)} in {f'zone {zone}' if zone else 'firewalld'} on {node}",
         node,
         tuple(command("firewall-cmd", *permanent, *where, f"--add-{what}") for permanent in ((), ("--permanent",))),
-        consequence=f"{covers}Undo: `{undo}`, and the same with --permanent.",
+        consequence=f"{covers}To undo, run `{undo}`, then repeat it with --permanent.",
         verify=command("firewall-cmd", *where, f"--query-{what}"),
     )
 
 
 def ufw_remedy(node: str, networks: Sequence[IpNetwork], ports: PortRange, *, incoming: bool = True) -> Remedy:
-    """Opens the ports in ufw, for the networks of the other nodes only if these are known."""
+    """Return a remedy that opens the ports in ufw, restricted to the other nodes' networks if they are known."""
     port = _span(ports, ":")
     rules = [
         ("allow", "proto", "udp", "from", peers, "to", "any", "port", port)
@@ -240,12 +245,12 @@ def ufw_remedy(node: str, networks: Sequence[IpNetwork], ports: PortRange, *, in
         else ("allow", "out", "proto", "udp", "to", peers, "port", port)
         for peers in [str(network) for network in networks] or ["any"]
     ]
-    only = "Only for the networks of the other nodes. " if networks else ""
+    only = "The rules apply only to the other nodes' networks. " if networks else ""
     return Remedy(
         f"open UDP {_span(ports)} in ufw on {node}",
         node,
         tuple(command("ufw", *rule) for rule in rules),
-        consequence=f"{only}Undo: `{' && '.join(command('ufw', 'delete', *rule) for rule in rules)}`.",
+        consequence=f"{only}To undo, run `{' && '.join(command('ufw', 'delete', *rule) for rule in rules)}`.",
     )
 
 
@@ -262,9 +267,9 @@ def chain_remedy(
     incoming: bool,
     ports: PortRange = BASE_PORT_RANGE,
 ) -> Remedy | None:
-    """Opens the ports in a chain of nftables, iptables or ip6tables; None if no command can name the chain.
+    """Return a remedy that opens the ports in an nftables, iptables or ip6tables chain.
 
-    `path`: the chain, word by word as the tool names it.
+    `path` is the chain's `Chain.path`. Return None if the chain cannot be specified safely in a command.
     """
     if tool in ("iptables", "ip6tables") and path:
         return _iptables_remedy(node, tool, path[-1], networks, incoming=incoming, ports=ports)
@@ -282,18 +287,18 @@ def chain_remedy(
     )
     numbers = f"{command('nft', '-a', 'list', 'chain', *path)} | sed -n 's/.*{_MARK}.* handle //p'"
     return Remedy(
-        f"let UDP {_span(ports)} {'in' if incoming else 'out'} at nftables chain {chain} on {node}",
+        f"allow {'incoming' if incoming else 'outgoing'} UDP {_span(ports)} in nftables chain {chain} on {node}",
         node,
-        (*live, _keep(path, rules)),
-        consequence="Kept over a restart where the table comes from nftables.conf. Undo: "
+        (*live, _persist_command(path, rules)),
+        consequence="The rule persists across reboots if the table is defined in nftables.conf. To undo, run "
         f"`{numbers} | xargs -rn1 {command('nft', 'delete', 'rule', *path, 'handle')}`, and delete the lines with "
         f"`{_MARK}` at the end of nftables.conf.",
         verify=f"{listed} | grep -qF {quote(rules[0])}",
     )
 
 
-def _keep(path: tuple[str, ...], rules: Sequence[str]) -> str:
-    """Appends the rules once to the file that nftables.service loads, and keeps a copy of the old file."""
+def _persist_command(path: tuple[str, ...], rules: Sequence[str]) -> str:
+    """Return an idempotent command that backs up the file loaded by nftables.service and appends the rules to it."""
     lines = [f"insert rule {' '.join(path)} {rule}" for rule in rules]
     return (
         "for file in /etc/nftables.conf /etc/sysconfig/nftables.conf; do "
@@ -305,8 +310,9 @@ def _keep(path: tuple[str, ...], rules: Sequence[str]) -> str:
 def _iptables_remedy(
     node: str, tool: str, chain: str, networks: Sequence[IpNetwork], *, incoming: bool, ports: PortRange
 ) -> Remedy:
-    version, side = 6 if tool == "ip6tables" else 4, "-s" if incoming else "-d"
-    limits: list[tuple[str, ...]] = [(side, str(each)) for each in networks if each.version == version] or [()]
+    version = 6 if tool == "ip6tables" else 4
+    side = "-s" if incoming else "-d"
+    limits: list[tuple[str, ...]] = [(side, str(network)) for network in networks if network.version == version] or [()]
     rules = [(chain, *limit, "-p", "udp", "--dport", _span(ports, ":"), "-j", "ACCEPT") for limit in limits]
     lines = [f"{command(tool, '-C', *rule)} 2>/dev/null || {command(tool, '-I', *rule)}" for rule in rules]
     save = (
@@ -314,9 +320,9 @@ def _iptables_remedy(
         f"elif [ -x /etc/init.d/{tool} ]; then service {tool} save; fi"
     )
     return Remedy(
-        f"let UDP {_span(ports)} through {tool} chain {chain} on {node}",
+        f"allow UDP {_span(ports)} in {tool} chain {chain} on {node}",
         node,
         (*lines, save),
-        consequence=f"Kept over a restart where netfilter-persistent or the {tool} service is there. "
-        f"Undo: `{' && '.join(command(tool, '-D', *rule) for rule in rules)}`.",
+        consequence=f"The rule persists across reboots if netfilter-persistent or the {tool} service is installed. "
+        f"To undo, run `{' && '.join(command(tool, '-D', *rule) for rule in rules)}`.",
     )

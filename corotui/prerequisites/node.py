@@ -1,4 +1,4 @@
-"""Findings about a node as a machine: rights, disks, clock, SELinux, Pacemaker, ports."""
+"""Findings about a node's operating system: privileges, disks, clock, SELinux, Pacemaker and ports."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from statistics import median_low
 
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
+from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_DIR, STATE_DIR
 from corotui.facts.model import Disk, NodeFacts, PortUse
 
@@ -16,20 +17,20 @@ FREE_SPACE_LIMITS: Mapping[str, tuple[int, int]] = {
     CONF_DIR: (1 * MIB, 8 * MIB),
     STATE_DIR: (8 * MIB, 64 * MIB),
     "/var/log": (8 * MIB, 128 * MIB),
-    "/dev/shm": (16 * MIB, 64 * MIB),  # noqa: S108 - a place of corosync's, not a file of ours
+    "/dev/shm": (16 * MIB, 64 * MIB),  # noqa: S108 - a directory that corosync uses, not a temporary file
 }
-"""Path -> bytes below which corosync fails, and below which it will some day (clients' buffers, blackbox, log)."""
+"""Free bytes per path below which corosync fails now, and below which it may fail later (buffers, blackbox, log)."""
 
 MAX_CLOCK_OFFSET_MS = 1000.0
-"""ms. Corosync itself needs no common time; logs of several nodes cannot be read side by side without it."""
+"""corosync does not need synchronized clocks, but correlating the logs of several nodes does."""
 
 
 def findings(facts: Mapping[str, NodeFacts], ports: Collection[int]) -> Iterator[Finding]:
-    """All findings about the nodes as machines. `ports`: the UDP ports of the ring."""
+    """Yield all findings about the nodes' operating systems. `ports` are the cluster's UDP ports."""
     for node, node_facts in facts.items():
         yield from hung_tools(node, node_facts.hung)
         yield from beyond_limits(node, node_facts.left_out)
-        yield from _rights(node, node_facts)
+        yield from _privileges(node, node_facts)
         yield from _services(node, node_facts)
         yield from _ports(node, node_facts, ports)
         for disk in node_facts.disks:
@@ -37,19 +38,19 @@ def findings(facts: Mapping[str, NodeFacts], ports: Collection[int]) -> Iterator
     yield from _clocks(facts)
 
 
-def _rights(node: str, facts: NodeFacts) -> Iterator[Finding]:
+def _privileges(node: str, facts: NodeFacts) -> Iterator[Finding]:
     if not facts.root:
         yield Finding(
             Severity.ERROR,
             "not-root",
-            f"corotui works as {facts.user or 'a user'} on {node}, not as root: nothing can be changed there.",
+            f"corotui cannot change anything on {node} because it is running as "
+            f"{facts.user or 'an unprivileged user'}, not as root.",
             node=node,
             remedies=(
                 Remedy(
-                    f"become root on {node}",
+                    f"get root access on {node}",
                     node,
-                    manual="Set sudo = true in [ssh] of cluster.toml, or a user who may: user = "
-                    '"root", or one with a line in sudoers.',
+                    manual='Under [ssh] in cluster.toml, set user = "root", or set sudo = true for a user in sudoers.',
                 ),
             ),
         )
@@ -57,7 +58,7 @@ def _rights(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.WARNING,
             "service-manager-unknown",
-            f"Neither systemd nor SysV services are on {node}: corosync would not start at boot.",
+            f"{node} has neither systemd nor SysV init, so corosync will not start at boot.",
             node=node,
         )
 
@@ -67,38 +68,46 @@ def _services(node: str, facts: NodeFacts) -> Iterator[Finding]:
         yield Finding(
             Severity.INFO,
             "pacemaker-running",
-            f"Pacemaker runs on {node}. It stops when corosync is stopped there, and its resources stop or move.",
+            f"Pacemaker is running on {node}. Stopping corosync also stops Pacemaker, which stops or moves its "
+            "resources.",
             node=node,
-            why="A rollout that restarts corosync keeps them running, or asks first.",
+            why="A rollout that restarts corosync either keeps the resources running or prompts first.",
         )
     yield from _managers(node, facts)
     if facts.selinux == "enforcing":
         yield Finding(
             Severity.INFO,
             "selinux-enforcing",
-            f"SELinux is enforcing on {node}. The package's policy fits; files put elsewhere than usual need a label.",
+            f"SELinux is enforcing on {node}. The default policy works, but files in non-standard locations "
+            "need an SELinux label.",
             node=node,
         )
 
 
 _MANAGERS = {
     "proxmox": (
-        "Proxmox VE manages the cluster of {node}: its corosync.conf is a copy of /etc/pve/corosync.conf.",
-        "A change is written there on one node, and Proxmox brings it to all. Nodes join and leave by pvecm.",
+        "Proxmox VE manages the cluster of {node}. The node's corosync.conf is a copy of /etc/pve/corosync.conf.",
+        (
+            "Changes are written to that file on one node, and Proxmox VE replicates them. Use pvecm to add or "
+            "remove nodes."
+        ),
     ),
     "pcsd": (
-        "pcsd runs on {node}: pcs may manage this cluster, too.",
-        "`pcs cluster` and `pcs quorum` write corosync.conf on all nodes, and know nothing of this directory.",
+        "pcsd is running on {node}, so this cluster may also be managed with pcs.",
+        "`pcs cluster` and `pcs quorum` write corosync.conf on all nodes without updating the copy in this directory.",
     ),
     "crmsh": (
-        "crmsh was used on {node}: it may manage this cluster, too.",
-        "`crm cluster` and `crm corosync` write corosync.conf on all nodes, and know nothing of this directory.",
+        "crmsh was used on {node}, so this cluster may also be managed with crmsh.",
+        (
+            "`crm cluster` and `crm corosync` write corosync.conf on all nodes without updating the copy in this "
+            "directory."
+        ),
     ),
 }
 
 
 def _managers(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    """What else manages the cluster there."""
+    """Report other cluster management tools on the node."""
     for manager in facts.managers:
         if manager in _MANAGERS:
             what, why = _MANAGERS[manager]
@@ -111,20 +120,22 @@ def _ports(node: str, facts: NodeFacts, ports: Collection[int]) -> Iterator[Find
         if use.protocol != "udp" or use.port not in ports or use.process == "corosync":
             continue
         if not use.process and use.user in ("", "root", "0") and facts.corosync.running:
-            continue  # a socket whose process is not named is taken for corosync's own
+            continue  # assume that a socket with no process name belongs to corosync
         if not (_any_address(use) or use.address.partition("%")[0] in own):
             continue
-        who = f"{use.process or 'another process'}{f' of user {use.user}' if use.user else ''}"
+        holder = use.process or "another process"
+        if use.user:
+            holder += f" (user {use.user})"
         yield Finding(
             Severity.ERROR,
             "port-in-use",
-            f"{who} holds UDP {use.port} on {node} ({use.address}).",
+            f"UDP port {use.port} on {node} ({use.address}) is in use by {holder}.",
             node=node,
             place=f"udp {use.port}",
-            why="corosync ends at its start then, or runs without a link on that port.",
-            evidence=(Evidence(f"{use.address}:{use.port} is held by {who}", node, "ss -uanpe"),),
+            why="corosync will either fail to start or run without the link that uses this port.",
+            evidence=(Evidence(f"{use.address}:{use.port} is held by {holder}", node, "ss -uanpe"),),
             remedies=(
-                Remedy(f"free UDP {use.port} on {node}", node, manual=f"Stop {who} there, or choose another port."),
+                Remedy(f"free UDP {use.port} on {node}", node, manual=f"Stop {holder}, or choose another port."),
             ),
         )
 
@@ -149,21 +160,21 @@ def _disk(node: str, disk: Disk) -> Iterator[Finding]:
             f"{disk.path} on {node} is on a file system that is mounted read-only.",
             node=node,
             place=disk.path,
-            remedies=(
-                Remedy(f"make {disk.path} writable on {node}", node, manual="Look why it is so: dmesg, /etc/fstab."),
-            ),
+            remedies=(Remedy(f"make {disk.path} writable on {node}", node, manual="Check dmesg and /etc/fstab."),),
         )
         return
-    fails, hurts = limits
-    # A total of 0 is a pseudo file system without an account of its own.
-    if disk.total and disk.free < hurts:
+    minimum, recommended = limits
+    # A total of 0 indicates a pseudo file system that does not report its size.
+    if disk.total and disk.free < recommended:
         yield Finding(
-            Severity.ERROR if disk.free < fails else Severity.WARNING,
+            Severity.ERROR if disk.free < minimum else Severity.WARNING,
             "disk-room",
-            f"{disk.path} on {node} has {disk.free / MIB:.0f} MiB left; corosync wants {hurts // MIB} MiB.",
+            f"{disk.path} on {node} has only {disk.free / MIB:.0f} MiB free; corosync needs {recommended // MIB} MiB.",
             node=node,
             place=disk.path,
-            remedies=(Remedy(f"make room in {disk.path} on {node}", node, manual="Remove or move what fills it."),),
+            remedies=(
+                Remedy(f"free up space in {disk.path} on {node}", node, manual="Delete or move unneeded files."),
+            ),
         )
 
 
@@ -171,7 +182,7 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
     clocks = {node: node_facts.clock for node, node_facts in facts.items() if node_facts.clock is not None}
     if not clocks:
         return
-    # With two nodes the one nearer to this machine's clock is believed.
+    # With two nodes, trust the one that is closer to the local clock.
     offsets = sorted((clock.offset for clock in clocks.values()), key=abs)
     common = offsets[0] if len(offsets) < 3 else median_low(offsets)
     slack = max(clock.uncertainty for clock in clocks.values())
@@ -186,36 +197,41 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
         yield Finding(
             Severity.INFO,
             "clock-not-synchronised",
-            f"The clocks are right now, and nothing keeps them so: {', '.join(drifting)}."
-            if len(drifting) > 1
-            else f"The clock of {drifting[0]} is right now, and nothing keeps it so.",
+            f"No time synchronization is active on {format_list(drifting)}. The time is currently correct.",
             node=drifting[0] if len(drifting) == 1 else None,
-            remedies=(Remedy("keep the clocks right", manual="Install chrony, unless the host sets the clock."),),
+            remedies=(
+                Remedy(
+                    "enable time synchronization",
+                    manual="Install chrony, unless the hypervisor or container host sets the clock.",
+                ),
+            ),
         )
     if len(clocks) > 1 and abs(common) > MAX_CLOCK_OFFSET_MS + 2 * slack:
         yield Finding(
             Severity.INFO,
             "operator-clock",
-            f"This machine's clock is {abs(common) / 1000:.1f} s {'behind' if common > 0 else 'ahead of'} the nodes'.",
-            why="Times in reports are those of this machine.",
+            f"The local clock is {abs(common) / 1000:.1f} s {'behind' if common > 0 else 'ahead of'} the nodes' "
+            "clocks.",
+            why="Timestamps in reports come from the local clock.",
         )
 
 
 def _clock(node: str, off: float, uncertainty: float) -> Finding:
-    """No command mends this: a new chrony needs a source of time, and it replaces what keeps the time now."""
-    how = f"{abs(off) / 1000:.1f} s {'ahead of' if off > 0 else 'behind'} the others"
+    """Report a clock offset. The remedy is manual: chrony needs a time source and would replace the current service."""
+    how = f"{abs(off) / 1000:.1f} s {'ahead of' if off > 0 else 'behind'} the other nodes"
     return Finding(
         Severity.WARNING,
         "clock-offset",
-        f"The clock of {node} is {how}.",
+        f"The clock on {node} is {how}.",
         node=node,
-        why="Logs of the nodes cannot be read side by side.",
-        evidence=(Evidence(f"{off:+.0f} ms against the others, ±{uncertainty:.0f} ms", node, "date"),),
+        why="Timestamps in the nodes' logs cannot be compared.",
+        evidence=(Evidence(f"{off:+.0f} ms relative to the other nodes, ±{uncertainty:.0f} ms", node, "date"),),
         remedies=(
             Remedy(
                 "set the clock",
-                manual="See why nothing keeps it right: `timedatectl`, `chronyc sources`. Give the node a source of "
-                "time. `chronyc makestep` lets the clock jump, which a database may mind.",
+                manual="Check time synchronization with `timedatectl` and `chronyc sources`, and configure a "
+                "time source. "
+                "`chronyc makestep` makes the clock jump, which can disrupt a database.",
             ),
         ),
     )

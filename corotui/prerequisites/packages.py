@@ -1,6 +1,6 @@
-"""Packages of distributions: the commands that install them, each safe to run twice, and what a build needs of them.
+"""Idempotent commands that install distribution packages, and the packages needed to build corosync.
 
-A build needs what the spec files and configure scripts of corosync 1.4 to 3.1 require.
+The build dependencies come from the spec files and configure scripts of corosync 1.4 to 3.1.
 """
 
 from __future__ import annotations
@@ -17,38 +17,40 @@ from corotui.cluster.model import Install
 from corotui.facts.model import NodeFacts, Os
 
 WITHOUT_COROSYNC_PACKAGE = frozenset({"amzn"})
-"""os-release ids whose repositories have no corosync."""
+"""os-release IDs of distributions that do not package corosync."""
 
 _TRIES = 4
-_FETCHING = ("-o", "Acquire::Retries=3", "-o", "Acquire::http::Timeout=30", "-o", "Acquire::https::Timeout=30")
-# Ids of the repositories of RHEL and its rebuilds that hold corosync.
+_APT_FETCH_OPTIONS = ("-o", "Acquire::Retries=3", "-o", "Acquire::http::Timeout=30", "-o", "Acquire::https::Timeout=30")
+# Matches the IDs of the repositories that contain corosync on RHEL and its rebuilds.
 _HIGH_AVAILABILITY = (
     "^(ha|highavailability|ol[0-9]+_addons|(rhui-)?rhel-(ha-for-.*-|.*-highavailability-((rhui|e4s|eus|tus)-)*)rpms)$"
 )
 
 
 def update_apt(package: str) -> str:
-    """Refreshes apt's lists until they know `package`. It retries, since other runs of apt hold a lock and mirrors fail
-    at times. In the end the package counts: the repository of somebody else may be broken for good.
+    """Return a command that updates apt's package lists until they include `package`.
+
+    It retries because another apt process may hold the lock or a mirror may fail. After the last attempt it succeeds if
+    the package is known, because an unrelated repository may be permanently broken.
     """
-    update = command("apt-get", "-q", *_FETCHING, "update")
+    update = command("apt-get", "-q", *_APT_FETCH_OPTIONS, "update")
     known = f"{command('apt-cache', 'show', package)} >/dev/null 2>&1"
-    again = f'tries=$((tries+1)); [ "$tries" -lt {_TRIES} ] || {{ {known} && break; exit 100; }}; sleep 5'
-    return f"tries=0; until {update} && {known}; do {again}; done"
+    retry = f'tries=$((tries+1)); [ "$tries" -lt {_TRIES} ] || {{ {known} && break; exit 100; }}; sleep 5'
+    return f"tries=0; until {update} && {known}; do {retry}; done"
 
 
 def zypper(*words: str) -> str:
-    """Returns a line of zypper that fails only where zypper did not do it.
+    """Return a zypper command that fails only if the operation failed.
 
-    It also returns 102 and 103 for a restart that is due, 106 if a repository was left out, and 107 if a script of a
-    package failed after its installation (zypper(8)). Without ZYPP_LOCK_TIMEOUT it would fail beside packagekit.
+    zypper also exits with 102 or 103 if a restart is needed, 106 if a repository was skipped, and 107 if a
+    post-installation script failed (zypper(8)). ZYPP_LOCK_TIMEOUT makes it wait for PackageKit's lock.
     """
     line = f"ZYPP_LOCK_TIMEOUT=120 {command('zypper', '--non-interactive', *words)}"
     return f"{line} || {{ code=$?; case $code in 102|103|106|107) ;; *) (exit $code) ;; esac; }}"
 
 
 def install_packages(facts: NodeFacts, packages: Sequence[str]) -> tuple[str, ...]:
-    """The commands that install `packages` with the node's package tool; none for an unknown tool."""
+    """Return the commands that install `packages`, or none if the node's package manager is unknown."""
     match facts.os.package_tool:
         case "apt":
             return (update_apt(packages[0]), _apt_install(packages))
@@ -63,16 +65,16 @@ _SERVICES = "corosync.service pacemaker.service"
 
 
 def install_service(facts: NodeFacts, name: str = "corosync") -> tuple[str, ...]:
-    """The commands that install the distribution's corosync or pacemaker and leave it stopped; none without a package.
+    """Return the commands that install the corosync or pacemaker package without starting it. Empty if unavailable.
 
-    Debian's packages start their services during the installation. With systemd a mask prevents that and is removed
-    whatever the outcome; with SysV invoke-rc.d starts nothing in runlevel 1.
+    Debian's packages start their services during installation. With systemd, a temporary mask prevents this and is
+    always removed. With SysV, invoke-rc.d starts nothing in runlevel 1.
     """
     if facts.os.id in WITHOUT_COROSYNC_PACKAGE:
         return ()
     match facts.os.package_tool:
         case "apt":
-            # What Pacemaker's package recommends is 200 packages of fence agents and their libraries.
+            # Pacemaker's recommended packages would add about 200 fence agents and libraries.
             more = ("pacemaker-cli-utils", "resource-agents", "--no-install-recommends")
             apt = _apt_install((name, *(more if name == "pacemaker" else ())))
             if facts.service_manager is ServiceManager.SYSTEMD:
@@ -89,8 +91,7 @@ def install_service(facts: NodeFacts, name: str = "corosync") -> tuple[str, ...]
 
 
 def reinstall_corosync(facts: NodeFacts) -> tuple[str, ...]:
-    """The commands that bring back files of the installed corosync package, such as its service; none if it came by no
-    package."""
+    """Return the commands that reinstall the corosync package, or none if corosync was not installed from one."""
     if "corosync" not in facts.packages:
         return ()
     match facts.os.package_tool:
@@ -104,28 +105,32 @@ def reinstall_corosync(facts: NodeFacts) -> tuple[str, ...]:
 
 
 def bring_library(facts: NodeFacts, library: str) -> tuple[str, ...]:
-    """The commands after which programs find a shared library that the node has, or that one of its packages brings."""
-    find, again = "", ""
+    """Return the commands that restore a shared library by running ldconfig and, if needed, reinstalling
+    its package.
+    """
+    find = ""
+    reinstall = ""
     match facts.os.package_tool if "corosync" in facts.packages and library else "":
         case "apt":
             find = f"dpkg -S {quote(f'*/{library}')} | sed 's/:.*//' | sort -u"
-            again = f"{update_apt('corosync')}; {_apt_install(())} --reinstall $package"
+            reinstall = f"{update_apt('corosync')}; {_apt_install(())} --reinstall $package"
         case "dnf" | "yum" as tool:
             find = f"rpm -q --whatprovides {quote(f'{library}()(64bit)')}"
-            again = f"{tool} -y reinstall $package"
+            reinstall = f"{tool} -y reinstall $package"
         case "zypper":
             find = f"rpm -q --queryformat '%{{NAME}}' --whatprovides {quote(f'{library}()(64bit)')}"
-            again = "ZYPP_LOCK_TIMEOUT=120 zypper --non-interactive install --force $package"
+            reinstall = "ZYPP_LOCK_TIMEOUT=120 zypper --non-interactive install --force $package"
     missing = f"! ldconfig -p | grep -qwF {quote(library)}"
-    return ("ldconfig", f"if {missing} && package=$({find}); then {again}; fi") if again else ("ldconfig",)
+    return ("ldconfig", f"if {missing} && package=$({find}); then {reinstall}; fi") if reinstall else ("ldconfig",)
 
 
 def _with_high_availability(tool: str, name: str) -> str:
-    """Enables the repository of RHEL and its rebuilds that holds corosync. It is known but disabled, and its id
-    differs.
+    """Return a command that installs `name` from the High Availability repository of RHEL and its rebuilds.
+
+    The repository is configured but disabled by default, and its ID differs between distributions.
     """
     listing = f"{tool} -q repolist {'--all' if tool == 'dnf' else 'all'}"
-    # yum prints "ha/7/x86_64", with a mark before it where the cache is old.
+    # yum prints "ha/7/x86_64", with a marker in front if the cache is stale.
     pick = f'{{ id = $1; gsub(/^[!*]|[/].*/, "", id) }} tolower(id) ~ /{_HIGH_AVAILABILITY}/ {{ print id; exit }}'
     return (
         f"repository=$({listing} | awk {quote(pick)}); "
@@ -134,31 +139,31 @@ def _with_high_availability(tool: str, name: str) -> str:
 
 
 def manual_install_hint(facts: NodeFacts) -> str:
-    """What to do if `install_service` has no command."""
+    """Return instructions for a node on which `install_service` has no command."""
     if facts.os.id in WITHOUT_COROSYNC_PACKAGE:
-        return 'Set method = "source" in [install] of cluster.toml: corotui builds it from the release.'
-    return 'Install corosync there by hand, or set method = "source" in [install] of cluster.toml.'
+        return 'Set method = "source" under [install] in cluster.toml to build corosync from source.'
+    return 'Install corosync manually, or set method = "source" under [install] in cluster.toml.'
 
 
 def repository_hint(facts: NodeFacts) -> str:
-    """The repository that is needed, for distributions that keep corosync in a separate one; else ""."""
+    """Return how to enable the separate repository that contains corosync, or "" if none is needed."""
     major = facts.os.version.partition(".")[0]
     match facts.os.id:
         case "rhel":
             return (
-                "corosync is in the High Availability Add-On. Where dnf does not list it: subscription-manager repos "
+                "corosync is in the High Availability Add-On. If dnf cannot find it, run: subscription-manager repos "
                 f"--enable=rhel-{major or 'N'}-for-{facts.os.arch or 'x86_64'}-highavailability-rpms"
             )
         case "sles" | "sled" | "sles_sap":
             return (
-                "corosync is in the High Availability Extension. Where zypper does not know it: SUSEConnect -p "
+                "corosync is in the High Availability Extension. If zypper cannot find it, run: SUSEConnect -p "
                 f"sle-ha/{facts.os.version or 'VERSION'}/{facts.os.arch or 'x86_64'}"
             )
     return ""
 
 
 def _apt_install(packages: Sequence[str]) -> str:
-    options = (*_FETCHING, "-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Options::=--force-confold")
+    options = (*_APT_FETCH_OPTIONS, "-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Options::=--force-confold")
     return "DEBIAN_FRONTEND=noninteractive " + command("apt-get", "-q", *options, "install", "-y", *packages)
 
 
@@ -169,31 +174,31 @@ class BuildDependency:
     name: str
     """Name in build_packages.toml."""
     packages: Mapping[str, tuple[str, ...]]
-    """Family (or "amzn2") -> package names."""
+    """Package names by distribution family (or "amzn2")."""
     programs: tuple[str, ...] = ()
     """Programs in those packages."""
     headers: tuple[str, ...] = ()
-    """Header files in those packages, as they are included."""
+    """Header files in those packages, as written in #include."""
     pkgconfig: tuple[str, ...] = ()
-    """Names of their .pc modules."""
+    """Names of their pkg-config modules."""
     libraries: tuple[str, ...] = ()
-    """Names of their libraries, as after the linker's -l."""
+    """Library names, as passed to the linker's -l option."""
 
     def packages_for(self, os: Os) -> tuple[str, ...]:
-        """The package names on that system, () where the family is not known."""
+        """Return the package names for this system, or () if its family is unknown."""
         if os.id == "amzn" and os.version.split(".")[0] == "2" and "amzn2" in self.packages:
             return self.packages["amzn2"]
         return self.packages.get(os.family, ())
 
 
 def is_too_old(os: Os) -> bool:
-    """Whether nothing is built there, as its package names are not known: RHEL 7 and older, with their rebuilds."""
+    """Return True for RHEL 7 and older and their rebuilds, for which the build dependencies are not known."""
     return os.family == "rhel" and os.id != "amzn" and os.version.split(".")[0] in ("5", "6", "7")
 
 
 @cache
 def all_dependencies() -> Mapping[str, BuildDependency]:
-    """Every dependency by name."""
+    """Return all build dependencies by name."""
     data = tomllib.loads(resources.files("corotui.prerequisites").joinpath("build_packages.toml").read_text("utf-8"))
     lists = ("programs", "headers", "pkgconfig", "libraries")
     return {
@@ -206,26 +211,26 @@ def all_dependencies() -> Mapping[str, BuildDependency]:
     }
 
 
-USE_PACKAGES = 'Write method = "package" below [install] in cluster.toml.'
-"""What to do where nothing can be built."""
+USE_PACKAGES = 'Set method = "package" under [install] in cluster.toml.'
+"""The advice for a node that cannot build corosync."""
 
 _ALWAYS = ("compiler", "make", "pkg-config", "xz", "zlib", "nss")
-_RPM = ("archives", "rpm")  # Debian has tar and gzip always
+_RPM = ("archives", "rpm")  # Debian always has tar and gzip
 _DEPENDENCIES: Mapping[str, tuple[str, ...]] = {
     "debian": _ALWAYS,
     "rhel": (*_ALWAYS, *_RPM),
     "suse": (*_ALWAYS, *_RPM),
 }
-"""Family -> names of the dependencies, as in build_packages.toml."""
+"""The required entries of build_packages.toml, by distribution family."""
 
 
 def choose_build_node(facts: Mapping[str, NodeFacts], install: Install) -> str:
-    """The node that builds: the one named in cluster.toml, else the first; "" if there is none."""
+    """Return the build node from cluster.toml, or else the first node, or "" if there are no nodes."""
     return install.build_node if install.build_node in facts else next(iter(facts), "")
 
 
 def missing_packages(facts: NodeFacts) -> tuple[str, ...]:
-    """Packages that a build needs and the node lacks; empty also where the family is not known."""
+    """Return the build dependencies that the node lacks. Empty if its distribution family is unknown."""
     dependencies = [all_dependencies()[name] for name in _DEPENDENCIES.get(facts.os.family, ())]
     return tuple(
         package
@@ -236,7 +241,10 @@ def missing_packages(facts: NodeFacts) -> tuple[str, ...]:
 
 
 def _is_installed(package: str, dependency: BuildDependency, facts: NodeFacts) -> bool:
-    """Whether facts list the package, a program of its name, or, if it is the only package, any of the programs."""
+    """Return True if the package or a program of that name is installed.
+
+    For a dependency with only one package, any of its programs also counts.
+    """
     if package in facts.packages or package in facts.commands:
         return True
     is_only_package = len(dependency.packages_for(facts.os)) == 1
@@ -244,35 +252,43 @@ def _is_installed(package: str, dependency: BuildDependency, facts: NodeFacts) -
 
 
 def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Finding]:
-    """Findings about the node that builds: `build-package-missing`, `build-family-unknown`, `build-system-too-old`."""
+    """Yield `build-package-missing`, `build-family-unknown` or `build-system-too-old` for the build node."""
     node = choose_build_node(facts, install)
     if not node:
         return
-    told = facts[node]
-    if told.os.family not in _DEPENDENCIES:
+    node_facts = facts[node]
+    if node_facts.os.family not in _DEPENDENCIES:
         yield Finding(
             Severity.WARNING,
             "build-family-unknown",
-            f"The distribution of {node} is not known, so the packages a build needs cannot be named.",
+            f"corotui does not recognize the distribution on {node}, so it cannot list the build dependencies.",
             node=node,
-            remedies=(Remedy("install the build tools", node, manual="gcc, make, pkg-config, zlib and NSS headers."),),
+            remedies=(
+                Remedy(
+                    "install the build tools",
+                    node,
+                    manual="Install gcc, make, pkg-config, and the zlib and NSS headers.",
+                ),
+            ),
         )
         return
-    if is_too_old(told.os):
+    if is_too_old(node_facts.os):
         yield Finding(
             Severity.ERROR,
             "build-system-too-old",
-            f"{node} would build corosync and runs {told.os.id} {told.os.version}; corotui builds on RHEL 8 and later.",
+            f"The build node {node} runs {node_facts.os.id} {node_facts.os.version}, but building requires RHEL "
+            "8 or later.",
             node=node,
             remedies=(Remedy("use the distribution's packages", node, manual=USE_PACKAGES),),
         )
         return
-    absent = missing_packages(told)
+    absent = missing_packages(node_facts)
     if absent:
         yield Finding(
             Severity.INFO,
             "build-package-missing",
-            f"{node} builds corosync and lacks {', '.join(absent)}; the build brings them.",
+            f"The build node {node} lacks {', '.join(absent)}. The missing packages will be installed before "
+            "the build.",
             node=node,
-            remedies=(Remedy(f"install the build tools on {node}", node, install_packages(told, absent)),),
+            remedies=(Remedy(f"install the build tools on {node}", node, install_packages(node_facts, absent)),),
         )

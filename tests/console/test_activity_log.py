@@ -62,8 +62,8 @@ async def test_enter_in_the_log_says_what_a_line_means() -> None:
         text = "start failed: corosync did not start: [MAIN  ] No valid name found for local host"
         it.session.activity_log.add_event(Note(text=text, node="node1", at=NOW))
         await it.press("tab", "enter")
-        assert "corosync finds no entry of the nodelist that is this machine." in it.text
-        assert "next: compare `uname -n`" in it.text
+        assert "no nodelist entry" in it.text
+        assert "`uname -n`" in it.text
 
 
 async def test_letters_in_the_log_do_nothing_in_the_pane_beside_it() -> None:

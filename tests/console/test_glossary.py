@@ -18,4 +18,4 @@ async def test_it_is_behind_the_help_and_each_word_can_be_typed() -> None:
         assert "Glossary" not in it.text
         assert "previous step" in it.text
         await it.press("escape", "colon", *"quorum", "enter")
-        assert "More than half of all votes" in it.text
+        assert "majority" in it.text

@@ -270,7 +270,7 @@ async def test_a_network_is_judged_while_it_is_typed() -> None:
         await it.press("enter")
         assert "choose_links" not in it.did
         await it.press(*["backspace"] * 12, *"10.99.0.0/16")
-        assert "10.99.0.0/16 cannot be a link: node1, node2 and node3 have no address in it." in it.words
+        assert "10.99.0.0/16 cannot be a link: node1, node2 and node3 have no address" in it.words
         await it.press(*["backspace"] * 12, *"10.0.0.0/8")
         assert "10.0.0.0/8 reaches every node, but: it overlaps 10.77.0.0/24" in it.words
         await it.press("enter")

@@ -1,4 +1,4 @@
-"""Interfaces and routes out of every tool's output: recorded ones of one set of devices, and older ones by hand."""
+"""Parsing of interfaces and routes, from recorded and handwritten tool output."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ FIXTURES = Path(__file__).parent.parent / "fixtures" / "facts"
 
 
 def read(name: str) -> dict[str, Interface]:
-    interfaces, strange = parse_interfaces((FIXTURES / name).read_text())
-    assert strange == ""
+    interfaces, unparsed = parse_interfaces((FIXTURES / name).read_text())
+    assert unparsed == ""
     return {interface.name: interface for interface in interfaces}
 
 
@@ -28,9 +28,9 @@ def listed(interface: Interface) -> list[str]:
     return [f"{a.ip}/{a.prefix}{' secondary' if a.secondary else ''}" for a in interface.addresses]
 
 
-def test_interfaces_with_their_addresses() -> None:
+def test_interfaces_and_addresses_are_parsed() -> None:
     found = read("ip-iproute2-6.1.txt")
-    assert {name: each.kind for name, each in found.items()} == {
+    assert {name: interface.kind for name, interface in found.items()} == {
         "lo": "",
         "eth0": "veth",
         "far": "veth",
@@ -50,19 +50,19 @@ def test_interfaces_with_their_addresses() -> None:
     assert (scopes["::1"], scopes["fd00::1"], scopes["fe80::ff:fe00:1"]) == ("host", "global", "link")
 
 
-def test_vlan_names_what_it_runs_over() -> None:
+def test_vlan_parent_is_parsed() -> None:
     text = (
         "7: eth0.7@eth0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500 qdisc noqueue state UP \\    "
         "link/ether 02:00:00:00:00:01 brd ff:ff:ff:ff:ff:ff promiscuity 0 \\    vlan protocol 802.1Q id 7\n"
         "9: eth0@if8: <BROADCAST,UP,LOWER_UP> mtu 1500 qdisc noqueue state UP \\    link/ether 02:00:00:00:00:02\n"
     )
-    (vlan, inner), strange = parse_interfaces(text)
+    (vlan, inner), unparsed = parse_interfaces(text)
     assert (vlan.parent, vlan.kind) == ("eth0", "vlan")
     assert inner.parent == ""
-    assert strange == ""
+    assert unparsed == ""
 
 
-def test_states() -> None:
+def test_up_is_derived_from_state_and_flags() -> None:
     def up(state: str, *flags: str) -> bool | None:
         ((one,), _) = parse_interfaces(f"1: x: <{','.join(flags)}> mtu 1500 state {state} \\")
         return one.up
@@ -86,17 +86,17 @@ def test_states() -> None:
         ("10.0.0.9", 33, None),
     ],
 )
-def test_address_and_prefix(ip: str, prefix: str | int, expected: str | None) -> None:
+def test_make_address_validates_prefix(ip: str, prefix: str | int, expected: str | None) -> None:
     address = make_address(ip, prefix)
     assert (str(address.network) if address else None) == expected
 
 
-def test_what_is_not_understood_is_kept() -> None:
-    _, strange = parse_interfaces(
+def test_unrecognized_lines_are_returned() -> None:
+    _, unparsed = parse_interfaces(
         "1: lo: <LOOPBACK> mtu 65536\nsome new line\n1: lo    inet 10.0.0.999/8 scope host lo"
     )
-    assert "some new line" in strange
-    assert "10.0.0.999" in strange
+    assert "some new line" in unparsed
+    assert "10.0.0.999" in unparsed
 
 
 NESTED = "nested-ip-iproute2-6.1.txt"
@@ -111,22 +111,22 @@ def test_any_mix_of_lines_is_parsed(found: list[str]) -> None:
             assert address.ip in address.network
 
 
-def test_what_lies_under_an_interface() -> None:
+def test_master_parent_and_kind_are_parsed() -> None:
     found = read(NESTED)
-    assert {each.name: each.master for each in found.values() if each.master} == {
+    assert {nic.name: nic.master for nic in found.values() if nic.master} == {
         "eth1": "br0",
         "veth1a2b3c4": "docker0",
     }
-    assert {each.name: each.parent for each in found.values() if each.parent} == {"mv0": "eth0", "vx0": "eth0"}
+    assert {nic.name: nic.parent for nic in found.values() if nic.parent} == {"mv0": "eth0", "vx0": "eth0"}
     assert str(found["vx0"].source) == "10.0.0.1"
     assert found["eth0"].source is None
     kinds = {name: found[name].kind for name in ("br0", "docker0", "vx0", "mv0", "eth1")}
     assert kinds == {"br0": "bridge", "docker0": "bridge", "vx0": "vxlan", "mv0": "macvlan", "eth1": "veth"}
 
 
-def test_a_carrier_is_not_the_same_as_switched_on() -> None:
+def test_carrier_and_enabled_are_independent() -> None:
     found = read(NESTED)
-    assert {each: (found[each].enabled, found[each].carrier) for each in ("eth0", "far1", "eth1", "virbr0")} == {
+    assert {name: (found[name].enabled, found[name].carrier) for name in ("eth0", "far1", "eth1", "virbr0")} == {
         "eth0": (True, True),
         "far1": (False, None),
         "eth1": (True, False),
@@ -135,9 +135,9 @@ def test_a_carrier_is_not_the_same_as_switched_on() -> None:
     assert found["eth1"].up is False
 
 
-def test_more_about_addresses() -> None:
+def test_address_label_peer_and_expiry_are_parsed() -> None:
     found = read(NESTED)
-    by_ip = {str(address.ip): address for each in found.values() for address in each.addresses}
+    by_ip = {str(address.ip): address for interface in found.values() for address in interface.addresses}
     assert by_ip["10.0.0.100"].label == "eth0:vip"
     assert by_ip["10.0.0.1"].label == ""
     assert [ip for ip, address in by_ip.items() if address.dynamic] == ["10.0.0.77"]
@@ -145,7 +145,7 @@ def test_more_about_addresses() -> None:
     assert [ip for ip, address in by_ip.items() if address.is_single and address.scope == "global"] == ["10.0.0.200"]
 
 
-def test_a_member_of_a_bond_is_no_kind_of_its_own() -> None:
+def test_bond_member_has_no_kind() -> None:
     text = (
         "2: ens1f0: <BROADCAST,MULTICAST,SLAVE,UP,LOWER_UP> mtu 9000 qdisc mq master bond0 state UP mode DEFAULT \\"
         "    link/ether 02:00:00:00:00:01 brd ff:ff:ff:ff:ff:ff promiscuity 0 \\    bond_slave state ACTIVE "
@@ -155,16 +155,16 @@ def test_a_member_of_a_bond_is_no_kind_of_its_own() -> None:
         "5: gre1@NONE: <POINTOPOINT,NOARP,UP,LOWER_UP> mtu 1476 qdisc noqueue state UNKNOWN \\"
         "    link/gre 10.0.0.1 peer 10.0.0.2 \\    gre remote 10.0.0.2 local 10.0.0.1 ttl inherit\n"
     )
-    (member, bond, gre), strange = parse_interfaces(text)
+    (member, bond, gre), unparsed = parse_interfaces(text)
     assert (member.kind, member.master, member.device) == ("", "bond0", "0000:03:00.0")
     assert (bond.kind, bond.master) == ("bond", "")
     assert (gre.kind, gre.parent, str(gre.source)) == ("gre", "", "10.0.0.1")
-    assert strange == ""
+    assert unparsed == ""
 
 
-def test_wires_of_a_recorded_stack() -> None:
+def test_recorded_stack_resolves_to_lowest_interfaces() -> None:
     stack = InterfaceStack(tuple(read(NESTED).values()), "eth0")
-    wires = {each: sorted(stack.wires(each)) for each in ("eth0", "br0", "vx0", "mv0", "docker0", "virbr0", "lo")}
+    wires = {name: sorted(stack.wires(name)) for name in ("eth0", "br0", "vx0", "mv0", "docker0", "virbr0", "lo")}
     assert wires == {
         "eth0": ["eth0"],
         "br0": ["eth1"],
@@ -174,7 +174,7 @@ def test_wires_of_a_recorded_stack() -> None:
         "virbr0": [],
         "lo": [],
     }
-    assert [stack.describe(each) for each in ("eth0", "br0", "vx0", "mv0", "docker0", "virbr0")] == [
+    assert [stack.describe(name) for name in ("eth0", "br0", "vx0", "mv0", "docker0", "virbr0")] == [
         "",
         "bridge with eth1",
         "vxlan over eth0",
@@ -184,13 +184,13 @@ def test_wires_of_a_recorded_stack() -> None:
     ]
 
 
-def test_a_stack_that_bites_its_tail_has_no_wire() -> None:
+def test_cyclic_stack_has_no_lowest_interface() -> None:
     stack = InterfaceStack((Interface("a", parent="b"), Interface("b", parent="a")))
     assert stack.wires("a") == frozenset()
     assert stack.wires("absent") == frozenset()
 
 
-def test_speed_and_cards_of_a_bond_and_of_a_bridge_over_it() -> None:
+def test_bridge_over_bond_inherits_speed_and_cards() -> None:
     stack = InterfaceStack(
         (
             Interface("p1", speed=10000, master="bond0", device="0000:03:00.0", switch="leaf1"),
@@ -208,7 +208,7 @@ def test_speed_and_cards_of_a_bond_and_of_a_bridge_over_it() -> None:
     assert stack.describe("bond0") == "bond of p1 and p2"
 
 
-def test_the_speed_of_a_macvlan_over_a_veth_says_nothing() -> None:
+def test_macvlan_over_veth_has_unknown_speed() -> None:
     stack = InterfaceStack(
         (Interface("eth0", kind="veth"), Interface("mv0", kind="macvlan", parent="eth0", speed=10000))
     )
@@ -217,7 +217,7 @@ def test_the_speed_of_a_macvlan_over_a_veth_says_nothing() -> None:
     assert looped.speed("a") is None
 
 
-def test_routes_of_several_interfaces() -> None:
+def test_routes_of_several_interfaces_are_parsed() -> None:
     routes = parse_routes((FIXTURES / "nested-routes.txt").read_text())
     assert routes[:3] == (
         Route(ip_network("0.0.0.0/0"), "eth0", ip_address("10.0.0.254"), 0),
@@ -239,25 +239,30 @@ def test_routes_of_several_interfaces() -> None:
         ("10.0.0.0/24 dev eth0 proto kernel", ""),
     ],
 )
-def test_the_first_default_route(line: str, expected: str) -> None:
+def test_first_default_returns_gateway_and_device(line: str, expected: str) -> None:
     assert first_default(parse_routes(line)) == expected
 
 
-def test_the_lower_metric_comes_first() -> None:
+def test_route_with_lower_metric_comes_first() -> None:
     text = "default via 10.0.0.1 dev eth0 metric 200\ndefault via 10.1.0.1 dev eth1 metric 100\n"
     assert [route.interface for route in parse_routes(text)] == ["eth1", "eth0"]
 
 
 @given(st.text(max_size=300))
-def test_no_text_raises(text: str) -> None:
+def test_arbitrary_text_never_raises(text: str) -> None:
     assert_never_raises(parse_routes, text)
     assert_never_raises(lambda part: with_hardware((Interface("eth0"),), part), text)
 
 
-def test_speed_device_and_switch() -> None:
+def test_with_hardware_adds_speed_device_and_switch() -> None:
     text = "eth0 speed 10000\neth0 device 0000:03:00.1\neth0 switch leaf 1\neth1 speed -1\neth2 speed 4294967295\n"
-    made = (Interface("eth0"), Interface("eth1", device="virtio1"), Interface("eth2"), Interface("v", kind="veth"))
-    one, two, three, four = with_hardware(made, text + "v speed 10000\n")
+    interfaces = (
+        Interface("eth0"),
+        Interface("eth1", device="virtio1"),
+        Interface("eth2"),
+        Interface("v", kind="veth"),
+    )
+    one, two, three, four = with_hardware(interfaces, text + "v speed 10000\n")
     assert (one.speed, one.device, one.switch) == (10000, "0000:03:00.1", "leaf 1")
     assert (two.speed, two.device) == (None, "virtio1")
     assert three.speed is four.speed is None

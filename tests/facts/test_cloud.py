@@ -1,4 +1,4 @@
-"""Clouds: recognised by the firmware, asked only then, and read from answers as their documentation shows them."""
+"""Cloud detection from the firmware, and parsing of metadata responses in their documented formats."""
 
 from __future__ import annotations
 
@@ -147,18 +147,18 @@ done
 
 
 @pytest.mark.parametrize("provider", EXPECTED)
-def test_recorded_answers(provider: str) -> None:
+def test_recorded_responses_are_parsed(provider: str) -> None:
     assert parse_cloud(RECORDED[provider]) == EXPECTED[provider]
 
 
-def test_without_answers_the_name_is_known() -> None:
+def test_provider_is_known_without_metadata() -> None:
     assert parse_cloud("dmi Amazon EC2\nprovider ec2\n") == Cloud("ec2")
     assert parse_cloud("dmi QEMU\n") is None
     assert parse_cloud("provider nonsense\n") is None
 
 
 @given(st.sampled_from(sorted(RECORDED)), st.data())
-def test_an_answer_with_holes_never_raises(provider: str, data: st.DataObject) -> None:
+def test_corrupted_response_never_raises(provider: str, data: st.DataObject) -> None:
     text = RECORDED[provider]
     start = data.draw(st.integers(0, len(text)))
     end = data.draw(st.integers(start, len(text)))
@@ -168,7 +168,7 @@ def test_an_answer_with_holes_never_raises(provider: str, data: st.DataObject) -
 
 
 def blocks(text: str) -> dict[str, str]:
-    """The recorded answers by URL."""
+    """Return the recorded responses by URL."""
     found: dict[str, str] = {}
     lines: list[str] = []
     for line in text.partition("provider")[2].split("\n")[1:]:
@@ -182,8 +182,8 @@ def blocks(text: str) -> dict[str, str]:
     return found
 
 
-async def asked(tmp_path: Path, firmware: dict[str, str], answers: dict[str, str]) -> tuple[str, Path]:
-    """The section `cloud` of a machine with this firmware, whose metadata service has these answers."""
+async def run_cloud_section(tmp_path: Path, firmware: dict[str, str], responses: dict[str, str]) -> tuple[str, Path]:
+    """Run the `cloud` section on a simulated host with this firmware and these metadata responses."""
     for program in ("sh", "head", "date", "id", "uname", "sed", "cat", "readlink", "stat", "df", "tail", "sleep"):
         found = shutil.which(program)
         assert found
@@ -196,7 +196,7 @@ async def asked(tmp_path: Path, firmware: dict[str, str], answers: dict[str, str
     for name, value in firmware.items():
         (dmi / name).write_text(f"{value}\n")
     listed = []
-    for at, (url, body) in enumerate(answers.items()):
+    for at, (url, body) in enumerate(responses.items()):
         (tmp_path / f"answer{at}").write_text(body)
         listed.append(f"{url} {tmp_path}/answer{at}")
     (tmp_path / "answers").write_text("\n".join(listed) + "\n")
@@ -210,8 +210,8 @@ async def asked(tmp_path: Path, firmware: dict[str, str], answers: dict[str, str
 
 
 @pytest.mark.parametrize("provider", FIRMWARE)
-async def test_the_firmware_names_the_cloud_and_the_answers_come_through(provider: str, tmp_path: Path) -> None:
-    section, _ = await asked(tmp_path, FIRMWARE[provider], blocks(RECORDED[provider]))
+async def test_script_detects_cloud_and_fetches_metadata(provider: str, tmp_path: Path) -> None:
+    section, _ = await run_cloud_section(tmp_path, FIRMWARE[provider], blocks(RECORDED[provider]))
     assert parse_cloud(section) == EXPECTED[provider]
     assert "s3cret" not in (tmp_path / "asked").read_text()
     urls = (tmp_path / "urls").read_text().split()
@@ -222,8 +222,8 @@ async def test_the_firmware_names_the_cloud_and_the_answers_come_through(provide
     assert all("--noproxy *" in run and run.startswith("-q ") for run in runs)
 
 
-async def test_the_token_of_ec2_goes_into_the_header(tmp_path: Path) -> None:
-    await asked(tmp_path, FIRMWARE["ec2"], blocks(RECORDED["ec2"]))
+async def test_ec2_token_is_sent_as_header(tmp_path: Path) -> None:
+    await run_cloud_section(tmp_path, FIRMWARE["ec2"], blocks(RECORDED["ec2"]))
     assert set((tmp_path / "headers").read_text().splitlines()) == {"X-aws-ec2-metadata-token: s3cret"}
 
 
@@ -236,12 +236,12 @@ async def test_the_token_of_ec2_goes_into_the_header(tmp_path: Path) -> None:
         {"sys_vendor": "Dell Inc.", "product_name": "PowerEdge"},
     ],
 )
-async def test_no_metadata_is_asked_elsewhere(firmware: dict[str, str], tmp_path: Path) -> None:
-    section, _ = await asked(tmp_path, firmware, {})
+async def test_metadata_is_not_requested_outside_clouds(firmware: dict[str, str], tmp_path: Path) -> None:
+    section, _ = await run_cloud_section(tmp_path, firmware, {})
     assert "provider" not in section
     assert not (tmp_path / "asked").exists()
 
 
-async def test_a_xen_machine_of_ec2(tmp_path: Path) -> None:
-    section, _ = await asked(tmp_path, {"sys_vendor": "Xen", "bios_version": "4.11.amazon"}, {})
+async def test_xen_instance_is_detected_as_ec2(tmp_path: Path) -> None:
+    section, _ = await run_cloud_section(tmp_path, {"sys_vendor": "Xen", "bios_version": "4.11.amazon"}, {})
     assert "provider ec2" in section

@@ -1,4 +1,4 @@
-"""Whole answers of nodes: recorded from Debian 12, written from documented formats for what could not be had."""
+"""Parsing of complete script output, recorded on Debian 12 or written from documented formats for other systems."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from tests.support.facts_builder import ips
 
 FIXTURES = Path(__file__).parent.parent / "fixtures" / "facts"
 RECORDED = ["debian12-package.txt", "debian12-ring-firewall.txt"]
-BY_HAND = ["centos6-corosync-1.4-by-hand.txt", "rocky9-by-hand.txt"]
+HANDWRITTEN = ["centos6-corosync-1.4-by-hand.txt", "rocky9-by-hand.txt"]
 
 
-def sections(answer: bytes) -> dict[str, str]:
-    return {name: section.text for name, section in split_sections(answer, "MARK").items()}
+def sections(output: bytes) -> dict[str, str]:
+    return {name: section.text for name, section in split_sections(output, "MARK").items()}
 
 
 def read(name: str, *names: str) -> NodeFacts:
@@ -34,8 +34,8 @@ def read(name: str, *names: str) -> NodeFacts:
     return gather.parse_facts("node1", found, names=names, sent=1_700_000_000.0, received=1_700_000_001.0)
 
 
-@pytest.mark.parametrize("name", [*RECORDED, *BY_HAND])
-def test_nothing_is_left_over_and_nothing_is_lost(name: str) -> None:
+@pytest.mark.parametrize("name", [*RECORDED, *HANDWRITTEN])
+def test_output_is_fully_parsed_and_survives_json_round_trip(name: str) -> None:
     facts = read(name)
     assert facts.not_understood == {}
     assert facts.root
@@ -45,7 +45,7 @@ def test_nothing_is_left_over_and_nothing_is_lost(name: str) -> None:
     assert from_json(json.loads(json.dumps(to_json(facts)))) == facts
 
 
-def test_debian_with_the_package_just_installed() -> None:
+def test_debian_with_fresh_package_is_parsed() -> None:
     facts = read("debian12-package.txt", "node1", "node2", "nowhere.invalid")
     assert (facts.os.id, facts.os.version, facts.os.family, facts.os.package_tool) == ("debian", "12", "debian", "apt")
     assert (facts.user, facts.uid, facts.root) == ("ec2-user", 1000, True)
@@ -76,23 +76,23 @@ def test_debian_with_the_package_just_installed() -> None:
     assert [str(a.network) for _, a in facts.routable_addresses()] == ["10.77.4.0/24", "10.78.4.0/24"]
 
 
-def test_debian_in_a_ring_behind_a_firewall() -> None:
+def test_debian_cluster_node_with_firewall_is_parsed() -> None:
     facts = read("debian12-ring-firewall.txt")
     assert facts.corosync.running == 1
     assert not facts.corosync.sample
     assert facts.corosync.authkey is not None
     assert (facts.corosync.authkey.size, facts.corosync.authkey.mode) == (256, 0o400)
     assert PortUse("udp", "10.77.4.1", 5405, "corosync") in facts.ports
-    (wall,) = facts.firewalls
-    assert (wall.tool, wall.active) == ("nftables", True)
-    found = {one.code: one for one in findings({"node1": facts}, Install())}
+    (firewall,) = facts.firewalls
+    assert (firewall.tool, firewall.active) == ("nftables", True)
+    found = {item.code: item for item in findings({"node1": facts}, Install())}
     assert found["host-firewall"].severity is Severity.ERROR
     assert "counter packets" in found["host-firewall"].evidence[0].text
     assert "corosync-running" in found
     assert "port-in-use" not in found
 
 
-def test_centos_6_with_corosync_1() -> None:
+def test_centos_6_with_corosync_1_is_parsed() -> None:
     facts = read("centos6-corosync-1.4-by-hand.txt")
     assert (facts.os.id, facts.os.version, facts.os.family, facts.os.package_tool) == ("centos", "6.10", "rhel", "yum")
     assert facts.service_manager == "sysv"
@@ -105,13 +105,13 @@ def test_centos_6_with_corosync_1() -> None:
     assert facts.ports == (PortUse("udp", "10.0.0.11", 5405, user="root"),)
     assert facts.cloud == Cloud("ec2", "i-0123456789abcdef0", "t1.micro", "us-east-1", ("default", "cluster"))
     assert facts.packages == {"corosync": "1.4.7-6.el6", "corosynclib": "1.4.7-6.el6", "nss-devel": "3.44.0-7.el6_10"}
-    assert [wall.tool for wall in facts.firewalls if wall.active] == ["iptables"]
+    assert [firewall.tool for firewall in facts.firewalls if firewall.active] == ["iptables"]
     assert {disk.path for disk in facts.disks if disk.read_only} == {"/var/log"}
-    found = {one.code for one in findings({"node1": facts}, Install())}
+    found = {item.code for item in findings({"node1": facts}, Install())}
     assert found == {"corosync-running", "host-firewall", "disk-read-only"}
 
 
-def test_rocky_9() -> None:
+def test_rocky_9_is_parsed() -> None:
     facts = read("rocky9-by-hand.txt", "db")
     assert (facts.os.id, facts.os.family, facts.os.package_tool, facts.os.arch) == ("rocky", "rhel", "dnf", "aarch64")
     assert facts.selinux == "enforcing"
@@ -120,16 +120,16 @@ def test_rocky_9() -> None:
     assert str(address.network) == "172.31.0.0/20"
     assert temporary.secondary
     assert PortUse("udp", "172.31.4.10%ens5", 68, "NetworkManager") in facts.ports
-    assert {wall.tool: wall.active for wall in facts.firewalls} == {"firewalld": True, "nftables": True}
+    assert {firewall.tool: firewall.active for firewall in facts.firewalls} == {"firewalld": True, "nftables": True}
     assert facts.clock is not None
     assert facts.clock.synchronised is True
-    found = {one.code: one for one in findings({"node1": facts}, Install())}
+    found = {item.code: item for item in findings({"node1": facts}, Install())}
     assert set(found) == {"corosync-missing", "host-firewall", "selinux-enforcing"}
     assert found["host-firewall"].place == "firewalld zone public"
     assert "dnf -y" in found["corosync-missing"].remedies[0].commands[0]
 
 
-def test_what_is_not_understood_is_kept_by_section() -> None:
+def test_unparsed_text_is_kept_by_section() -> None:
     facts = gather.parse_facts(
         "node1",
         {"addresses": "nothing of ip", "disks": "/etc what\n"},
@@ -141,14 +141,14 @@ def test_what_is_not_understood_is_kept_by_section() -> None:
     assert facts.clock is None
 
 
-def test_a_corosync_that_cannot_run_keeps_what_it_said() -> None:
-    said = "path /usr/sbin/corosync\ncorosync: error while loading shared libraries: libqb.so.100: no\n"
-    facts = gather.parse_facts("node1", {"version": said}, sent=0.0, received=0.0)
+def test_output_of_broken_corosync_is_kept() -> None:
+    output = "path /usr/sbin/corosync\ncorosync: error while loading shared libraries: libqb.so.100: no\n"
+    facts = gather.parse_facts("node1", {"version": output}, sent=0.0, received=0.0)
     assert (facts.corosync.version, facts.corosync.path) == ("", "/usr/sbin/corosync")
     assert "shared libraries" in facts.not_understood["version"]
 
 
-def test_a_configuration_of_any_bytes_comes_through_as_they_are() -> None:
+def test_configuration_bytes_are_preserved() -> None:
     conf = bytes(range(256)) + b"\r\nno newline at the end"
     files = sections(b"MARK begin conf\n%b\nMARK end conf 0\n" % conf)
     assert gather.parse_facts("n", files, sent=0.0, received=0.0).corosync.conf is None
@@ -162,14 +162,14 @@ NAMES = sorted({name for file in RECORDED for name in sections((FIXTURES / file)
 
 
 @given(st.dictionaries(st.sampled_from(NAMES), st.text(max_size=200)))
-def test_any_answer_is_parsed(found: dict[str, str]) -> None:
+def test_arbitrary_output_is_parsed(found: dict[str, str]) -> None:
     facts = gather.parse_facts("node1", found, names=("a", "b"), sent=1.0, received=2.0)
     assert from_json(to_json(facts)) == facts
     findings({"node1": facts}, Install())
 
 
-@given(st.sampled_from([*RECORDED, *BY_HAND]), st.data())
-def test_an_answer_with_holes_is_parsed(name: str, data: st.DataObject) -> None:
+@given(st.sampled_from([*RECORDED, *HANDWRITTEN]), st.data())
+def test_output_with_missing_part_is_parsed(name: str, data: st.DataObject) -> None:
     raw = (FIXTURES / name).read_bytes()
     at = data.draw(st.integers(0, len(raw)))
     length = data.draw(st.integers(0, 600))
@@ -187,7 +187,7 @@ def test_an_answer_with_holes_is_parsed(name: str, data: st.DataObject) -> None:
         ('(("python3",pid=65,fd=8))', "python3"),
     ],
 )
-def test_a_port_is_of_corosync_only_if_its_daemon_holds_it(users: str, holder: str) -> None:
+def test_port_belongs_to_corosync_only_if_daemon_holds_it(users: str, holder: str) -> None:
     line = f"UNCONN 0 0 10.77.0.1:5405 0.0.0.0:* users:{users}"
     expected = PortUse("udp", "10.77.0.1", 5405, holder, lookalike_pid=99 if "99" in holder else None)
     assert machine.parse_ports(line, {"65", "6"}) == (expected,)
@@ -212,12 +212,12 @@ user no line of a user
         ("python3", " uid:x", ""),
     ],
 )
-def test_a_socket_has_the_user_whom_the_kernel_names(name: str, uid: str, user: str) -> None:
+def test_socket_owner_is_resolved_from_uid(name: str, uid: str, user: str) -> None:
     found = machine.parse_ports(SS.format(name=name, uid=uid), ())
     assert found == (PortUse("udp", "10.77.0.1", 5405, name, user),)
 
 
-def test_the_service_of_corosync() -> None:
+def test_failed_service_is_parsed() -> None:
     text = "Manager=systemd\nMainPID=7\nResult=exit-code\nExecMainStatus=8\nLoadState=loaded\nActiveState=failed"
     found = service(f"{text}\nSubState=failed\n\nLoadState=masked\n")
     assert found == Service("loaded", "failed", "failed", exit_status=8, result="exit-code", main_pid=7)
@@ -236,11 +236,11 @@ def test_the_service_of_corosync() -> None:
         ("ActiveState=inactive", "", False),
     ],
 )
-def test_whether_pacemaker_has_to_run_with_corosync(corosync: str, pacemaker: str, follows: bool) -> None:
+def test_pacemaker_follows_if_enabled_or_stopped_with_corosync(corosync: str, pacemaker: str, follows: bool) -> None:
     assert pacemaker_follows(f"Manager=systemd\n{corosync}\n\n{pacemaker}") is follows
 
 
-def test_the_processes_of_a_daemon() -> None:
+def test_daemon_processes_are_parsed() -> None:
     text = """corosync 38796 S 1 since=1700000000 policy=2 in= /usr/sbin/corosync -f
 nonsense
 pacemakerd 8 S 1 since=1 policy=0 in= /usr/sbin/pacemakerd
@@ -253,16 +253,19 @@ corosync 9 T 1 since=1 policy=0 in=docker-1.scope corosync"""
 
 
 @given(st.floats(-1e5, 1e5), st.floats(0, 20), st.floats(0, 20), st.floats(0, 20))
-def test_the_true_offset_lies_within_the_uncertainty(offset: float, there: float, work: float, back: float) -> None:
+def test_true_clock_offset_is_within_uncertainty(offset: float, there: float, work: float, back: float) -> None:
     sent = 1_700_000_000.0
-    begin, end = sent + there + offset, sent + there + work + offset
-    told = machine.clock(f"{begin:.9f}", f"{end:.9f}", sent=sent, received=sent + there + work + back, synchronised="")
-    assert told is not None
-    assert abs(told.offset - offset * 1000) <= told.uncertainty + 0.01
+    begin = sent + there + offset
+    end = sent + there + work + offset
+    parsed = machine.clock(
+        f"{begin:.9f}", f"{end:.9f}", sent=sent, received=sent + there + work + back, synchronised=""
+    )
+    assert parsed is not None
+    assert abs(parsed.offset - offset * 1000) <= parsed.uncertainty + 0.01
 
 
 @pytest.mark.parametrize(("begin", "end"), [("", "1"), ("1", ""), ("soon", "1")])
-def test_a_clock_that_says_nothing(begin: str, end: str) -> None:
+def test_invalid_time_gives_no_clock(begin: str, end: str) -> None:
     assert machine.clock(begin, end, sent=0.0, received=0.0, synchronised="") is None
 
 
@@ -278,10 +281,10 @@ def test_a_clock_that_says_nothing(begin: str, end: str) -> None:
         ("", None),
     ],
 )
-def test_synchronised(text: str, expected: bool | None) -> None:
-    told = machine.clock("1.0", "1.0", sent=1.0, received=1.0, synchronised=text)
-    assert told is not None
-    assert told.synchronised is expected
+def test_synchronization_status_is_parsed(text: str, expected: bool | None) -> None:
+    parsed = machine.clock("1.0", "1.0", sent=1.0, received=1.0, synchronised=text)
+    assert parsed is not None
+    assert parsed.synchronised is expected
 
 
 @pytest.mark.parametrize(
@@ -300,20 +303,20 @@ def test_synchronised(text: str, expected: bool | None) -> None:
         ("", ("", "", "")),
     ],
 )
-def test_families(release: str, expected: tuple[str, str, str]) -> None:
-    told = machine.operating_system(re.sub(r"^(?=\w+=)", "os-release ", release, flags=re.MULTILINE))
-    assert (told.id, told.version, told.family) == expected
+def test_distribution_family_is_detected(release: str, expected: tuple[str, str, str]) -> None:
+    parsed = machine.operating_system(re.sub(r"^(?=\w+=)", "os-release ", release, flags=re.MULTILINE))
+    assert (parsed.id, parsed.version, parsed.family) == expected
 
 
 @pytest.mark.parametrize(
     ("programs", "tool"), [(("yum", "dnf"), "dnf"), (("apt-get",), "apt"), (("zypper", "rpm"), "zypper"), ((), "")]
 )
-def test_the_package_tool(programs: tuple[str, ...], tool: str) -> None:
+def test_package_tool_is_detected(programs: tuple[str, ...], tool: str) -> None:
     assert machine.operating_system("", programs=programs).package_tool == tool
 
 
-def test_versions_as_every_series_prints_them() -> None:
-    one = "path /usr/sbin/corosync\nCorosync Cluster Engine, version '1.4.2'\nCopyright (c) 2006-2009 Red Hat, Inc.\n"
-    assert machine.corosync_version(one) == ("1.4.2", "/usr/sbin/corosync")
+def test_corosync_version_and_path_are_parsed() -> None:
+    item = "path /usr/sbin/corosync\nCorosync Cluster Engine, version '1.4.2'\nCopyright (c) 2006-2009 Red Hat, Inc.\n"
+    assert machine.corosync_version(item) == ("1.4.2", "/usr/sbin/corosync")
     assert machine.corosync_version("") == ("", "")
     assert machine.corosync_version("path /x\nsegfault") == ("", "/x")

@@ -1,4 +1,4 @@
-"""The dictionary of what corosync and its neighbours say: complete in its kinds, and each sentence finds its entry."""
+"""Completeness of the message dictionary, and matching of log lines to entries."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from corotui.messages.dictionary import Template, load_messages
 from corotui.messages.explain import summarise_log
 from tests.support.recorded_evidence import recorded_nodes
 
-# exec/util.h, 3.1.10; 1 is the usage, 14 an exit code of 1.4 only.
+# From exec/util.h of 3.1.10. 1 is a usage error, and 14 exists only in 1.4.
 EXIT_CODES = {0, 1, 4, 7, 8, 9, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 99}
 FINDINGS = {value for name, value in vars(start_reasons).items() if name.isupper() and isinstance(value, str)}
 
@@ -24,12 +24,12 @@ THREADS = tomllib.loads((FIXTURES / "threads.toml").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("thread", THREADS)
-def test_a_line_of_a_real_thread_leads_to_what_was_found_there(thread: str) -> None:
-    told = " ".join(text for each in explain(THREADS[thread]["line"]) for text in each.message.describe())
-    assert THREADS[thread]["says"] in told
+def test_line_from_public_issue_explains_its_actual_cause(thread: str) -> None:
+    explained = " ".join(text for entry in explain(THREADS[thread]["line"]) for text in entry.message.describe())
+    assert THREADS[thread]["says"] in explained
 
 
-def test_every_entry_is_told_apart_and_says_what_it_means_in_sentences() -> None:
+def test_entries_have_unique_keys_and_valid_fields() -> None:
     messages = load_messages()
     assert len({message.key for message in messages}) == len(messages) > 150
     for message in messages:
@@ -41,7 +41,7 @@ def test_every_entry_is_told_apart_and_says_what_it_means_in_sentences() -> None
         assert message.role in ("", "end", "consequence"), message.key
 
 
-def test_each_form_of_a_sentence_finds_its_own_entry() -> None:
+def test_every_template_matches_its_own_entry() -> None:
     for message in load_messages():
         for template in message.templates:
             line = "Nov 22 06:38:09 node1 corosync[12]:   [MAIN  ] " + re.sub(r"\{\w+\}", "7", template.text)
@@ -50,39 +50,39 @@ def test_each_form_of_a_sentence_finds_its_own_entry() -> None:
             assert found.message.key == message.key, template.text
 
 
-def test_an_address_that_a_reload_cannot_change_is_not_called_out_of_range() -> None:
+def test_address_change_on_reload_is_not_explained_as_out_of_range() -> None:
     change = "new config has different address for link 0 (addr changed from 10.0.0.1 to 10.0.0.9)"
     (found,) = explain(f"{change}. Internal value was NOT changed.")
     assert found.message.key == "link-not-changed"
 
 
-def test_a_ring_that_forms_logs_nothing_but_routine() -> None:
+def test_healthy_startup_logs_only_routine_messages() -> None:
     for node in recorded_nodes().values():
         summary = summarise_log(node.doctor["journal"][1].split("\n"))
         assert summary.line_count > 10
         assert summary.unknown_count == 0
-        assert {each.explanation.message.key for each in summary.trouble} <= {"link-down"}, "a node was restarted"
+        assert {entry.explanation.message.key for entry in summary.trouble} <= {"link-down"}, "a node was restarted"
 
 
 @pytest.mark.parametrize("recorded", sorted((FIXTURES.parent / "qdevice").glob("*.json")), ids=lambda path: path.stem)
-def test_all_that_a_quorum_device_logged_is_known(recorded: Path) -> None:
+def test_all_recorded_qdevice_lines_are_known(recorded: Path) -> None:
     logged = re.findall(r"corosync-qdevice\[\d+\]: ([^\"\\]+)", recorded.read_text(encoding="utf-8"))
     assert [line for line in logged if explain_line(line) is None] == []
 
 
-def test_all_that_the_next_release_and_its_neighbours_logged_is_known() -> None:
+def test_all_recorded_lines_of_next_release_are_known() -> None:
     texts = [path.read_text() for path in (FIXTURES.parent / "next").glob("*.txt")]
     logged = [line for text in texts for line in text.split("\n") if re.search(r"corosync\[\d+\]: |^  \[", line)]
     assert len(logged) > 100
     assert [line for line in logged if explain_line(line) is None] == []
 
 
-def test_all_exit_codes_of_corosync_are_explained() -> None:
+def test_all_corosync_exit_codes_are_explained() -> None:
     keys = {message.key for message in load_messages()}
     assert {f"exit {code}" for code in EXIT_CODES} <= keys
 
 
-# As they stand in logs of real daemons.
+# Lines as logged by real daemons.
 LINES = {
     "[TOTEM ] Token has not been received in 2737 ms": "token-late",
     "[TOTEM ] A processor failed, forming new configuration: token timed out (3650ms), waiting 4380ms for consensus.": (
@@ -116,74 +116,74 @@ LINES = {
 
 
 @pytest.mark.parametrize(("line", "key"), LINES.items(), ids=LINES.values())
-def test_lines_of_real_logs(line: str, key: str) -> None:
+def test_real_log_line_matches_expected_entry(line: str, key: str) -> None:
     found = explain_line(line)
     assert found is not None
     assert found.message.key == key
 
 
-def test_a_refused_file_keeps_its_line_as_a_reason() -> None:
+def test_parser_error_reason_keeps_full_message() -> None:
     text = "parser error: /etc/corosync/corosync.conf:6: Invalid cipher type."
     assert start_reasons.match_reason(f"[MAIN  ] {text}") == (start_reasons.CONF, text, "")
 
 
-def test_a_line_that_names_a_code_is_followed_by_it() -> None:
+def test_line_with_exit_code_is_followed_by_code_entry() -> None:
     found = explain_with_codes("corosync.service: Main process exited, code=exited, status=8/n/a")
-    assert [each.message.key for each in found] == ["process-exited", "exit 8"]
+    assert [entry.message.key for entry in found] == ["process-exited", "exit 8"]
     assert explain_with_codes("8") == ()
 
 
-def test_a_clean_exit_is_no_error() -> None:
+def test_clean_exit_is_not_an_error() -> None:
     found = explain_with_codes(" Main PID: 3006 (code=exited, status=0/SUCCESS)")
-    assert [(each.message.key, each.message.severity) for each in found] == [
+    assert [(entry.message.key, entry.message.severity) for entry in found] == [
         ("process-succeeded", "info"),
         ("exit 0", "info"),
     ]
 
 
-def test_an_expired_certificate_of_qnetd_is_no_reason_to_take_the_device_out() -> None:
-    """corosync-qdevice warns of it and goes on (qdevice_net_nss_bad_cert_hook)."""
+def test_expired_qnetd_certificate_does_not_suggest_removing_device() -> None:
+    """corosync-qdevice logs a warning and continues (qdevice_net_nss_bad_cert_hook)."""
     (found,) = explain("Server certificate is expired.")
     advice = " ".join(found.message.describe())
     assert "still votes" in advice
     assert "qdevice remove" not in advice
 
 
-def test_codes_are_found_by_all_their_names() -> None:
+def test_code_is_found_by_key_number_or_name() -> None:
     for text in ("exit 18", " exit 18\n"):
-        assert [each.message.key for each in explain(text)] == ["exit 18"]
-    assert [each.message.key for each in explain("8")] == ["exit 8", "error 8"]
-    assert [each.message.key for each in explain("CS_ERR_ACCESS")] == ["error 11"]
-    assert [each.message.key for each in explain("start-limit-hit")] == ["result start-limit-hit"]
-    assert "ring-id-unwritten" in [each.message.key for each in explain("state-directory")]
+        assert [entry.message.key for entry in explain(text)] == ["exit 18"]
+    assert [entry.message.key for entry in explain("8")] == ["exit 8", "error 8"]
+    assert [entry.message.key for entry in explain("CS_ERR_ACCESS")] == ["error 11"]
+    assert [entry.message.key for entry in explain("start-limit-hit")] == ["result start-limit-hit"]
+    assert "ring-id-unwritten" in [entry.message.key for entry in explain("state-directory")]
     assert explain("nobody says this") == ()
 
 
-def test_a_log_is_told_once_a_message() -> None:
+def test_log_summary_groups_lines_by_message() -> None:
     lines = ["[KNET  ] link: host: 2 link: 0 is down", "", "x", "[KNET  ] link: host: 3 link: 0 is down", "CS_OK"]
     summary = summarise_log(lines)
-    assert [(each.explanation.message.key, each.count) for each in summary.messages] == [
+    assert [(entry.explanation.message.key, entry.count) for entry in summary.messages] == [
         ("link-down", 2),
         ("error 1", 1),
     ]
-    assert [each.line for each in summary.trouble] == [lines[3]]
+    assert [entry.line for entry in summary.trouble] == [lines[3]]
     assert (summary.line_count, summary.unknown_count) == (4, 1)
     assert last_line(lines, "link-down") == lines[3]
     assert last_line(lines, "link-up") is None
 
 
 @given(st.text(alphabet="ab {", max_size=30), st.text(alphabet="ab {", max_size=30))
-def test_a_template_covers_the_first_place_that_fits(before: str, between: str) -> None:
+def test_template_matches_first_occurrence(before: str, between: str) -> None:
     match = Template("x{gap}y").match(f"{before}x{between}yzy")
     assert match is not None
     assert (match.sentence, match.values) == (f"x{between}y", {"gap": between.strip()})
     assert Template("x{gap}y").match(f"y{before}x") is None
 
 
-def test_a_membership_that_never_gets_ready_is_told() -> None:
+def test_membership_without_synchronization_is_reported() -> None:
     formed = "[TOTEM ] A new membership (1.841) was formed. Members joined: 1 3"
     ready = "[MAIN  ] Completed service synchronization, ready to provide service."
-    (told,) = summarise_log([formed, ready, formed, "pmxcfs: cpg_send_message retry 10"], is_whole=True).trouble
-    assert told.explanation.message.key == "ring unsynchronised"
+    (explained,) = summarise_log([formed, ready, formed, "pmxcfs: cpg_send_message retry 10"], is_whole=True).trouble
+    assert explained.explanation.message.key == "ring unsynchronised"
     assert summarise_log([formed, ready], is_whole=True).trouble == ()
     assert summarise_log([formed], is_whole=True).trouble == ()

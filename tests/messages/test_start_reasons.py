@@ -1,4 +1,4 @@
-"""Which line of a log says why corosync failed."""
+"""Selection of the log lines that explain why corosync failed."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NO_RING = (
     "continuously in gather state)."
 )
 EXITED = "corosync.service: Control process exited, code=exited, status=1/FAILURE"
-SOUND = (
+HEALTHY = (
     "[WD    ] Watchdog not enabled by configuration",
     "[WD    ] resource load_15min missing a recovery key.",
     "[WD    ] resource memory_used missing a recovery key.",
@@ -34,11 +34,11 @@ SOUND = (
         (("[MAIN  ] Unable to allocate the buffers", EXITED, UNLOADED), ("[MAIN  ] Unable to allocate the buffers",)),
         (("[MAIN  ] from the daemon", UNLOADED), ("[MAIN  ] from the daemon",)),
         ((UNLOADED, "Stopped corosync.service - x."), ()),
-        (SOUND, ()),
+        (HEALTHY, ()),
     ],
-    ids=["version", "ring", "unit", "unknown", "nothing", "routine", "sound-start"],
+    ids=["version", "ring", "unit", "unknown", "nothing", "routine", "healthy-start"],
 )
-def test_the_telling_line_is_chosen(lines: tuple[str, ...], expected: tuple[str, ...]) -> None:
+def test_causal_lines_prefers_most_specific_lines(lines: tuple[str, ...], expected: tuple[str, ...]) -> None:
     assert causal_lines(lines) == expected
 
 
@@ -57,9 +57,9 @@ NO_CRYPTO = "[TOTEM ] knet_handle_crypto_set_config (index 2) failed: -2"
         ((RELOAD, "[TOTEM ] knet_handle_crypto_set_config to clear index 1 failed: Device or resource busy"), True),
         ((NO_CRYPTO,), True),
     ],
-    ids=["taken", "crypto", "compression", "quorum", "earlier", "old-crypto-stays", "no-reload"],
+    ids=["applied", "crypto", "compression", "quorum", "earlier", "old-crypto-stays", "no-reload"],
 )
-def test_what_a_reload_left_as_it_was_is_in_the_log(lines: tuple[str, ...], expected: bool) -> None:
+def test_rejected_reload_setting_is_detected_from_log(lines: tuple[str, ...], expected: bool) -> None:
     assert is_taken_over(lines) is expected
 
 
@@ -67,7 +67,7 @@ LINES = st.lists(st.one_of(st.sampled_from((VERSION, UNLOADED, NO_RING, EXITED))
 
 
 @given(LINES)
-def test_lines_are_quoted_as_they_are_once_and_in_order(lines: list[str]) -> None:
+def test_causal_lines_are_unchanged_unique_and_ordered(lines: list[str]) -> None:
     chosen = causal_lines(lines)
     assert len(chosen) == len(set(chosen)) <= 3
     assert set(chosen) <= set(lines) - {UNLOADED}

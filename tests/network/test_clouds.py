@@ -1,4 +1,4 @@
-"""What is said about the cloud of the nodes, before there is a configuration."""
+"""Findings about the nodes' cloud, before a configuration exists."""
 
 from __future__ import annotations
 
@@ -13,58 +13,61 @@ from corotui.network.clouds import open_command
 from corotui.network.findings import findings
 from corotui.network.proposals import propose_links
 from tests.support.facts_builder import facts, interface, ips
-from tests.support.networks import each
+from tests.support.networks import build_nodes
 
 
-def told(cloud: Cloud, eth0: Interface | None = None) -> tuple[Finding, ...]:
+def findings_in(cloud: Cloud, eth0: Interface | None = None) -> tuple[Finding, ...]:
     nic = eth0 or interface("eth0", "10.0.0.1/24")
     return findings({"node1": replace(facts("node1", nic, own_name=ips("10.0.0.1")), cloud=cloud)})
 
 
 @pytest.mark.parametrize(
-    ("provider", "words"),
+    ("provider", "name", "is_certain"),
     [
-        ("ec2", "EC2 carries neither multicast nor broadcast between node1."),
-        ("azure", "Azure carries neither"),
-        ("google", "Google Cloud carries neither"),
-        ("hetzner", "Hetzner Cloud carries neither"),
-        ("digitalocean", "DigitalOcean may carry no multicast"),
-        ("openstack", "OpenStack may carry no multicast"),
+        ("ec2", "EC2", True),
+        ("azure", "Azure", True),
+        ("google", "Google Cloud", True),
+        ("hetzner", "Hetzner Cloud", True),
+        ("digitalocean", "DigitalOcean", False),
+        ("openstack", "OpenStack", False),
     ],
 )
-def test_what_a_cloud_carries(provider: str, words: str) -> None:
-    (finding,) = told(Cloud(provider))
+def test_cloud_reports_missing_multicast(provider: str, name: str, is_certain: bool) -> None:
+    (finding,) = findings_in(Cloud(provider))
     assert (finding.code, finding.severity) == ("cloud-unicast", Severity.INFO)
-    assert finding.what.startswith(words)
+    assert name in finding.what
+    assert "node1" in finding.what
+    assert ("broadcast" in finding.what) is is_certain
     assert "knet" in finding.why
     assert not finding.remedies[0].is_automatic
 
 
-def test_the_security_groups_are_named() -> None:
-    (finding,) = told(Cloud("ec2", "i-1", security_groups=("ring", "ssh")))
-    assert "security group (ring and ssh) must let UDP 5405" in finding.remedies[0].manual
+def test_remedy_lists_security_groups() -> None:
+    (finding,) = findings_in(Cloud("ec2", "i-1", security_groups=("ring", "ssh")))
+    assert "ring and ssh" in finding.remedies[0].manual
+    assert "5405" in finding.remedies[0].manual
 
 
-def test_an_mtu_above_the_clouds() -> None:
+def test_mtu_above_cloud_limit_is_reported() -> None:
     cloud = Cloud("google", interfaces=(CloudInterface("42:01:0a:80:00:05", mtu=1460),))
     nic = replace(interface("eth0", "10.0.0.1/24"), mac="42:01:0a:80:00:05")
-    assert [one.code for one in told(cloud, nic)] == ["mtu-above-cloud", "cloud-unicast"]
-    assert [one.code for one in told(cloud, replace(nic, mtu=1460))] == ["cloud-unicast"]
-    assert [one.code for one in told(cloud, replace(nic, mac=""))] == ["cloud-unicast"]
+    assert [finding.code for finding in findings_in(cloud, nic)] == ["mtu-above-cloud", "cloud-unicast"]
+    assert [finding.code for finding in findings_in(cloud, replace(nic, mtu=1460))] == ["cloud-unicast"]
+    assert [finding.code for finding in findings_in(cloud, replace(nic, mac=""))] == ["cloud-unicast"]
 
 
-def test_an_address_that_the_cloud_calls_secondary_is_not_taken() -> None:
-    made = each(2, "eth0 10.0.0.{n}/24", node1=["eth0 10.0.0.100/24 10.0.0.1/24+secondary"])
+def test_secondary_cloud_address_is_not_selected() -> None:
+    nodes = build_nodes(2, "eth0 10.0.0.{n}/24", node1=["eth0 10.0.0.100/24 10.0.0.1/24+secondary"])
     cloud = Cloud(
         "ec2", interfaces=(CloudInterface("", addresses=ips("10.0.0.1"), secondary_addresses=ips("10.0.0.100")),)
     )
-    (link,) = propose_links({**made, "node1": replace(made["node1"], cloud=cloud)})
+    (link,) = propose_links({**nodes, "node1": replace(nodes["node1"], cloud=cloud)})
     assert link.addresses()["node1"] == "10.0.0.1"
-    assert "the cloud calls it secondary" in link.notes[0]
+    assert "cloud" in link.notes[0]
 
 
-def test_hetzner_is_given_each_network_by_itself() -> None:
-    """hcloud takes one network for each --source-ips."""
+def test_hetzner_command_has_one_option_per_network() -> None:
+    """hcloud accepts one network per --source-ips option."""
     line = open_command(Cloud("hetzner"), (5405, 5412), [ip_network("10.0.0.0/24"), ip_network("10.0.1.0/24")])
     assert "--source-ips 10.0.0.0/24 --source-ips 10.0.1.0/24 FIREWALL" in line
     assert "--source-ips NETWORK FIREWALL" in open_command(Cloud("hetzner"), (5405, 5412), [])

@@ -1,4 +1,4 @@
-"""Which links and ports a probe covers."""
+"""Selection of the links and ports to probe."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ from corotui.network.probing.observations import (
     proposed_paths,
 )
 
-V1, V2, V3 = Version(1, 4, 2), Version(2, 4, 6), Version(3, 1, 7)
+V1 = Version(1, 4, 2)
+V2 = Version(2, 4, 6)
+V3 = Version(3, 1, 7)
 
 
 @pytest.mark.parametrize(
@@ -41,7 +43,7 @@ V1, V2, V3 = Version(1, 4, 2), Version(2, 4, 6), Version(3, 1, 7)
         ),
     ],
 )
-def test_the_port_of_each_link_by_release(text: str, release: Version, ports: tuple[int, int]) -> None:
+def test_link_ports_depend_on_release(text: str, release: Version, ports: tuple[int, int]) -> None:
     body = text.replace("{ ", "{\n")
     conf = summary.summarise(f"totem {{\nversion: 2\n{body}\n}}\n".encode(), release)
     assert (conf.ports[0], conf.ports[1]) == ports
@@ -52,7 +54,7 @@ def node(number: int) -> NodeFacts:
     return NodeFacts(f"node{number}", 0.0, interfaces=(eth0,), resolves={"peer": (ip_address("10.0.0.2"),)})
 
 
-def test_a_configuration_names_the_ends() -> None:
+def test_configured_paths_use_nodelist_addresses() -> None:
     text = b"""totem {
     version: 2
     interface {
@@ -89,7 +91,7 @@ nodelist {
     assert [(end.node, end.interface) for end in second.ends] == [("a", ""), ("peer", "")]
 
 
-def test_an_end_of_a_configuration_says_what_state_its_interface_is_in() -> None:
+def test_configured_endpoint_includes_interface_state() -> None:
     text = b"totem {\nversion: 2\n}\nnodelist {\nnode {\nnodeid: 1\nname: a\nring0_addr: 10.0.0.1\n}\n}\n"
     off = replace(node(1).interfaces[0], up=False, enabled=False)
     (path,) = configured_paths(summary.summarise(text, V3), {"a": replace(node(1), interfaces=(off,))})
@@ -99,9 +101,7 @@ def test_an_end_of_a_configuration_says_what_state_its_interface_is_in() -> None
 
 
 @pytest.mark.parametrize(("route", "mtu"), [("default dev eth0", 9000), ("", None)])
-def test_packets_of_an_address_on_lo_have_the_size_of_the_interface_that_they_leave_by(
-    route: str, mtu: int | None
-) -> None:
+def test_address_on_lo_uses_mtu_of_default_route(route: str, mtu: int | None) -> None:
     text = b"totem {\nversion: 2\n}\nnodelist {\nnode {\nnodeid: 1\nname: a\nring0_addr: 10.255.0.1\n}\n}\n"
     lo = Interface("lo", mtu=65536, up=True, loopback=True, addresses=(Address(ip_address("10.255.0.1"), 32),))
     facts = replace(node(1), interfaces=(lo, *node(1).interfaces), routes=parse_routes(route))
@@ -109,7 +109,7 @@ def test_packets_of_an_address_on_lo_have_the_size_of_the_interface_that_they_le
     assert [(end.interface, end.mtu) for end in path.ends] == [("lo", mtu)]
 
 
-def test_a_configuration_of_1x_names_networks() -> None:
+def test_corosync_1_paths_come_from_bindnetaddr() -> None:
     text = b"totem {\nversion: 2\ninterface {\nringnumber: 0\nbindnetaddr: 10.0.0.0\nmcastport: 5405\n}\n}\n"
     ends = tuple(Endpoint(f"node{n}", "eth0", ip_address(f"10.0.0.{n}")) for n in (1, 2))
     proposal = LinkProposal(ip_network("10.0.0.0/24"), ends)
@@ -117,22 +117,24 @@ def test_a_configuration_of_1x_names_networks() -> None:
     assert (path.link, path.port, path.ends) == (0, 5405, ends)
 
 
-def test_the_server_of_a_quorum_device() -> None:
+def test_configured_qnetd_returns_server() -> None:
     text = b"quorum {\nprovider: corosync_votequorum\ndevice {\nmodel: net\nnet {\nhost: qnetd.example\n}\n}\n}\n"
     assert configured_qnetd(summary.summarise(text, V3)) == QnetdServer("qnetd.example", 5403)
     assert configured_qnetd(summary.summarise(b"quorum {\nprovider: corosync_votequorum\n}\n", V3)) is None
 
 
 @pytest.mark.parametrize("release", [V3, V2])
-def test_a_proposal_takes_the_ports_of_the_configuration_that_is_made_of_it(release: Version) -> None:
+def test_proposed_paths_use_ports_of_generated_configuration(release: Version) -> None:
     addresses = ("10.0.0.1", "10.0.1.1")
     ends = [(Endpoint("node1", "eth0", ip_address(address)),) for address in addresses]
-    paths = proposed_paths([LinkProposal(ip_network(addresses[0]), each) for each in ends], grammar=release.grammar)
+    paths = proposed_paths(
+        [LinkProposal(ip_network(addresses[0]), endpoints) for endpoints in ends], grammar=release.grammar
+    )
     text = generate_conf(RingSpec("db", (NodeSpec("node1", 1, addresses),), release))
     assert tuple(path.port for path in paths) == summary.ring_ports(summary.summarise(text, release))
 
 
-def test_a_path_whose_port_a_node_uses_takes_the_next_free_one() -> None:
+def test_used_port_is_replaced_by_next_free_port() -> None:
     paths = [ProbePath(link, 5405 + link, 5405 + link, ()) for link in (0, 1)]
     uses = (PortUse("udp", "10.0.0.1", 5405), PortUse("udp", "*", 5407), PortUse("tcp", "*", 5406))
     found = on_free_ports(paths, {"node1": replace(node(1), ports=uses), "node2": node(2)})

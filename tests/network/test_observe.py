@@ -1,4 +1,4 @@
-"""The probe with its real programs, on loopback addresses of this machine."""
+"""Run the real probe programs on local loopback addresses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.network.probing.observations import EndState, ProbeTool, QnetdServer
-from corotui.network.probing.observe import NodeAnswer, observe
+from corotui.network.probing.observe import NodeResult, observe
 from corotui.ssh.fanout import Shells
 from tests.support.assertions import assert_never_raises
 from tests.support.probe_nodes import NodeWithTools, free_port, loopback_path, pairs_of
@@ -22,12 +22,12 @@ THREE = (*TWO, "127.0.0.3")
 
 
 def nodes(folder: Path, *programs: str, **before: str) -> Shells:
-    """Nodes that each have one program. `before`: node -> what runs there first."""
+    """Return nodes that each have one program. `before` maps a node to a command that it runs first."""
     named = {f"node{n}": program for n, program in enumerate(programs, 1)}
     return Shells({name: NodeWithTools(folder / name, named[name], before=before.get(name, "true")) for name in named})
 
 
-async def test_python_and_perl_understand_each_other_on_all_paths(tmp_path: Path) -> None:
+async def test_python_and_perl_interoperate_on_all_paths(tmp_path: Path) -> None:
     shells = nodes(tmp_path, "python3", "perl", "perl")
     second = ("127.0.1.1", "127.0.1.2", "127.0.1.3")
     observed = await observe(shells, (loopback_path(*THREE), loopback_path(*second, link=1, mtu=9000)))
@@ -42,7 +42,7 @@ async def test_python_and_perl_understand_each_other_on_all_paths(tmp_path: Path
         assert pair.source == ""
 
 
-async def test_a_node_without_a_tool_takes_no_part(tmp_path: Path) -> None:
+async def test_node_without_interpreter_is_excluded(tmp_path: Path) -> None:
     observed = await observe(nodes(tmp_path, "perl", "perl", "sh"), (loopback_path(*THREE),))
     assert [(end.state, end.tool) for end in observed.ends] == [
         (EndState.BOUND, ProbeTool.PERL),
@@ -53,7 +53,7 @@ async def test_a_node_without_a_tool_takes_no_part(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("program", ["python3", "perl"])
-async def test_an_address_that_is_gone(tmp_path: Path, program: str) -> None:
+async def test_missing_address_is_reported(tmp_path: Path, program: str) -> None:
     shells = nodes(tmp_path, program, program, program)
     observed = await observe(shells, (loopback_path(*TWO, "192.0.2.99"),))
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.BOUND, EndState.NO_ADDRESS]
@@ -61,33 +61,33 @@ async def test_an_address_that_is_gone(tmp_path: Path, program: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("patience", "before", "words"),
-    [(0.5, "sleep 30", "no answer within"), (60, "yes $(printf %0999d 0) | head -c 5000000", "more than 1 MiB")],
+    ("limit", "before", "words"),
+    [(0.5, "sleep 30", "within"), (60, "yes $(printf %0999d 0) | head -c 5000000", "1 MiB")],
 )
-async def test_a_node_that_says_nothing_or_too_much_is_left_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, patience: float, before: str, words: str
+async def test_silent_or_flooding_node_is_excluded(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: float, before: str, words: str
 ) -> None:
-    monkeypatch.setattr("corotui.network.probing.observe._ANSWER_SECONDS", patience)
+    monkeypatch.setattr("corotui.network.probing.observe._RESPONSE_TIMEOUT", limit)
     shells = nodes(tmp_path, "perl", node1=before)
     (end, _) = (await observe(shells, (loopback_path(*TWO),))).ends
     assert end.state is EndState.FAILED
     assert words in end.detail
 
 
-async def test_a_node_whose_sudo_is_slow_changes_only_the_time(tmp_path: Path) -> None:
+async def test_slow_sudo_does_not_affect_results(tmp_path: Path) -> None:
     shells = nodes(tmp_path, "perl", "perl", node2="sleep 2")
     observed = await observe(shells, (loopback_path(*TWO),))
     assert [pair.arrived for pair in observed.pairs] == [250, 250]
 
 
-async def test_a_node_that_is_not_ready_in_time_is_late_and_the_others_are_measured(tmp_path: Path) -> None:
+async def test_late_node_is_excluded_and_others_are_measured(tmp_path: Path) -> None:
     shells = nodes(tmp_path, "perl", "perl", "perl", node3="sleep 60")
     observed = await observe(shells, (loopback_path(*THREE),), patience=4)
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.BOUND, EndState.LATE]
     assert [pair.arrived for pair in observed.pairs] == [250, 250]
 
 
-async def test_the_way_to_the_quorum_devices_server(tmp_path: Path) -> None:
+async def test_qnetd_connection_is_tested(tmp_path: Path) -> None:
     server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
     path = loopback_path(*TWO)
@@ -99,8 +99,8 @@ async def test_the_way_to_the_quorum_devices_server(tmp_path: Path) -> None:
     assert observed.qnetd_errors == dict.fromkeys(("node1", "node2"), "connection refused")
 
 
-async def test_no_command_line_holds_the_nonce(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Every user of a node can read it there."""
+async def test_nonce_is_not_in_command_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Any user on a node can read command lines."""
     monkeypatch.setattr("corotui.network.probing.observe.secrets", SimpleNamespace(token_hex=lambda size: "a nonce"))
     node = NodeWithTools(tmp_path / "node1", "perl")
     await observe(Shells({"node1": node}), (loopback_path("127.0.0.1"),))
@@ -109,7 +109,7 @@ async def test_no_command_line_holds_the_nonce(tmp_path: Path, monkeypatch: pyte
 
 
 @pytest.mark.parametrize("program", ["python3", "perl"])
-async def test_nothing_is_left_where_the_operators_side_ends(tmp_path: Path, program: str) -> None:
+async def test_cancelling_probe_releases_port(tmp_path: Path, program: str) -> None:
     port = free_port()
     shells = nodes(tmp_path, program, program)
     probing = asyncio.create_task(observe(shells, (loopback_path(*TWO, port=port),)))
@@ -131,7 +131,7 @@ def is_taken(port: int) -> bool:
     return False
 
 
-async def test_a_port_that_a_program_holds(tmp_path: Path) -> None:
+async def test_port_in_use_is_reported(tmp_path: Path) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind(("127.0.0.2", 0))
         path = loopback_path(*THREE, port=sock.getsockname()[1])
@@ -140,8 +140,8 @@ async def test_a_port_that_a_program_holds(tmp_path: Path) -> None:
     assert {pair.arrived for pair in observed.pairs} == {250}
 
 
-def test_corosyncs_own_links() -> None:
-    answer = NodeAnswer()
+def test_corosync_link_status_is_parsed() -> None:
+    answer = NodeResult()
     # corosync 3.1.7, corosync-cfgtool -n
     answer.take("ring LINK: 0 udp (10.0.0.1->10.0.0.2) enabled connected mtu: 1397")
     answer.take("ring LINK: 1 udp (10.0.1.1->10.0.1.2) enabled disconnected")
@@ -149,6 +149,6 @@ def test_corosyncs_own_links() -> None:
 
 
 @given(st.text(max_size=300))
-def test_no_line_raises(text: str) -> None:
+def test_arbitrary_output_line_never_raises(text: str) -> None:
     for word in ("", "tool ", "end 0 ", "sent 0 1 ", "got 0 1 ", "trips 0 1 ", "ring (", "carrier 0 "):
-        assert_never_raises(NodeAnswer().take, word + text)
+        assert_never_raises(NodeResult().take, word + text)

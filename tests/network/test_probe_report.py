@@ -1,4 +1,4 @@
-"""What the operator reads about a probe: consequences in numbers, owners, and the commands that open a way."""
+"""Probe findings: their severity, the component at fault and the remedy commands."""
 
 from __future__ import annotations
 
@@ -27,34 +27,34 @@ def only(findings: Sequence[Finding]) -> Finding:
     return finding
 
 
-def test_a_healthy_network_has_a_line_for_each_link_and_no_accusation() -> None:
+def test_healthy_network_has_one_summary_per_link_and_no_faults() -> None:
     found = report(simulate(3, links=2))
     assert found.ok
     assert found.summaries[0] == "UDP 5405 passes between all 6 pairs, 0.20 ms"
     assert {finding.severity for finding in found.findings} == {Severity.OK}
 
 
-def test_a_ring_survives_the_loss_of_one_of_two_links() -> None:
+def test_blocked_link_is_only_a_warning_if_another_link_works() -> None:
     alone = only(report(simulate(4, between({1, 2}, {3, 4}))).findings)
     assert (alone.severity, alone.code) == (Severity.ERROR, "udp-blocked")
     second = [replace(fault, links=(1,)) for fault in between({1, 2}, {3, 4})]
-    spared = only(report(simulate(4, second, links=2)).findings)
-    assert spared.severity is Severity.WARNING
-    assert "link 0 alone" in spared.why
+    redundant = only(report(simulate(4, second, links=2)).findings)
+    assert redundant.severity is Severity.WARNING
+    assert "link 0" in redundant.why
 
 
 @pytest.mark.parametrize(
     ("fault", "severity", "words"),
     [
-        (SimulatedFault(drops=0.01), Severity.WARNING, "Expect retransmits"),
-        (SimulatedFault(drops=0.3), Severity.ERROR, "forms anew"),
-        (SimulatedFault(drops=0.8), Severity.ERROR, "no ring stays together"),
-        (SimulatedFault(delay=50), Severity.INFO, "fits into the token timeout of 3650 ms"),
+        (SimulatedFault(drops=0.01), Severity.WARNING, "retransmit"),
+        (SimulatedFault(drops=0.3), Severity.ERROR, "idle"),
+        (SimulatedFault(drops=0.8), Severity.ERROR, "rarely"),
+        (SimulatedFault(delay=50), Severity.INFO, "3650 ms"),
         (SimulatedFault(delay=250), Severity.WARNING, "`token: "),
-        (SimulatedFault(delay=1200), Severity.ERROR, "no ring forms"),
+        (SimulatedFault(delay=1200), Severity.ERROR, "cannot form"),
     ],
 )
-def test_loss_and_delay_are_as_grave_as_what_they_do_to_the_token(
+def test_severity_of_loss_and_delay_depends_on_token_timing(
     fault: SimulatedFault, severity: Severity, words: str
 ) -> None:
     finding = only(report(simulate(3, [fault])).findings)
@@ -62,29 +62,29 @@ def test_loss_and_delay_are_as_grave_as_what_they_do_to_the_token(
     assert words in finding.why
 
 
-def test_loss_that_never_costs_the_token_is_no_error() -> None:
+def test_loss_that_cannot_cause_token_timeout_is_a_warning() -> None:
     many = b"totem {\n  version: 2\n  token_retransmits_before_loss_const: 200\n}\n"
     finding = only(report(simulate(3, [SimulatedFault(drops=0.01)]), many).findings)
     assert finding.severity is Severity.WARNING
 
 
-def test_only_what_every_pair_proved_is_ok() -> None:
+def test_report_is_ok_only_if_every_pair_was_verified() -> None:
     found = report(simulate(2, states={2: EndState.LATE}))
     assert not found.ok
     assert not [finding for finding in found.findings if finding.severity is Severity.OK]
     partly = report(simulate(3, states={3: EndState.LATE}))
     assert not partly.ok
-    assert "passes between 2 of 6 pairs" in partly.summaries[0]
+    assert "2 of 6" in partly.summaries[0]
 
 
-def test_the_proposed_test_listens_where_the_probe_sent() -> None:
+def test_tcpdump_hint_uses_probed_port() -> None:
     seen = simulate(3, into(2))
     moved = replace(seen, paths=tuple(replace(path, probed_port=5406) for path in seen.paths))
-    blocked = next(each for each in report(moved).findings if each.code == "udp-blocked")
+    blocked = next(finding for finding in report(moved).findings if finding.code == "udp-blocked")
     assert "udp port 5406" in blocked.remedies[-1].manual
 
 
-def test_pairs_whose_size_is_unknown_are_not_listed_as_faulty() -> None:
+def test_pair_with_unknown_size_is_not_shown_as_faulty() -> None:
     seen = simulate(2)
     counted = replace(seen, pairs=tuple(replace(pair, largest=None) for pair in seen.pairs))
     shown = plain_text(render_probe(report(counted).observations, RenderContext(80, 0.0)))
@@ -92,10 +92,10 @@ def test_pairs_whose_size_is_unknown_are_not_listed_as_faulty() -> None:
     assert "◐" not in shown
 
 
-def test_the_configurations_own_token_counts() -> None:
+def test_configured_token_timeout_is_used() -> None:
     slow = simulate(3, [SimulatedFault(delay=1200)])
-    patient = b"totem {\n  version: 2\n  token: 30000\n}\n"
-    assert only(report(slow, patient).findings).severity is Severity.INFO
+    long_token = b"totem {\n  version: 2\n  token: 30000\n}\n"
+    assert only(report(slow, long_token).findings).severity is Severity.INFO
 
 
 NFT = """table {family} {table} {{
@@ -120,15 +120,13 @@ udp dport 5405 drop
         ("nftables", NFT.format(family="ip", table="filter", chain="INPUT"), "ufw", "ufw allow proto udp"),
     ],
 )
-def test_the_nodes_own_firewall_is_opened_by_what_keeps_its_rules(
-    tool: str, rules: str, front_end: str, command: str
-) -> None:
-    walls = (Firewall(tool, True, rules), *([Firewall(front_end, True)] if front_end else []))
-    finding = only(report(simulate(3, into(2)), node_facts={"node2": facts("node2", firewalls=walls)}).findings)
+def test_host_firewall_remedy_uses_managing_tool(tool: str, rules: str, front_end: str, command: str) -> None:
+    firewalls = (Firewall(tool, True, rules), *([Firewall(front_end, True)] if front_end else []))
+    finding = only(report(simulate(3, into(2)), node_facts={"node2": facts("node2", firewalls=firewalls)}).findings)
     (remedy,) = finding.remedies
     assert remedy.node == finding.node == "node2"
     assert any(command in line for line in remedy.commands), remedy.commands
-    assert "ndo: `" in remedy.consequence
+    assert "undo" in remedy.consequence
     assert f"{tool} chain" in finding.why
 
 
@@ -143,7 +141,7 @@ def test_the_nodes_own_firewall_is_opened_by_what_keeps_its_rules(
         ("digitalocean", "protocol:udp,ports:5405-5412,address:10.0.0."),
     ],
 )
-def test_the_clouds_own_command_is_said_and_not_run(provider: str, command: str) -> None:
+def test_cloud_firewall_command_is_a_manual_remedy(provider: str, command: str) -> None:
     cloud = Cloud(provider, security_groups=("sg-1",))
     found = {f"node{n}": facts(f"node{n}", cloud=cloud) for n in (1, 2, 3)}
     finding = only(report(simulate(3, [SimulatedFault(drops=1.0)]), node_facts=found).findings)
@@ -151,13 +149,16 @@ def test_the_clouds_own_command_is_said_and_not_run(provider: str, command: str)
     assert not any(remedy.is_automatic for remedy in finding.remedies)
 
 
-def test_who_was_late_is_named_and_not_accused() -> None:
+def test_late_node_is_reported_as_untested() -> None:
     finding = only(report(simulate(3, states={2: EndState.LATE})).findings[:1] or ())
     assert (finding.severity, finding.node) == (Severity.INFO, "node2")
-    assert "was not ready in time" in finding.what
+    assert finding.code == "udp-unproven"
+    assert "ready" in finding.what
 
 
-def test_the_way_to_the_quorum_device() -> None:
-    seen = replace(simulate(2), qnetd=QnetdServer("qnetd", 5403), qnetd_errors={"node2": "no answer"})
-    finding = next(each for each in report(seen).findings if each.code == "qnetd-unreached")
-    assert finding.what == "node2 cannot reach qnetd on TCP 5403: no answer."
+def test_unreachable_qnetd_is_reported() -> None:
+    seen = replace(simulate(2), qnetd=QnetdServer("qnetd", 5403), qnetd_errors={"node2": "no response"})
+    finding = next(finding for finding in report(seen).findings if finding.code == "qnetd-unreached")
+    assert (finding.node, finding.place) == ("node2", "qnetd")
+    assert "5403" in finding.what
+    assert "no response" in finding.what

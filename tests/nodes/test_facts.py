@@ -1,4 +1,4 @@
-"""Facts of real nodes, and what is judged from them: found, mended by the remedy's own commands, gone."""
+"""Gather facts from real nodes, and verify that each finding disappears after its remedy runs."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from tests.support.nodes.shells import facts_of, run_remedies_twice, shells_to
 
 pytestmark = pytest.mark.nodes
 
-KEEP = "cp -p /etc/hosts /run/hosts.kept"
-GIVE_BACK = (
+SAVE_HOSTS = "cp -p /etc/hosts /run/hosts.kept"
+RESTORE = (
     "cat /run/hosts.kept >/etc/hosts; rm -f /run/hosts.kept /etc/hosts.corotui; nft delete table inet tried || true"
 )
 
@@ -30,64 +30,68 @@ tcp dport 22 accept"""
 
 
 @pytest.fixture
-def unspoilt(practice: PracticeCluster) -> Iterator[PracticeCluster]:
-    """The shared cluster; /etc/hosts and packet filters are given back."""
-    on_all(practice, KEEP)
+def restored(practice: PracticeCluster) -> Iterator[PracticeCluster]:
+    """Yield the shared cluster, and restore /etc/hosts and the firewall afterwards."""
+    on_all(practice, SAVE_HOSTS)
     yield practice
-    on_all(practice, GIVE_BACK)
+    on_all(practice, RESTORE)
 
 
-async def test_what_nodes_say(practice: PracticeCluster) -> None:
+async def test_facts_describe_real_nodes(practice: PracticeCluster) -> None:
     async with shells_to(practice) as shells:
         facts = await facts_of(shells)
     for node in practice.nodes:
-        told = facts[node.name]
-        assert told.hostname == node.name
-        assert (told.os.family, told.service_manager, told.root) == ("debian", "systemd", True)
-        assert told.user == node.user
-        assert told.corosync.version.startswith("3.")
-        assert [str(answer) for answer in told.own_name] == [node.host]
-        assert {name: str(answers[0]) for name, answers in told.resolves.items()} == {
+        node_facts = facts[node.name]
+        assert node_facts.hostname == node.name
+        assert (node_facts.os.family, node_facts.service_manager, node_facts.root) == ("debian", "systemd", True)
+        assert node_facts.user == node.user
+        assert node_facts.corosync.version.startswith("3.")
+        assert [str(answer) for answer in node_facts.own_name] == [node.host]
+        assert {name: str(answers[0]) for name, answers in node_facts.resolves.items()} == {
             other.name: other.host for other in practice.nodes
         }
-        assert {str(address.ip) for _, address in told.routable_addresses()} == set(node.addresses)
-        assert told.not_understood == {}
+        assert {str(address.ip) for _, address in node_facts.routable_addresses()} == set(node.addresses)
+        assert node_facts.not_understood == {}
     (link,) = propose_links(facts)
     assert link.recommended
     assert dict(link.addresses()) == {node.name: node.host for node in practice.nodes}
     assert network_findings(facts) == ()
 
 
-async def test_a_running_ring_is_reported_and_its_port_is_its_own(practice: PracticeCluster) -> None:
+async def test_running_cluster_is_reported_without_port_conflict(practice: PracticeCluster) -> None:
     form_ring(practice)
     async with shells_to(practice) as shells:
         facts = await facts_of(shells)
-    assert all(told.corosync.running == 1 and not told.corosync.sample for told in facts.values())
-    assert len({told.corosync.authkey.sha256 for told in facts.values() if told.corosync.authkey}) == 1
+    assert all(node_facts.corosync.running == 1 and not node_facts.corosync.sample for node_facts in facts.values())
+    assert (
+        len({node_facts.corosync.authkey.sha256 for node_facts in facts.values() if node_facts.corosync.authkey}) == 1
+    )
     codes = [found.code for found in prerequisites.findings(facts, Install())]
     assert codes.count("corosync-running") == len(practice.nodes)
     assert "port-in-use" not in codes
 
 
-async def test_a_name_on_loopback(unspoilt: PracticeCluster) -> None:
+async def test_name_on_loopback_is_found_and_fixed(restored: PracticeCluster) -> None:
     inside(
-        unspoilt, "node2", "sed -i '/node2/d' /etc/hosts; printf '127.0.1.1 node2.example.org node2\\n' >>/etc/hosts"
+        restored, "node2", "sed -i '/node2/d' /etc/hosts; printf '127.0.1.1 node2.example.org node2\\n' >>/etc/hosts"
     )
-    async with shells_to(unspoilt) as shells:
+    async with shells_to(restored) as shells:
         found = network_findings(await facts_of(shells))
-        assert [(one.code, one.node) for one in found] == [("name-on-loopback", "node2")]
+        assert [(finding.code, finding.node) for finding in found] == [("name-on-loopback", "node2")]
         await run_remedies_twice(shells, found)
         assert network_findings(await facts_of(shells)) == ()
-    address = unspoilt.node("node2").host
-    assert inside(unspoilt, "node2", "getent ahosts node2").split()[0] == address
-    assert inside(unspoilt, "node2", "grep -c node2 /etc/hosts") == "1"
+    address = restored.node("node2").host
+    assert inside(restored, "node2", "getent ahosts node2").split()[0] == address
+    assert inside(restored, "node2", "grep -c node2 /etc/hosts") == "1"
 
 
-async def test_a_name_that_is_not_known(unspoilt: PracticeCluster) -> None:
-    inside(unspoilt, "node1", "sed -i '/node3/d' /etc/hosts")
-    async with shells_to(unspoilt) as shells:
+async def test_unresolved_name_is_found_and_fixed(restored: PracticeCluster) -> None:
+    inside(restored, "node1", "sed -i '/node3/d' /etc/hosts")
+    async with shells_to(restored) as shells:
         found = network_findings(await facts_of(shells))
-        assert [(one.code, one.node, one.place) for one in found] == [("name-unresolved", "node1", "node3")]
+        assert [(finding.code, finding.node, finding.place) for finding in found] == [
+            ("name-unresolved", "node1", "node3")
+        ]
         await run_remedies_twice(shells, found)
         assert network_findings(await facts_of(shells)) == ()
 
@@ -100,36 +104,36 @@ async def test_a_name_that_is_not_known(unspoilt: PracticeCluster) -> None:
         (STATEFUL, Severity.WARNING),
     ],
 )
-async def test_a_host_firewall(unspoilt: PracticeCluster, rules: str, severity: Severity) -> None:
-    inside(unspoilt, "node3", f"echo 'table inet tried {{ chain c {{ {rules}; }}; }}' | nft -f -")
-    async with shells_to(unspoilt) as shells:
+async def test_host_firewall_is_found_and_opened(restored: PracticeCluster, rules: str, severity: Severity) -> None:
+    inside(restored, "node3", f"echo 'table inet tried {{ chain c {{ {rules}; }}; }}' | nft -f -")
+    async with shells_to(restored) as shells:
         facts = await facts_of(shells)
-        found = [one for one in prerequisites.findings(facts, Install()) if one.code == "host-firewall"]
-        assert [(one.node, one.severity) for one in found] == [("node3", severity)]
+        found = [finding for finding in prerequisites.findings(facts, Install()) if finding.code == "host-firewall"]
+        assert [(finding.node, finding.severity) for finding in found] == [("node3", severity)]
         await run_remedies_twice(shells, found)
         after = prerequisites.findings(await facts_of(shells), Install())
-    assert "host-firewall" not in [one.code for one in after]
-    assert inside(unspoilt, "node3", "nft list ruleset").count("corotui ring") == 1
+    assert "host-firewall" not in [finding.code for finding in after]
+    assert inside(restored, "node3", "nft list ruleset").count("corotui ring") == 1
 
 
-async def test_bare_nodes_are_given_corosync_and_it_stays_stopped(practice_factory: PracticeFactory) -> None:
+async def test_corosync_is_installed_on_bare_nodes_and_stays_stopped(practice_factory: PracticeFactory) -> None:
     bare = practice_factory(nodes=2)
     async with shells_to(bare) as shells:
         facts = await facts_of(shells)
         assert not any(map(prerequisites.is_installed, facts.values()))
         found = prerequisites.findings(facts, Install())
-        missing = [one for one in found if one.code == "corosync-missing"]
-        assert [one.node for one in missing] == ["node1", "node2"]
-        assert all(one.severity is Severity.ERROR for one in missing)
+        missing = [finding for finding in found if finding.code == "corosync-missing"]
+        assert [finding.node for finding in missing] == ["node1", "node2"]
+        assert all(finding.severity is Severity.ERROR for finding in missing)
         await run_remedies_twice(shells, missing)
         facts = await facts_of(shells)
-    for told in facts.values():
-        assert prerequisites.is_installed(told)
-        assert told.corosync.running == 0
-        assert told.corosync.sample
-        assert told.corosync.service.active == "inactive"
-    assert not [one for one in prerequisites.findings(facts, Install()) if one.severity is Severity.ERROR]
-    # Nothing of the installation is left that would keep the rollout from starting it.
+    for node_facts in facts.values():
+        assert prerequisites.is_installed(node_facts)
+        assert node_facts.corosync.running == 0
+        assert node_facts.corosync.sample
+        assert node_facts.corosync.service.active == "inactive"
+    assert not [finding for finding in prerequisites.findings(facts, Install()) if finding.severity is Severity.ERROR]
+    # The installation must not leave a mask that would prevent the rollout from starting corosync.
     assert set(
         on_all(bare, "ls /run/systemd/system /etc/systemd/system | grep -c corosync.service || true").values()
     ) == {"0"}

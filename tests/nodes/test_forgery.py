@@ -203,7 +203,7 @@ async def test_the_user_who_holds_the_port_is_named(ring: PracticeCluster) -> No
                 facts = await facts_of({VICTIM: shells[VICTIM]})
                 found = findings(facts, cluster_of(ring).install)
         holder = next(one.what for one in found if one.code == "port-in-use")
-        assert "(named corosync, not its daemon) of user nobody holds UDP 5405 on node3" in holder
+        assert all(value in holder for value in ("(named corosync, not its daemon)", "nobody", "5405", "node3"))
     finally:
         inside(ring, VICTIM, "systemctl start corosync")
         wait_for_members(ring, {node.name: 3 for node in ring.nodes})

@@ -1,4 +1,4 @@
-"""A probe between real nodes that have perl and no Python, and what is made of faults that stand in its way."""
+"""Probe real nodes that have Perl but no Python, with and without network faults."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.nodes
 
 @pytest.fixture
 def idle(practice: PracticeCluster) -> Iterator[PracticeCluster]:
-    """The shared cluster with no corosync running; packet filters are taken away."""
+    """Yield the shared cluster with corosync stopped, and remove test firewall rules afterwards."""
     on_all(practice, "systemctl stop corosync || true")
     yield practice
     on_all(practice, "nft delete table inet tried 2>/dev/null || true")
@@ -46,22 +46,22 @@ async def probed(practice: PracticeCluster) -> ProbeReport:
         return report_probe(seen, parse(b""), tuple(shells), facts)
 
 
-async def test_every_pair_passes_and_nothing_is_left(idle: PracticeCluster) -> None:
+async def test_probe_verifies_all_pairs_and_cleans_up(idle: PracticeCluster) -> None:
     report = await probed(idle)
     assert report.ok, report.findings
     assert len(report.observations.pairs) == len(idle.nodes) * (len(idle.nodes) - 1)
     assert set(on_all(idle, "ss -Huan 'sport = :5405' | wc -l; pgrep -c perl || true").values()) == {"0\n0"}
 
 
-async def test_each_of_two_faults_at_once_has_its_own_cause(idle: PracticeCluster) -> None:
-    """node3 lets nothing in, node2 nothing out: node1 is innocent."""
+async def test_two_simultaneous_faults_give_two_causes(idle: PracticeCluster) -> None:
+    """node3 drops incoming packets and node2 drops outgoing packets. node1 must not be blamed."""
     block(idle, "node3", "input", "udp dport 5405 counter drop")
     block(idle, "node2", "output", "udp dport 5405 counter drop")
     report = await probed(idle)
     assert {(cause.node, cause.direction) for cause in report.causes} == {("node3", "in"), ("node2", "out")}
 
 
-async def test_beside_a_running_ring_the_next_ports_carry_the_packets(idle: PracticeCluster) -> None:
+async def test_probe_uses_free_ports_while_corosync_is_running(idle: PracticeCluster) -> None:
     form_ring(idle)
     conf = summarise(conf_text(idle).encode(), DEFAULT_RELEASE)
     async with shells_to(idle) as shells:

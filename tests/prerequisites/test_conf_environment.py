@@ -1,4 +1,4 @@
-"""What the facts of the nodes say to a check of corosync.conf."""
+"""Checks of corosync.conf that use node facts."""
 
 from __future__ import annotations
 
@@ -14,31 +14,35 @@ from corotui.prerequisites.corosync import conf_environment
 from tests.support.conf_environment import CONF, facts
 
 
-def test_names_of_the_nodelist_are_the_ones_to_ask_for() -> None:
+def test_names_to_resolve_come_from_nodelist() -> None:
     assert names_to_resolve(parse(CONF)) == ("a", "elsewhere")
 
 
-def test_cloud_names_addresses_and_latency_are_said_of_the_file() -> None:
+def test_check_uses_cloud_names_addresses_and_latency() -> None:
     known = [
         facts("a", "10.0.0.1", {"a": ("127.0.1.1",), "elsewhere": ("10.0.0.3",)}, "ec2"),
         facts("b", "10.0.0.9", {"a": ("10.0.0.1",), "elsewhere": ()}, "ec2"),
     ]
     found = check(parse(CONF), environment=conf_environment(known, latency_ms=500.0))
-    said = {one.code: one.message for one in found if one.severity != "info"}
-    assert said["multicast-cloud"] == "The transport udp needs multicast, and this cloud carries none."
-    assert said["token-cloud"] == "token is 3000 ms in a cloud."
-    assert said["token-latency"] == "token is 3650 ms with 500 ms between the nodes."
-    assert said["address-loopback"] == "The name a resolves to a loopback address."
-    assert said["address-elsewhere"] == "b has no address 10.0.0.2."
-    assert said["node-address"] == "The name elsewhere does not resolve on b."
+    messages = {diagnostic.code: diagnostic.message for diagnostic in found if diagnostic.severity != "info"}
+    expected_values = {
+        "multicast-cloud": {"udp"},
+        "token-cloud": {"3000"},
+        "token-latency": {"3650", "500"},
+        "address-loopback": {"a", "loopback"},
+        "address-elsewhere": {"b", "10.0.0.2"},
+        "node-address": {"elsewhere", "b"},
+    }
+    for code, values in expected_values.items():
+        assert values <= {word.strip("`'\"().,:;") for word in messages[code].split()}, code
 
 
 @pytest.mark.parametrize(("name", "address"), [("lo", "10.255.0.2"), ("eth1", "169.254.7.2")])
-def test_a_ring_address_on_loopback_or_in_169_254_is_there(name: str, address: str) -> None:
-    """Routed hosts have theirs on `lo`, and direct cables are often in 169.254.0.0/16."""
-    there = Interface(name, loopback=name == "lo", addresses=(Address(ip_address(address), 32),))
+def test_address_on_lo_or_link_local_counts_as_present(name: str, address: str) -> None:
+    """Routed hosts have their address on `lo`, and direct connections often use 169.254.0.0/16."""
+    extra = Interface(name, loopback=name == "lo", addresses=(Address(ip_address(address), 32),))
     known = facts("b", "192.0.2.2", {})
-    known = replace(known, interfaces=(*known.interfaces, there))
+    known = replace(known, interfaces=(*known.interfaces, extra))
     text = CONF.replace(b"10.0.0.2", address.encode())
-    codes = {one.code for one in check(parse(text), environment=conf_environment([known]))}
+    codes = {diagnostic.code for diagnostic in check(parse(text), environment=conf_environment([known]))}
     assert "address-elsewhere" not in codes

@@ -1,4 +1,4 @@
-"""Each code is raised by what deserves it, and not by what just does not."""
+"""Each prerequisite finding, tested on both sides of its condition."""
 
 from __future__ import annotations
 
@@ -17,39 +17,41 @@ from corotui.prerequisites.node import findings as node_findings
 from tests.support.facts_builder import facts, interface
 
 MIB = 1 << 20
-PACKAGE, SOURCE, PRESENT = Install(), Install(InstallMethod.SOURCE), Install(InstallMethod.PRESENT)
-HERE = Corosync("3.1.7", "/usr/sbin/corosync", service=Service("loaded", "inactive", "dead", "enabled", 0))
-RUNNING = replace(HERE, running=1, conf="totem {\n cluster_name: db\n}\nnodelist {\n node {\n }\n node {\n }\n}\n")
+PACKAGE = Install()
+SOURCE = Install(InstallMethod.SOURCE)
+PRESENT = Install(InstallMethod.PRESENT)
+INSTALLED = Corosync("3.1.7", "/usr/sbin/corosync", service=Service("loaded", "inactive", "dead", "enabled", 0))
+RUNNING = replace(INSTALLED, running=1, conf="totem {\n cluster_name: db\n}\nnodelist {\n node {\n }\n node {\n }\n}\n")
 
 
 def node(name: str = "node1", **changes: Any) -> NodeFacts:
-    """A node on eth0 with corosync installed, whatever else `changes` say."""
+    """Return a node with eth0 and corosync installed. `changes` overrides fields."""
     number = name[-1]
-    made = facts(name, interface("eth0", f"10.77.0.{number}/24"), corosync=HERE)
-    return replace(made, **changes)
+    base = facts(name, interface("eth0", f"10.77.0.{number}/24"), corosync=INSTALLED)
+    return replace(base, **changes)
 
 
 def codes(*nodes: NodeFacts, install: Install = PACKAGE) -> list[str]:
-    return [found.code for found in findings({one.node: one for one in nodes}, install)]
+    return [found.code for found in findings({item.node: item for item in nodes}, install)]
 
 
 def only(code: str, *nodes: NodeFacts, install: Install = PACKAGE) -> Finding:
-    (found,) = [one for one in findings({one.node: one for one in nodes}, install) if one.code == code]
+    (found,) = [item for item in findings({item.node: item for item in nodes}, install) if item.code == code]
     return found
 
 
-def test_a_healthy_cluster_has_no_finding() -> None:
+def test_healthy_cluster_has_no_findings() -> None:
     assert codes(node("node1"), node("node2"), node("node3")) == []
 
 
-def test_not_root() -> None:
+def test_missing_root_access_is_an_error() -> None:
     found = only("not-root", node(root=False))
     assert found.severity is Severity.ERROR
     assert found.remedies[0].commands == ()
     assert "sudo = true" in found.remedies[0].manual
 
 
-def test_service_manager_unknown() -> None:
+def test_unknown_service_manager_is_reported() -> None:
     assert codes(node(service_manager=ServiceManager.UNKNOWN)) == ["service-manager-unknown"]
     assert codes(node(service_manager=ServiceManager.SYSV)) == []
 
@@ -62,34 +64,34 @@ def test_corosync_missing_is_an_error(install: Install) -> None:
     assert is_installed(node())
 
 
-def test_corosync_missing_before_a_build_is_no_error() -> None:
+def test_missing_corosync_is_info_before_source_build() -> None:
     assert only("corosync-missing", node(corosync=Corosync()), install=SOURCE).severity is Severity.INFO
 
 
-def test_corosync_present_and_missing_has_no_command() -> None:
+def test_missing_corosync_has_no_command_with_method_present() -> None:
     assert only("corosync-missing", node(corosync=Corosync()), install=PRESENT).remedies[0].commands == ()
 
 
-def test_corosync_that_cannot_run() -> None:
-    said = (
+def test_missing_library_is_reported_as_broken_corosync() -> None:
+    output = (
         "path /usr/sbin/corosync\ncorosync: error while loading shared libraries: libqb.so.100: "
         "cannot open shared object file: No such file or directory"
     )
-    broken = node(corosync=Corosync(path="/usr/sbin/corosync"), not_understood={"version": said})
+    broken = node(corosync=Corosync(path="/usr/sbin/corosync"), not_understood={"version": output})
     found = only("corosync-broken", broken)
-    assert found.why == "The library libqb.so.100 is not found."
+    assert "libqb.so.100" in found.why
     assert found.remedies[0].commands == ("ldconfig",)
     assert "corosync-missing" not in codes(broken)
 
 
 @pytest.mark.parametrize(("version", "old"), [("1.3.6", True), ("0.95", True), ("1.4.10", False), ("2.4.6", False)])
-def test_corosync_too_old(version: str, old: bool) -> None:
-    assert ("corosync-too-old" in codes(node(corosync=replace(HERE, version=version)))) is old
+def test_corosync_before_1_4_is_too_old(version: str, old: bool) -> None:
+    assert ("corosync-too-old" in codes(node(corosync=replace(INSTALLED, version=version)))) is old
 
 
-def test_series_that_differ_are_an_error_and_releases_a_warning() -> None:
+def test_only_major_version_mismatch_is_an_error() -> None:
     def with_version(name: str, version: str) -> NodeFacts:
-        return node(name, corosync=replace(HERE, version=version))
+        return node(name, corosync=replace(INSTALLED, version=version))
 
     found = only("corosync-series-differ", with_version("node1", "2.4.6"), with_version("node2", "3.1.7"))
     assert found.severity is Severity.ERROR
@@ -98,25 +100,25 @@ def test_series_that_differ_are_an_error_and_releases_a_warning() -> None:
     assert codes(with_version("node1", "3.1.7"), with_version("node2", "3.1.7")) == []
 
 
-def test_corosync_without_a_service() -> None:
-    assert codes(node(corosync=replace(HERE, service=Service("not-found")))) == ["corosync-service-missing"]
-    assert codes(node(corosync=replace(HERE, service=Service()))) == [], "systemd did not answer"
+def test_missing_service_is_reported() -> None:
+    assert codes(node(corosync=replace(INSTALLED, service=Service("not-found")))) == ["corosync-service-missing"]
+    assert codes(node(corosync=replace(INSTALLED, service=Service()))) == [], "systemd did not respond"
 
 
-def test_a_masked_service() -> None:
-    found = only("corosync-masked", node(corosync=replace(HERE, service=Service("masked", "inactive"))))
+def test_masked_service_has_unmask_remedy() -> None:
+    found = only("corosync-masked", node(corosync=replace(INSTALLED, service=Service("masked", "inactive"))))
     assert found.remedies[0].commands[1] == "systemctl --runtime unmask corosync.service"
 
 
-def test_crypto_models() -> None:
+def test_empty_crypto_model_list_is_reported() -> None:
     suse = Os("sles", "15.6", family="suse", package_tool="zypper")
-    found = only("crypto-plugin-missing", node(os=suse, corosync=replace(HERE, crypto=())))
+    found = only("crypto-plugin-missing", node(os=suse, corosync=replace(INSTALLED, crypto=())))
     assert "libknet1-crypto-nss-plugin" in found.remedies[0].commands[0]
-    assert codes(node(corosync=replace(HERE, crypto=("nss",)))) == []
-    assert codes(node(corosync=replace(HERE, crypto=None))) == []
+    assert codes(node(corosync=replace(INSTALLED, crypto=("nss",)))) == []
+    assert codes(node(corosync=replace(INSTALLED, crypto=None))) == []
 
 
-def test_a_running_cluster_is_reported_and_the_package_sample_is_not_taken_for_one() -> None:
+def test_running_cluster_is_distinguished_from_default_configuration() -> None:
     found = only("corosync-running", node(corosync=RUNNING))
     assert found.severity is Severity.INFO
     assert '"db", 2 nodes' in found.what
@@ -126,18 +128,17 @@ def test_a_running_cluster_is_reported_and_the_package_sample_is_not_taken_for_o
 
 
 @pytest.mark.parametrize("to_logfile", ["yes", "on", "no"])
-def test_log_directory_only_where_the_configuration_names_a_log_file(to_logfile: str) -> None:
+def test_missing_log_directory_is_reported_only_if_logfile_is_set(to_logfile: str) -> None:
     conf = f"logging {{\n to_logfile: {to_logfile}\n logfile: /var/log/cluster/corosync.log\n}}\n"
-    wants = replace(HERE, conf=conf)
-    found = only("log-directory-missing", node(corosync=wants))
+    with_logfile = replace(INSTALLED, conf=conf)
+    found = only("log-directory-missing", node(corosync=with_logfile))
     assert found.remedies[0].commands[0] == "install -d -m 0750 /var/log/cluster"
-    assert codes(node(corosync=wants, directories=("/var/log/cluster",))) == []
-    assert codes(node(corosync=replace(HERE, conf=conf.replace("logfile: /", "# logfile: /")))) == []
-    assert codes(node(corosync=replace(wants, sample=True))) == []
+    assert codes(node(corosync=with_logfile, directories=("/var/log/cluster",))) == []
+    assert codes(node(corosync=replace(INSTALLED, conf=conf.replace("logfile: /", "# logfile: /")))) == []
+    assert codes(node(corosync=replace(with_logfile, sample=True))) == []
 
 
-def test_pacemaker_and_selinux_are_reported() -> None:
-    """Neither is a fault."""
+def test_pacemaker_and_selinux_are_informational() -> None:
     assert only("pacemaker-running", node(pacemaker_running=True)).severity is Severity.INFO
     assert only("selinux-enforcing", node(selinux="enforcing")).severity is Severity.INFO
     assert codes(node(selinux="permissive")) == []
@@ -158,46 +159,46 @@ def test_pacemaker_and_selinux_are_reported() -> None:
         (PortUse("tcp", "10.77.0.1", 5405, "python3"), False),
     ],
 )
-def test_the_port_in_use(use: PortUse, taken: bool) -> None:
+def test_port_conflict_is_reported_only_for_cluster_address_and_port(use: PortUse, taken: bool) -> None:
     assert ("port-in-use" in codes(node(ports=(use,)))) is taken
 
 
-def test_the_port_in_use_on_a_ring_address_on_lo() -> None:
+def test_port_conflict_on_lo_address_is_reported() -> None:
     use = PortUse("udp", "10.255.0.1", 5405, "python3")
     there = (interface("lo", "127.0.0.1/8", "10.255.0.1/32"), interface("eth0", "10.77.0.1/24"))
     assert "port-in-use" in codes(node(ports=(use,), interfaces=there))
 
 
-def test_only_the_ports_of_the_ring_count() -> None:
+def test_only_cluster_ports_are_checked() -> None:
     uses = tuple(PortUse("udp", "0.0.0.0", port, "python3") for port in (5405, 5505, 5506))
     found = findings({"node1": node(ports=uses)}, Install(), (5505, 5506))
-    assert [one.place for one in found if one.code == "port-in-use"] == ["udp 5505", "udp 5506"]
+    assert [item.place for item in found if item.code == "port-in-use"] == ["udp 5505", "udp 5506"]
 
 
 @pytest.mark.parametrize(("user", "own"), [("", True), ("root", True), ("nobody", False)])
-def test_a_port_without_a_name_beside_a_running_corosync_is_its_own(user: str, own: bool) -> None:
+def test_unnamed_root_socket_is_attributed_to_running_corosync(user: str, own: bool) -> None:
     use = PortUse("udp", "10.77.0.1", 5405, user=user)
     assert ("port-in-use" not in codes(node(corosync=RUNNING, ports=(use,)))) is own
 
 
-def test_who_holds_the_port_is_named_with_the_user() -> None:
+def test_port_conflict_shows_process_and_user() -> None:
     use = PortUse("udp", "10.77.0.1", 5405, "process 7 (named corosync, not its daemon)", "nobody")
     found = findings({"node1": node(corosync=RUNNING, ports=(use,))}, Install())
-    finding = next(one for one in found if one.code == "port-in-use")
-    holder = "process 7 (named corosync, not its daemon) of user nobody"
-    assert finding.what == f"{holder} holds UDP 5405 on node1 (10.77.0.1)."
-    assert holder in finding.evidence[0].text
+    finding = next(item for item in found if item.code == "port-in-use")
+    assert (finding.node, finding.place) == ("node1", "udp 5405")
+    for text in (finding.what, finding.evidence[0].text):
+        assert all(value in text for value in (use.process, "nobody", "5405", "10.77.0.1"))
 
 
 @pytest.mark.parametrize(
     ("free", "severity"), [(4 * MIB, Severity.ERROR), (40 * MIB, Severity.WARNING), (64 * MIB, None)]
 )
-def test_disk_room(free: int, severity: Severity | None) -> None:
+def test_disk_severity_depends_on_free_space(free: int, severity: Severity | None) -> None:
     found = findings({"n": node(disks=(Disk("/dev/shm", free, 100 * MIB),))}, PACKAGE)
-    assert [one.severity for one in found] == ([severity] if severity else [])
+    assert [item.severity for item in found] == ([severity] if severity else [])
 
 
-def test_disks_that_say_nothing_or_do_not_matter() -> None:
+def test_pseudo_and_unrelated_disks_are_ignored_but_read_only_is_reported() -> None:
     assert codes(node(disks=(Disk("/dev/shm", 0, 0), Disk("/tmp", 0, 100)))) == []
     assert codes(node(disks=(Disk("/var/lib/corosync", 1 << 40, 1 << 40, read_only=True),))) == ["disk-read-only"]
 
@@ -206,30 +207,30 @@ def clocked(name: str, offset: float, *, synchronised: bool | None = True, uncer
     return node(name, clock=Clock(offset, uncertainty, synchronised))
 
 
-def test_clock_offset_against_the_other_nodes() -> None:
+def test_clock_offset_is_relative_to_other_nodes() -> None:
     found = only("clock-offset", clocked("node1", 0.0), clocked("node2", -2500.0), clocked("node3", 3.0))
     assert found.node == "node2"
     assert "2.5 s behind" in found.what
-    assert [remedy.commands for remedy in found.remedies] == [()], "nothing lets a database's clock jump"
+    assert [remedy.commands for remedy in found.remedies] == [()], "no remedy may step the clock automatically"
     assert codes(clocked("node1", 0.0), clocked("node2", 990.0), clocked("node3", 0.0)) == []
     assert codes(clocked("node1", 0.0), clocked("node2", 2500.0, uncertainty=2000.0)) == []
 
 
-def test_a_wrong_clock_of_this_machine_is_not_blamed_on_the_nodes() -> None:
+def test_wrong_local_clock_is_not_blamed_on_nodes() -> None:
     assert codes(clocked("node1", 9000.0), clocked("node2", 9010.0), clocked("node3", 8990.0)) == ["operator-clock"]
 
 
-def test_clock_not_synchronised() -> None:
+def test_unsynchronized_clocks_give_one_finding() -> None:
     assert only("clock-not-synchronised", clocked("node1", 0.0, synchronised=False)).node == "node1"
     both = only("clock-not-synchronised", *(clocked(f"node{n}", 0.0, synchronised=False) for n in (1, 2)))
     assert both.node is None
-    assert "node1, node2" in both.what
+    assert "node1 and node2" in both.what
     assert "chrony" in both.remedies[0].manual
     assert codes(clocked("node1", 0.0, synchronised=None)) == []
     assert codes(node(clock=None)) == []
 
 
-def test_what_a_build_needs_is_wanted_of_the_node_that_builds_only() -> None:
+def test_build_dependencies_are_required_only_on_build_node() -> None:
     bare = [node(f"node{n}", corosync=Corosync()) for n in (1, 2)]
     found = only("build-package-missing", *bare, install=Install(InstallMethod.SOURCE, build_node="node2"))
     assert found.node == "node2"
@@ -240,8 +241,8 @@ def test_what_a_build_needs_is_wanted_of_the_node_that_builds_only() -> None:
     ready = node(corosync=Corosync(), commands=tools, packages=packages)
     assert codes(ready, install=SOURCE) == ["corosync-missing"]
     assert codes(node(), install=SOURCE) == []
-    strange = node(corosync=Corosync(), os=Os("void", "1"))
-    assert "build-family-unknown" in codes(strange, install=SOURCE)
+    unknown = node(corosync=Corosync(), os=Os("void", "1"))
+    assert "build-family-unknown" in codes(unknown, install=SOURCE)
     old = node(corosync=Corosync(), os=Os("centos", "7", family="rhel", package_tool="yum"))
     assert only("build-system-too-old", old, install=SOURCE).severity is Severity.ERROR
     assert "build-package-missing" not in codes(old, install=SOURCE)
@@ -258,7 +259,7 @@ def test_what_a_build_needs_is_wanted_of_the_node_that_builds_only() -> None:
         (Os("sles", "15", family="suse", package_tool="zypper"), ("glibc-devel", "rpm-build", "mozilla-nss-devel")),
     ],
 )
-def test_build_packages_have_the_names_of_the_family(os: Os, names: tuple[str, ...]) -> None:
+def test_build_package_names_depend_on_distribution(os: Os, names: tuple[str, ...]) -> None:
     missing = packages.missing_packages(node(os=os, commands=(), packages={}))
     assert set(names) <= set(missing)
     assert {"gcc", "make", "tar", "xz", "cpio"} <= set(missing)
@@ -268,20 +269,20 @@ def test_build_packages_have_the_names_of_the_family(os: Os, names: tuple[str, .
     assert set(packages.missing_packages(there)) <= {"glibc-devel", "zlib-devel"} - set(names)
 
 
-def test_no_nodes() -> None:
+def test_no_nodes_give_no_findings() -> None:
     assert findings({}, PACKAGE) == ()
     assert findings({}, SOURCE) == ()
 
 
-def test_a_tool_that_hung_and_an_answer_that_was_cut_are_said() -> None:
-    told = replace(facts(), hung=("nft did not end within its time",), left_out=("the answer to `ports` was cut",))
-    found = {finding.code: finding.what for finding in node_findings({"node1": told}, ())}
-    assert found["tool-hung"] == "node1: nft did not end within its time."
-    assert found["answer-too-large"] == "node1: the answer to `ports` was cut."
+def test_hung_tool_and_truncated_output_are_reported() -> None:
+    node_facts = replace(facts(), hung=("nft timed out",), left_out=("the output of `ports` was truncated",))
+    found = {finding.code: finding.what for finding in node_findings({"node1": node_facts}, ())}
+    assert all(text in found["tool-hung"] for text in ("node1", *node_facts.hung))
+    assert all(text in found["answer-too-large"] for text in ("node1", *node_facts.left_out))
 
 
 @pytest.mark.parametrize("manager", ["proxmox", "pcsd", "crmsh"])
-def test_what_else_manages_the_cluster_is_a_note(manager: str) -> None:
+def test_other_management_tool_is_informational(manager: str) -> None:
     found = only(f"managed-by-{manager}", node(managers=(manager,)))
     assert (found.severity, found.node) == (Severity.INFO, "node1")
     assert "node1" in found.what

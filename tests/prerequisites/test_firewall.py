@@ -1,4 +1,4 @@
-"""Whether rules let the ring through; rule sets as the tools print them, those of this machine's nft among them."""
+"""Evaluation of firewall rule sets in the tools' output formats, including recorded nft output."""
 
 from __future__ import annotations
 
@@ -30,20 +30,20 @@ def nft(*rules: str, policy: str = "accept") -> Firewall:
     return Firewall("nftables", True, BASE.format(policy=policy, rules="".join(f"\t\t{rule}\n" for rule in rules)))
 
 
-def cluster(*walls: Firewall, version: str = "3.1.7") -> dict[str, NodeFacts]:
-    def one(number: int, *walls: Firewall) -> NodeFacts:
+def cluster(*active_firewalls: Firewall, version: str = "3.1.7") -> dict[str, NodeFacts]:
+    def one(number: int, *active_firewalls: Firewall) -> NodeFacts:
         return facts(
             f"node{number}",
             interface("eth0", f"10.77.0.{number}/24"),
-            firewalls=walls,
+            firewalls=active_firewalls,
             corosync=Corosync(version, "/usr/sbin/corosync"),
         )
 
-    return {"node1": one(1, *walls), "node2": one(2), "node3": one(3)}
+    return {"node1": one(1, *active_firewalls), "node2": one(2), "node3": one(3)}
 
 
-def judged(*walls: Firewall) -> tuple[FirewallBlock, ...]:
-    return find_blocks("node1", cluster(*walls))
+def blocks_for(*active_firewalls: Firewall) -> tuple[FirewallBlock, ...]:
+    return find_blocks("node1", cluster(*active_firewalls))
 
 
 @pytest.mark.parametrize(
@@ -66,8 +66,8 @@ def judged(*walls: Firewall) -> tuple[FirewallBlock, ...]:
         ('log prefix "drop " counter packets 0 bytes 0',),
     ],
 )
-def test_rules_that_let_the_ring_through(rules: tuple[str, ...]) -> None:
-    assert judged(nft(*rules)) == ()
+def test_nftables_rules_that_allow_cluster_traffic_give_no_block(rules: tuple[str, ...]) -> None:
+    assert blocks_for(nft(*rules)) == ()
 
 
 @pytest.mark.parametrize(
@@ -84,8 +84,8 @@ def test_rules_that_let_the_ring_through(rules: tuple[str, ...]) -> None:
         ("udp dport vmap { 53 : accept, 5405 : drop }",),
     ],
 )
-def test_rules_that_stop_it_for_sure(rules: tuple[str, ...]) -> None:
-    (found,) = judged(nft(*rules))
+def test_unconditional_drop_is_a_certain_block(rules: tuple[str, ...]) -> None:
+    (found,) = blocks_for(nft(*rules))
     assert found.certain
     assert not found.replies_pass
     assert found.location == "nftables chain inet filter input"
@@ -102,8 +102,8 @@ def test_rules_that_stop_it_for_sure(rules: tuple[str, ...]) -> None:
         ("udp dport 5405 limit rate over 10/second drop",),
     ],
 )
-def test_rules_that_may_stop_it(rules: tuple[str, ...]) -> None:
-    (found,) = judged(nft(*rules))
+def test_conditional_drop_is_an_uncertain_block(rules: tuple[str, ...]) -> None:
+    (found,) = blocks_for(nft(*rules))
     assert not found.certain
 
 
@@ -122,44 +122,44 @@ def test_rules_that_may_stop_it(rules: tuple[str, ...]) -> None:
         ("udp . 5405", "meta l4proto . th dport @s drop", [False]),
     ],
 )
-def test_a_named_set_is_looked_into(elements, rule, certain):
+def test_named_set_is_expanded(elements, rule, certain):
     named = f"\tset s {{\n\t\ttype ipv4_addr\n{elements and f'elements = {{ {elements} }}'}\n\t}}\n\tchain"
-    wall = nft(rule)
-    found = judged(replace(wall, rules=wall.rules.replace("\tchain", named)))
-    assert [(block.certain, block.rule) for block in found] == [(each, rule) for each in certain]
+    firewall = nft(rule)
+    found = blocks_for(replace(firewall, rules=firewall.rules.replace("\tchain", named)))
+    assert [(block.certain, block.rule) for block in found] == [(is_certain, rule) for is_certain in certain]
 
 
-def test_a_front_end_that_closes_both_versions_of_ip_is_one_place() -> None:
-    made = cluster(*kept_by("ufw", "ufw-0.36.2.txt"))
-    for number, node in enumerate(made, 1):
-        made[node] = facts(
-            node, interface("eth0", f"10.77.0.{number}/24", f"fd00::{number}/64"), firewalls=made[node].firewalls
+def test_front_end_blocking_both_ip_versions_is_one_block() -> None:
+    nodes = cluster(*front_end_rules("ufw", "ufw-0.36.2.txt"))
+    for number, node in enumerate(nodes, 1):
+        nodes[node] = facts(
+            node, interface("eth0", f"10.77.0.{number}/24", f"fd00::{number}/64"), firewalls=nodes[node].firewalls
         )
-    (found,) = find_blocks("node1", made)
+    (found,) = find_blocks("node1", nodes)
     assert found.ports == (5405,)
 
 
-def test_a_stateful_policy_stops_the_first_packet_and_lets_answers_in() -> None:
-    (found,) = judged(nft(*STATEFUL, policy="drop"))
+def test_stateful_drop_policy_allows_only_replies() -> None:
+    (found,) = blocks_for(nft(*STATEFUL, policy="drop"))
     assert found.certain
     assert found.replies_pass
     assert found.rule == "policy drop"
-    (mapped,) = judged(nft("ct state vmap { established : accept, invalid : drop }", policy="drop"))
+    (mapped,) = blocks_for(nft("ct state vmap { established : accept, invalid : drop }", policy="drop"))
     assert mapped.replies_pass
 
 
-@pytest.mark.parametrize("verb", ["goto", "jump"])
-def test_a_chain_without_a_verdict_leaves_the_packet_to_the_policy(verb: str) -> None:
+@pytest.mark.parametrize("keyword", ["goto", "jump"])
+def test_chain_without_verdict_falls_back_to_policy(keyword: str) -> None:
     services = "\tchain svc {\n\t\ttcp dport 22 accept\n\t}\n"
-    base = nft(f"{verb} svc", policy="drop")
-    wall = replace(base, rules=base.rules.replace("\tchain input", services + "\tchain input", 1))
-    (found,) = judged(wall)
+    base = nft(f"{keyword} svc", policy="drop")
+    firewall = replace(base, rules=base.rules.replace("\tchain input", services + "\tchain input", 1))
+    (found,) = blocks_for(firewall)
     assert (found.certain, found.rule) == (True, "policy drop")
 
 
-def test_what_is_grave_depends_on_the_transport() -> None:
-    def severities(wall: Firewall, version: str) -> list[Severity]:
-        return [found.severity for found in firewalls.findings(cluster(wall, version=version))]
+def test_severity_depends_on_transport() -> None:
+    def severities(firewall: Firewall, version: str) -> list[Severity]:
+        return [found.severity for found in firewalls.findings(cluster(firewall, version=version))]
 
     stateful = nft(*STATEFUL, policy="drop")
     assert severities(stateful, "3.1.7") == [Severity.WARNING]
@@ -169,7 +169,7 @@ def test_what_is_grave_depends_on_the_transport() -> None:
     assert severities(nft(), "3.1.7") == []
 
 
-def test_chains_of_a_table_are_followed() -> None:
+def test_jumps_are_followed() -> None:
     rules = """table ip filter {
 	chain INPUT {
 		type filter hook input priority filter; policy accept;
@@ -188,47 +188,50 @@ table ip nat {
 	}
 }
 # rc 0"""
-    assert judged(Firewall("nftables", True, rules % "accept")) == ()
-    (found,) = judged(Firewall("nftables", True, rules % "return"))
+    assert blocks_for(Firewall("nftables", True, rules % "accept")) == ()
+    (found,) = blocks_for(Firewall("nftables", True, rules % "return"))
     assert (found.certain, found.rule) == (True, "udp dport 5405 drop")
-    (found,) = judged(Firewall("nftables", True, rules % "drop"))
+    (found,) = blocks_for(Firewall("nftables", True, rules % "drop"))
     assert found.remedy is not None
-    assert "insert rule ip filter INPUT" in found.remedy.commands[0], "before all that the chain leads to"
+    assert "insert rule ip filter INPUT" in found.remedy.commands[0], "the rule must precede all jumps"
 
 
-def test_the_way_out_is_looked_at_too() -> None:
+def test_output_chain_is_checked() -> None:
     rules = nft("udp dport 5405 drop").rules.replace("hook input", "hook output").replace("chain input", "chain out")
-    (found,) = judged(Firewall("nftables", True, rules))
+    (found,) = blocks_for(Firewall("nftables", True, rules))
     assert found.location == "nftables chain inet filter out"
     assert found.remedy is not None
     assert "ip daddr 10.77.0.0/24" in found.remedy.commands[0]
 
 
-def test_a_network_that_is_open_is_enough() -> None:
-    made = cluster(nft('iifname "eth0" drop'))
-    assert len(find_blocks("node1", made)) == 1
-    for number, node in enumerate(made, 1):
+def test_one_open_network_is_sufficient() -> None:
+    nodes = cluster(nft('iifname "eth0" drop'))
+    assert len(find_blocks("node1", nodes)) == 1
+    for number, node in enumerate(nodes, 1):
         eth = (interface("eth0", f"10.77.0.{number}/24"), interface("eth1", f"10.78.0.{number}/24"))
-        made[node] = facts(node, *eth, firewalls=made[node].firewalls)
-    assert find_blocks("node1", made) == ()
+        nodes[node] = facts(node, *eth, firewalls=nodes[node].firewalls)
+    assert find_blocks("node1", nodes) == ()
 
 
-def test_a_firewall_that_lets_in_the_addresses_on_lo_is_open_to_routed_hosts() -> None:
-    for wall in (
+def test_routed_hosts_need_only_lo_addresses_allowed() -> None:
+    for firewall in (
         nft("ip saddr 10.255.0.0/24 accept", "drop"),
         saved("-A INPUT -s 10.255.0.0/24 -j ACCEPT", policy="DROP"),
     ):
-        made = cluster(wall)
-        assert len(find_blocks("node1", made)) == 1
-        for number, node in enumerate(made, 1):
-            there = (interface("lo", "127.0.0.1/8", f"10.255.0.{number}/32"), interface("eth0", f"10.77.{number}.1/31"))
-            made[node] = replace(made[node], interfaces=there)
-        assert find_blocks("node1", made) == ()
+        nodes = cluster(firewall)
+        assert len(find_blocks("node1", nodes)) == 1
+        for number, node in enumerate(nodes, 1):
+            interfaces = (
+                interface("lo", "127.0.0.1/8", f"10.255.0.{number}/32"),
+                interface("eth0", f"10.77.{number}.1/31"),
+            )
+            nodes[node] = replace(nodes[node], interfaces=interfaces)
+        assert find_blocks("node1", nodes) == ()
 
 
-def test_an_inactive_firewall_says_nothing() -> None:
-    assert judged(Firewall("nftables", False, nft("udp dport 5405 drop").rules)) == ()
-    assert judged(Firewall("nftables", None, nft("udp dport 5405 drop").rules)) == ()
+def test_inactive_firewall_is_ignored() -> None:
+    assert blocks_for(Firewall("nftables", False, nft("udp dport 5405 drop").rules)) == ()
+    assert blocks_for(Firewall("nftables", None, nft("udp dport 5405 drop").rules)) == ()
 
 
 IPTABLES = """# Generated by iptables-save v1.4.21 on Mon Mar  2 10:00:00 2026
@@ -260,61 +263,66 @@ def saved(*rules: str, policy: str = "ACCEPT") -> Firewall:
         ("-A INPUT -m state --state NEW,ESTABLISHED -j ACCEPT",),
     ],
 )
-def test_iptables_rules_that_let_it_through(rules: tuple[str, ...]) -> None:
-    assert judged(saved(*rules, policy="DROP")) == ()
+def test_iptables_rules_that_allow_cluster_traffic_give_no_block(rules: tuple[str, ...]) -> None:
+    assert blocks_for(saved(*rules, policy="DROP")) == ()
 
 
-def test_iptables_rules_that_stop_it() -> None:
-    (found,) = judged(saved("-A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT", policy="DROP"))
+def test_iptables_drop_and_reject_rules_are_blocks() -> None:
+    (found,) = blocks_for(saved("-A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT", policy="DROP"))
     assert (found.certain, found.replies_pass, found.location) == (True, True, "iptables chain INPUT")
     assert found.remedy is not None
     assert found.remedy.commands[0].startswith("iptables -C INPUT -s 10.77.0.0/24 -p udp --dport 5405:5412 -j ACCEPT")
-    (found,) = judged(saved("-A INPUT -j REJECT --reject-with icmp-host-prohibited"))
+    (found,) = blocks_for(saved("-A INPUT -j REJECT --reject-with icmp-host-prohibited"))
     assert (found.certain, found.replies_pass) == (True, False)
-    (found,) = judged(saved("-A INPUT -m recent --name x --rcheck -j DROP"))
+    (found,) = blocks_for(saved("-A INPUT -m recent --name x --rcheck -j DROP"))
     assert not found.certain
-    (found,) = judged(saved("-A OUTPUT -p udp -m udp --dport 5405 -j DROP"))
+    (found,) = blocks_for(saved("-A OUTPUT -p udp -m udp --dport 5405 -j DROP"))
     assert found.location == "iptables chain OUTPUT"
-    assert judged(saved("-A OUTPUT -o lo -j DROP")) == ()
+    assert blocks_for(saved("-A OUTPUT -o lo -j DROP")) == ()
 
 
-def test_rules_that_were_cut_prove_nothing() -> None:
-    (found,) = judged(replace(saved(policy="DROP"), is_whole=False))
+def test_truncated_rules_give_uncertain_block() -> None:
+    (found,) = blocks_for(replace(saved(policy="DROP"), is_whole=False))
     assert not found.certain
-    (found,) = judged(replace(nft("tcp dport 22 accept", policy="drop"), is_whole=False))
+    (found,) = blocks_for(replace(nft("tcp dport 22 accept", policy="drop"), is_whole=False))
     assert not found.certain
 
 
-@pytest.mark.parametrize("wall", [saved("-A INPUT -j DROP"), nft("udp dport 5405 drop")], ids=lambda wall: wall.tool)
-def test_rules_may_be_cut_anywhere(wall: Firewall) -> None:
-    for end in range(len(wall.rules)):
-        assert_never_raises(judged, replace(wall, rules=wall.rules[:end], is_whole=False))
+@pytest.mark.parametrize(
+    "wall", [saved("-A INPUT -j DROP"), nft("udp dport 5405 drop")], ids=lambda firewall: firewall.tool
+)
+def test_truncation_at_any_position_never_raises(firewall: Firewall) -> None:
+    for end in range(len(firewall.rules)):
+        assert_never_raises(blocks_for, replace(firewall, rules=firewall.rules[:end], is_whole=False))
 
 
-def test_ip6tables_is_opened_by_its_own_command() -> None:
-    made = {f"node{n}": facts(f"node{n}", interface("eth0", f"fd00::{n}/64")) for n in (1, 2)}
-    wall = Firewall("ip6tables", True, "# ip6tables\n" + saved(policy="DROP").rules)
-    made["node1"] = replace(made["node1"], firewalls=(wall,))
-    (found,) = find_blocks("node1", made)
+def test_ip6tables_remedy_uses_ip6tables() -> None:
+    nodes = {f"node{n}": facts(f"node{n}", interface("eth0", f"fd00::{n}/64")) for n in (1, 2)}
+    firewall = Firewall("ip6tables", True, "# ip6tables\n" + saved(policy="DROP").rules)
+    nodes["node1"] = replace(nodes["node1"], firewalls=(firewall,))
+    (found,) = find_blocks("node1", nodes)
     assert found.remedy is not None
     assert found.remedy.commands[0].startswith("ip6tables -C INPUT -s fd00::/64 -p udp")
 
 
-def test_a_rule_for_the_other_version_of_ip_neither_stops_nor_opens_it() -> None:
+def test_rules_for_other_ip_version_are_ignored() -> None:
     def both(ip4: str, ip6: str) -> tuple[FirewallBlock, ...]:
-        walls = (Firewall(tool, True, f"# {tool}\n{text}") for tool, text in (("iptables", ip4), ("ip6tables", ip6)))
-        return judged(*walls)
+        active_firewalls = (
+            Firewall(tool, True, f"# {tool}\n{text}") for tool, text in (("iptables", ip4), ("ip6tables", ip6))
+        )
+        return blocks_for(*active_firewalls)
 
-    closed, opened = saved(policy="DROP").rules, saved("-A INPUT -j ACCEPT").rules
+    closed = saved(policy="DROP").rules
+    opened = saved("-A INPUT -j ACCEPT").rules
     (found,) = both(closed, opened)
     assert found.location == "iptables chain INPUT"
     assert both(opened, closed) == ()
     only_ip6 = nft("tcp dport 22 accept", policy="drop").rules.replace("table inet", "table ip6")
-    assert judged(Firewall("nftables", True, only_ip6)) == ()
+    assert blocks_for(Firewall("nftables", True, only_ip6)) == ()
 
 
-def kept_by(tool: str, listing: str, *rules: str) -> tuple[Firewall, ...]:
-    """A front end and the rules that it made, recorded on Debian 12, with more in the chain for the operator's own."""
+def front_end_rules(tool: str, listing: str, *rules: str) -> tuple[Firewall, ...]:
+    """Return a front end and its rules as recorded on Debian 12, with `rules` added to its user chain."""
     own_chain = {"ufw": "chain ufw-user-input {", "firewalld": "chain filter_IN_public_allow {"}[tool]
     text = (FIXTURES / listing).read_text().replace(own_chain, "\n".join((own_chain, *rules)))
     return Firewall(tool, True), Firewall("nftables", True, f"{text}# rc 0")
@@ -332,17 +340,17 @@ def kept_by(tool: str, listing: str, *rules: str) -> tuple[Firewall, ...]:
         ("ufw", "ufw-0.36.2.txt", "ufw", "ufw allow proto udp from 10.77.0.0/24 to any port 5405:5412"),
     ],
 )
-def test_a_front_end_is_judged_by_its_rules_and_opened_by_its_own_command(
+def test_front_end_rules_are_evaluated_and_opened_with_its_command(
     tool: str, listing: str, location: str, command: str
 ) -> None:
-    (found,) = judged(*kept_by(tool, listing))
+    (found,) = blocks_for(*front_end_rules(tool, listing))
     assert (found.certain, found.replies_pass, found.location) == (True, True, location)
     assert found.remedy is not None
     assert found.remedy.commands[0] == command
-    assert judged(*kept_by(tool, listing, "ip saddr 10.77.0.0/24 udp dport 5404-5412 accept")) == ()
-    (some,) = judged(*kept_by(tool, listing, "ip saddr 10.77.0.2 accept"))
+    assert blocks_for(*front_end_rules(tool, listing, "ip saddr 10.77.0.0/24 udp dport 5404-5412 accept")) == ()
+    (some,) = blocks_for(*front_end_rules(tool, listing, "ip saddr 10.77.0.2 accept"))
     assert not some.certain
-    (odd,) = find_blocks("node1", cluster(*kept_by(tool, listing, "udp dport 5405 accept")), (5405, 5505))
+    (odd,) = find_blocks("node1", cluster(*front_end_rules(tool, listing, "udp dport 5405 accept")), (5405, 5505))
     assert odd.remedy is not None
     assert (odd.ports, "5505" in odd.remedy.commands[0]) == ((5505,), True)
 
@@ -353,20 +361,20 @@ rule_words = st.lists(st.sampled_from(sorted(WORDS.split())), max_size=12).map("
 
 
 @given(st.lists(rule_words, max_size=4))
-def test_no_rules_raise(rules: list[str]) -> None:
-    assert_never_raises(judged, nft(*rules))
+def test_arbitrary_rules_never_raise(rules: list[str]) -> None:
+    assert_never_raises(blocks_for, nft(*rules))
 
 
-@pytest.mark.timeout(60)  # followed one by one, these jumps are 40 to the power of 16
-def test_rules_that_jump_in_circles_are_checked() -> None:
-    (found,) = judged(nft(*["iifname eth0 jump input"] * 40))
+@pytest.mark.timeout(60)  # following every jump separately would take 40**16 steps
+def test_cyclic_jumps_terminate() -> None:
+    (found,) = blocks_for(nft(*["iifname eth0 jump input"] * 40))
     assert not found.certain
 
 
-def test_the_configurations_own_ports_are_judged() -> None:
-    made = cluster(nft("udp dport 5505 drop", "udp dport 5406 drop"))
-    assert find_blocks("node1", made) == ()
-    blocks = find_blocks("node1", made, (5505, 5406))
+def test_configured_ports_are_checked() -> None:
+    nodes = cluster(nft("udp dport 5505 drop", "udp dport 5406 drop"))
+    assert find_blocks("node1", nodes) == ()
+    blocks = find_blocks("node1", nodes, (5505, 5406))
     assert [(block.rule, block.ports) for block in blocks] == [
         ("udp dport 5505 drop", (5505,)),
         ("udp dport 5406 drop", (5406,)),

@@ -1,4 +1,4 @@
-"""The commands that install corosync, by distribution; tried with stand-ins for package tools that are not here."""
+"""Installation commands for each distribution, run against stub package managers."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def log(folder: Path) -> list[str]:
     return (folder / "log").read_text().splitlines()
 
 
-def test_debian_masks_while_it_installs_and_unmasks_after_a_failure(tmp_path: Path) -> None:
+def test_debian_masks_services_during_install_and_unmasks_after_failure(tmp_path: Path) -> None:
     update, install = install_service(node(DEBIAN))
     program(tmp_path, "systemctl", "exit 0")
     program(tmp_path, "apt-get", 'case "$*" in *install*) exit 7 ;; esac')
@@ -62,7 +62,7 @@ def test_debian_masks_while_it_installs_and_unmasks_after_a_failure(tmp_path: Pa
     ]
 
 
-def test_debian_installs_nothing_where_masking_fails(tmp_path: Path) -> None:
+def test_debian_installs_nothing_if_masking_fails(tmp_path: Path) -> None:
     _, install = install_service(node(DEBIAN))
     program(tmp_path, "systemctl", "exit 1")
     program(tmp_path, "apt-get", "exit 0")
@@ -70,7 +70,7 @@ def test_debian_installs_nothing_where_masking_fails(tmp_path: Path) -> None:
     assert len(log(tmp_path)) == 1
 
 
-def test_lists_are_refreshed_until_they_know_the_package(tmp_path: Path) -> None:
+def test_apt_update_retries_until_package_is_known(tmp_path: Path) -> None:
     program(tmp_path, "apt-get", "exit 0")
     program(tmp_path, "apt-cache", f"[ $(grep -c apt-get {tmp_path}/log) -gt 2 ]")
     program(tmp_path, "sleep", "exit 0")
@@ -80,7 +80,7 @@ def test_lists_are_refreshed_until_they_know_the_package(tmp_path: Path) -> None
     assert run(install_service(node(DEBIAN))[0], tmp_path).returncode == 100
 
 
-def test_a_broken_repository_of_somebody_else_stops_nothing(tmp_path: Path) -> None:
+def test_broken_unrelated_repository_does_not_fail_update(tmp_path: Path) -> None:
     program(tmp_path, "apt-get", "exit 100")
     program(tmp_path, "apt-cache", "exit 0")
     program(tmp_path, "sleep", "exit 0")
@@ -88,7 +88,7 @@ def test_a_broken_repository_of_somebody_else_stops_nothing(tmp_path: Path) -> N
     assert sum(line.startswith("apt-get") for line in log(tmp_path)) == 4
 
 
-def test_debian_without_systemd_starts_nothing_either() -> None:
+def test_debian_with_sysv_does_not_start_services() -> None:
     assert install_service(node(DEBIAN, service_manager=ServiceManager.SYSV))[1].startswith("RUNLEVEL=1 ")
 
 
@@ -109,7 +109,7 @@ RHEL = "rhel-9-for-x86_64-highavailability"
         ("", ""),
     ],
 )
-def test_the_repository_is_found_by_its_id(tmp_path: Path, listed: str, chosen: str) -> None:
+def test_high_availability_repository_is_found_by_id(tmp_path: Path, listed: str, chosen: str) -> None:
     (line,) = install_service(node(ROCKY))
     program(tmp_path, "dnf", f"case \"$*\" in *repolist*) printf '%s\\n' '{listed}' ;; esac")
     assert run(line, tmp_path).returncode == 0
@@ -117,7 +117,7 @@ def test_the_repository_is_found_by_its_id(tmp_path: Path, listed: str, chosen: 
     assert log(tmp_path)[-1] == f"dnf -y{enabled} install corosync"
 
 
-def test_yum_prints_ids_with_more_behind_them(tmp_path: Path) -> None:
+def test_yum_repository_id_is_stripped_of_marker_and_suffix(tmp_path: Path) -> None:
     (line,) = install_service(node(CENTOS_6))
     program(
         tmp_path, "yum", "case \"$*\" in *repolist*) echo '!rhel-ha-for-rhel-7-server-rpms/7Server/x86_64 x' ;; esac"
@@ -127,20 +127,20 @@ def test_yum_prints_ids_with_more_behind_them(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("os", [AMAZON_2, AMAZON_2023])
-def test_amazon_linux_has_none_and_is_sent_to_the_source(os: Os) -> None:
+def test_amazon_linux_remedy_suggests_source_build(os: Os) -> None:
     assert install_service(node(os)) == ()
     (found,) = findings({"node1": node(os)}, Install())
     assert found.remedies[0].commands == ()
     assert 'method = "source"' in found.remedies[0].manual
 
 
-def test_an_unknown_system_is_reported() -> None:
+def test_unknown_distribution_has_manual_remedy() -> None:
     (found,) = findings({"node1": node(UNKNOWN)}, Install())
     assert (found.code, found.remedies[0].commands) == ("corosync-missing", ())
-    assert "by hand" in found.remedies[0].manual
+    assert "manually" in found.remedies[0].manual
 
 
-def test_where_the_repository_must_come_from_is_said() -> None:
+def test_required_repository_is_reported() -> None:
     def why(os: Os) -> str:
         return findings({"node1": node(os)}, Install())[0].why
 
@@ -149,10 +149,11 @@ def test_where_the_repository_must_come_from_is_said() -> None:
     assert why(ROCKY) == why(DEBIAN) == ""
 
 
-@pytest.mark.parametrize(("said", "returned"), [(0, 0), (4, 4), (102, 0), (104, 104), (106, 0), (107, 0)])
-def test_suse_tells_by_its_code_more_than_failures(tmp_path: Path, said: int, returned: int) -> None:
-    program(tmp_path, "zypper", f"exit {said}")
-    (corosync,), (others,) = install_service(node(LEAP)), install_packages(node(SLES), ("a b", "c"))
+@pytest.mark.parametrize(("zypper_code", "returned"), [(0, 0), (4, 4), (102, 0), (104, 104), (106, 0), (107, 0)])
+def test_zypper_informational_exit_codes_are_success(tmp_path: Path, zypper_code: int, returned: int) -> None:
+    program(tmp_path, "zypper", f"exit {zypper_code}")
+    (corosync,) = install_service(node(LEAP))
+    (others,) = install_packages(node(SLES), ("a b", "c"))
     assert (run(corosync, tmp_path).returncode, run(others, tmp_path).returncode) == (returned, returned)
     line = "zypper --non-interactive install --no-recommends"
     assert log(tmp_path) == [f"{line} corosync", f"{line} a b c"]
@@ -160,8 +161,8 @@ def test_suse_tells_by_its_code_more_than_failures(tmp_path: Path, said: int, re
 
 @pytest.mark.parametrize("os", ALL, ids=lambda os: f"{os.id}{os.version}")
 @pytest.mark.parametrize("service_manager", [ServiceManager.SYSTEMD, ServiceManager.SYSV])
-def test_every_command_is_a_command_line_of_sh(os: Os, service_manager: ServiceManager) -> None:
-    made = {
+def test_every_remedy_command_is_valid_shell(os: Os, service_manager: ServiceManager) -> None:
+    nodes = {
         f"node{n}": replace(
             node(os, service_manager=service_manager),
             node=f"node{n}",
@@ -173,7 +174,7 @@ def test_every_command_is_a_command_line_of_sh(os: Os, service_manager: ServiceM
     lines = [
         line
         for method in InstallMethod
-        for found in findings(made, Install(method))
+        for found in findings(nodes, Install(method))
         for remedy in found.remedies
         for line in (*remedy.commands, remedy.verify)
         if line

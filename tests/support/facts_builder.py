@@ -1,4 +1,4 @@
-"""Facts built by hand, for tests of the findings and proposals that follow from them."""
+"""Build NodeFacts for tests of findings and link proposals."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ def interface(
     parent: str = "",
     secondary: bool = False,
 ) -> Interface:
-    """`addresses` as "10.0.0.1/24"; with `secondary` all but the first are so."""
-    made = [ip_interface(text) for text in addresses]
+    """Build an interface from addresses such as "10.0.0.1/24". `secondary` applies to all but the first address."""
+    parsed = [ip_interface(text) for text in addresses]
     return Interface(
         name,
         mtu=mtu,
@@ -33,12 +33,12 @@ def interface(
         loopback=name == "lo",
         addresses=tuple(
             Address(
-                one.ip,
-                one.network.prefixlen,
-                scope="link" if one.ip.is_link_local else "global",
-                secondary=secondary and at > 0,
+                address.ip,
+                address.network.prefixlen,
+                scope="link" if address.ip.is_link_local else "global",
+                secondary=secondary and index > 0,
             )
-            for at, one in enumerate(made)
+            for index, address in enumerate(parsed)
         ),
         kind=kind,
         parent=parent,
@@ -46,8 +46,8 @@ def interface(
 
 
 def facts(node: str = "node1", *interfaces: Interface, route: str = "", **changes: Any) -> NodeFacts:
-    """A healthy Debian 12 without corosync; `changes` are fields of NodeFacts."""
-    made = NodeFacts(
+    """Build the facts of a healthy Debian 12 node without corosync. `changes` overrides NodeFacts fields."""
+    defaults = NodeFacts(
         node=node,
         taken_at=1_700_000_000.0,
         hostname=node,
@@ -67,7 +67,7 @@ def facts(node: str = "node1", *interfaces: Interface, route: str = "", **change
         ),
         commands=("apt-get", "systemctl", "python3", "perl"),
     )
-    return replace(made, **changes)
+    return replace(defaults, **changes)
 
 
 def ips(*texts: str) -> tuple[IpAddress, ...]:

@@ -1,4 +1,4 @@
-"""A folder that looks like /proc, for scripts whose PROC is set to it."""
+"""A fake /proc directory for scripts that read it through the PROC variable."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def fake_process(
     root: str = "/",
     command_line: bytes | None = None,
 ) -> None:
-    """Adds a process. `program`: target of its `exe`, "" where it cannot be read, None for /usr/sbin/NAME."""
+    """Add a process. `program` is the target of its `exe` link: "" if unreadable, None for /usr/sbin/NAME."""
     folder = proc / str(pid)
     (folder / "ns").mkdir(parents=True)
     (folder / "ns" / "mnt").symlink_to("/proc/self/ns/mnt")
@@ -31,7 +31,7 @@ def fake_process(
 
 
 def fake_proc(folder: Path) -> Path:
-    """Returns the folder without processes, on a machine that has run for a while."""
+    """Create a fake /proc with no daemon processes and an uptime of 1000 seconds."""
     proc = folder / "proc"
     (proc / "1" / "ns").mkdir(parents=True)
     (proc / "1" / "ns" / "mnt").symlink_to("/proc/self/ns/mnt")

@@ -1,10 +1,14 @@
-"""Networks of several nodes in a few words, for tables of proposals.
+"""A compact notation for the networks of several nodes, used in table-driven tests.
 
-A node is a list of lines `INTERFACE WORD…`. `{n}` is the number of the node. Words:
-`10.0.0.{n}/24` an address, with `+secondary`, `+dynamic`, `+label`, `+peer=IP` after it; `gw=IP` a default route by
-this interface (`gw=dev`: without a gateway, `metric=N`); `mtu=`, `speed=` (Mbit/s), `kind=`, `over=` (what it runs on),
-`in=` (its master), `src=` (a tunnel's own address), `dev=` (bus address), `switch=`; `off`, `nocarrier`.
-`name IP…` is what the node's name means to itself.
+A node is a list of `INTERFACE WORD…` lines, in which `{n}` is the node number. The words are:
+
+- `10.0.0.{n}/24`: an address, optionally followed by `+secondary`, `+dynamic`, `+label` or `+peer=IP`
+- `gw=IP`: a default route through the interface (`gw=dev` for no gateway), with an optional `metric=N`
+- `mtu=`, `speed=` (Mbit/s), `kind=`, `over=` (parent), `in=` (master), `src=` (a tunnel's local address),
+  `dev=` (bus address), `switch=`
+- `off`, `nocarrier`
+
+A line `name IP…` sets the addresses that the node's own name resolves to.
 """
 
 from __future__ import annotations
@@ -17,8 +21,8 @@ from corotui.facts.model import Address, Interface, NodeFacts, Route
 from tests.support.facts_builder import facts, ips
 
 
-def each(count: int, *lines: str, **others: Sequence[str]) -> dict[str, NodeFacts]:
-    """`count` nodes with these lines; `node2=[…]` are the lines of that node instead."""
+def build_nodes(count: int, *lines: str, **others: Sequence[str]) -> dict[str, NodeFacts]:
+    """Build `count` nodes from `lines`. A keyword such as `node2=[…]` replaces the lines of that node."""
     return {
         f"node{n}": node(f"node{n}", [line.replace("{n}", str(n)) for line in others.get(f"node{n}", lines)])
         for n in range(1, count + 1)
@@ -26,19 +30,19 @@ def each(count: int, *lines: str, **others: Sequence[str]) -> dict[str, NodeFact
 
 
 def node(name: str, lines: Sequence[str]) -> NodeFacts:
-    """One node."""
-    made = facts(name)
+    """Build one node from its lines."""
+    base = facts(name)
     interfaces: list[Interface] = []
     routes: list[Route] = []
     for line in lines:
         first, *words = line.split()
         if first == "name":
-            made = replace(made, own_name=ips(*words))
+            base = replace(base, own_name=ips(*words))
             continue
         interfaces.append(_interface(first, words))
         routes += _routes(first, words)
     routes.sort(key=lambda route: route.metric)
-    return replace(made, interfaces=(*made.interfaces, *interfaces), routes=tuple(routes))
+    return replace(base, interfaces=(*base.interfaces, *interfaces), routes=tuple(routes))
 
 
 def _values(words: Sequence[str]) -> Mapping[str, str]:
@@ -47,7 +51,8 @@ def _values(words: Sequence[str]) -> Mapping[str, str]:
 
 def _interface(name: str, words: Sequence[str]) -> Interface:
     values = _values(words)
-    off, no_carrier = "off" in words, "nocarrier" in words
+    off = "off" in words
+    no_carrier = "nocarrier" in words
     return Interface(
         name,
         mtu=int(values.get("mtu", "1500")),
@@ -67,12 +72,12 @@ def _interface(name: str, words: Sequence[str]) -> Interface:
 
 def _address(interface: str, word: str) -> Address:
     text, *flags = word.split("+")
-    made = ip_interface(text)
+    parsed = ip_interface(text)
     peers = [ip_address(flag.partition("=")[2]) for flag in flags if flag.startswith("peer=")]
     return Address(
-        made.ip,
-        made.network.prefixlen,
-        "link" if made.ip.is_link_local else "global",
+        parsed.ip,
+        parsed.network.prefixlen,
+        "link" if parsed.ip.is_link_local else "global",
         secondary="secondary" in flags,
         peer=peers[0] if peers else None,
         dynamic="dynamic" in flags,

@@ -1,4 +1,4 @@
-"""Nodes of a probe that are processes of this machine, each with the tools that it is given."""
+"""Probe nodes that run as local processes with a restricted set of programs."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from corotui.ssh.local import LocalShell
 
 
 class NodeWithTools(LocalShell):
-    """A node that has sh, these programs, and nothing else."""
+    """A node whose PATH contains only sh and the given programs."""
 
     def __init__(self, folder: Path, *programs: str, before: str = "true") -> None:
-        """`folder` is made; its name is that of the node. `before`: a command line that every session runs first."""
+        """Create `folder`, whose name becomes the node name. Every session runs the command `before` first."""
         super().__init__(Node(folder.name, "localhost"))
         folder.mkdir()
         for program in dict.fromkeys(("sh", *programs)):
@@ -30,7 +30,7 @@ class NodeWithTools(LocalShell):
             (folder / program).symlink_to(Path(found).resolve())
         self._before = f"{before}; PATH={folder}; export PATH"
         self.commands: list[str] = []
-        """The commands of its sessions."""
+        """The commands that sessions have run."""
 
     @asynccontextmanager
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[CommandSession]:
@@ -40,7 +40,7 @@ class NodeWithTools(LocalShell):
 
 
 def free_port() -> int:
-    """A UDP port that nobody has on this machine."""
+    """Return an unused local UDP port."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind(("127.0.0.1", 0))
         port = sock.getsockname()[1]
@@ -49,12 +49,12 @@ def free_port() -> int:
 
 
 def loopback_path(*addresses: str, link: int = 0, port: int | None = None, mtu: int = 1500) -> ProbePath:
-    """A path between node1, node2, … at these addresses."""
+    """Return a path between node1, node2, … at these addresses."""
     number = free_port() if port is None else port
     ends = tuple(Endpoint(f"node{n}", "lo", ip_address(text), mtu) for n, text in enumerate(addresses, 1))
     return ProbePath(link, number, number, ends)
 
 
 def pairs_of(observed: Observations) -> dict[tuple[str, str, int], PairObservation]:
-    """The pairs by sender, receiver and link."""
+    """Index the pairs by sender, receiver and link."""
     return {(pair.sender, pair.receiver, pair.link): pair for pair in observed.pairs}

@@ -1,4 +1,4 @@
-"""What a probe observes in a simulated network: true faults in, observations out."""
+"""Simulate a probe's observations for a given set of network faults."""
 
 from __future__ import annotations
 
@@ -20,34 +20,34 @@ from corotui.network.probing.observations import (
 )
 
 SENT = 300
-"""Packets from each node to each other one."""
+"""Packets sent from each node to each peer."""
 
 
 @dataclass(frozen=True)
 class SimulatedFault:
-    """Something in the network that harms packets."""
+    """A simulated network fault."""
 
     senders: frozenset[int] | None = None
-    """Numbers of the nodes whose packets it harms, from 1; None for all."""
+    """Numbers of the affected senders, starting at 1. None means all."""
     receivers: frozenset[int] | None = None
-    """Numbers of the nodes that are to get them; None for all."""
+    """Numbers of the affected receivers. None means all."""
     links: tuple[int, ...] | None = None
-    """Links, None for all."""
+    """The affected links. None means all."""
     drops: float = 0.0
-    """Share of the packets that vanishes."""
+    """Fraction of packets lost."""
     delay: float = 0.0
-    """Ms that packets take longer."""
+    """Added delay in ms."""
     size: int = 9000
-    """Bytes of the largest packet that passes."""
+    """Size in bytes of the largest packet that arrives."""
     error: SendError = SendError.NONE
-    """What the sender's kernel says."""
+    """The error that the sender's kernel reports."""
     by: str = ""
-    """Address that rejects."""
+    """Address of the rejecting host."""
     source: str = ""
-    """Source address that the packets get."""
+    """The source address that the packets arrive with."""
 
-    def harms(self, sender: int, receiver: int, link: int) -> bool:
-        """Whether it is in the way of these packets."""
+    def affects(self, sender: int, receiver: int, link: int) -> bool:
+        """Return True if the fault applies to these packets."""
         return (
             (self.senders is None or sender in self.senders)
             and (self.receivers is None or receiver in self.receivers)
@@ -56,19 +56,19 @@ class SimulatedFault:
 
 
 def into(*nodes: int, drops: float = 1.0, links: tuple[int, ...] | None = None) -> list[SimulatedFault]:
-    """Each of the nodes drops what comes in."""
+    """Return faults that drop the incoming packets of each node."""
     return [SimulatedFault(receivers=frozenset({node}), drops=drops, links=links) for node in nodes]
 
 
 def out_of(*nodes: int, drops: float = 1.0, links: tuple[int, ...] | None = None) -> list[SimulatedFault]:
-    """What each of the nodes sends gets lost."""
+    """Return faults that drop the outgoing packets of each node."""
     return [SimulatedFault(senders=frozenset({node}), drops=drops, links=links) for node in nodes]
 
 
 def between(one: Iterable[int], other: Iterable[int], drops: float = 1.0) -> list[SimulatedFault]:
-    """Nothing passes from one group to the other, nor back."""
+    """Return faults that drop packets between two groups in both directions."""
     groups = frozenset(one), frozenset(other)
-    return [SimulatedFault(*way, drops=drops) for way in (groups, groups[::-1])]
+    return [SimulatedFault(*direction, drops=drops) for direction in (groups, groups[::-1])]
 
 
 def simulate(
@@ -79,8 +79,8 @@ def simulate(
     states: dict[int, EndState] | None = None,
     seed: int = 0,
 ) -> Observations:
-    """What `count` nodes see. `states`: how nodes took part, by number, where not all the time."""
-    chance = random.Random(seed)
+    """Return the observations of `count` nodes. `states` overrides the endpoint state by node number."""
+    rng = random.Random(seed)
     nodes = range(1, count + 1)
     state = {node: (states or {}).get(node, EndState.BOUND) for node in nodes}
     paths = tuple(
@@ -93,7 +93,7 @@ def simulate(
         for link in range(links)
     )
     pairs = [
-        _pair(sender, receiver, link, [fault for fault in faults if fault.harms(sender, receiver, link)], chance)
+        _pair(sender, receiver, link, [fault for fault in faults if fault.affects(sender, receiver, link)], rng)
         for link in range(links)
         for sender in nodes
         for receiver in nodes
@@ -106,19 +106,19 @@ def simulate(
             for path in paths
             for node in nodes
         ),
-        tuple(_with_echoes(pairs, faults)),
+        tuple(_with_round_trips(pairs, faults)),
     )
 
 
 def _pair(
-    sender: int, receiver: int, link: int, faults: Sequence[SimulatedFault], chance: random.Random
+    sender: int, receiver: int, link: int, faults: Sequence[SimulatedFault], rng: random.Random
 ) -> PairObservation:
     error = next((fault.error for fault in faults if fault.error), SendError.NONE)
     sent = 0 if error is SendError.FILTERED else SENT
     passing = 1.0
     for fault in faults:
         passing *= 1 - fault.drops
-    arrived = sum(chance.random() < passing for _ in range(sent)) if not error else 0
+    arrived = sum(rng.random() < passing for _ in range(sent)) if not error else 0
     return PairObservation(
         f"node{sender}",
         f"node{receiver}",
@@ -134,17 +134,19 @@ def _pair(
     )
 
 
-def _with_echoes(pairs: Sequence[PairObservation], faults: Sequence[SimulatedFault]) -> Iterable[PairObservation]:
-    """Adds the round trips, where packets pass both ways."""
-    by_cell = {(each.link, each.sender, each.receiver): each for each in pairs}
-    for each in pairs:
-        back = by_cell[each.link, each.receiver, each.sender]
-        if not each.arrived or not back.arrived:
-            yield each
+def _with_round_trips(pairs: Sequence[PairObservation], faults: Sequence[SimulatedFault]) -> Iterable[PairObservation]:
+    """Add round-trip times to the pairs that are connected in both directions."""
+    by_cell = {(pair.link, pair.sender, pair.receiver): pair for pair in pairs}
+    for pair in pairs:
+        back = by_cell[pair.link, pair.receiver, pair.sender]
+        if not pair.arrived or not back.arrived:
+            yield pair
             continue
-        ways = [
+        directions = [
             (int(one[4:]), int(other[4:]))
-            for one, other in ((each.sender, each.receiver), (each.receiver, each.sender))
+            for one, other in ((pair.sender, pair.receiver), (pair.receiver, pair.sender))
         ]
-        delay = 0.2 + sum(fault.delay for way in ways for fault in faults if fault.harms(*way, each.link))
-        yield replace(each, milliseconds=RoundTrips(delay, delay * 1.1, delay * 2, 0.1))
+        delay = 0.2 + sum(
+            fault.delay for direction in directions for fault in faults if fault.affects(*direction, pair.link)
+        )
+        yield replace(pair, milliseconds=RoundTrips(delay, delay * 1.1, delay * 2, 0.1))

@@ -21,7 +21,7 @@ from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import gatherer
-from tests.support.networks import each
+from tests.support.networks import build_nodes
 from tests.support.open_workflow import opened
 
 TUNED = b"""# the shop's ring, tuned after the outage of March
@@ -63,7 +63,7 @@ nodelist {
   }
 }
 """.replace(b"0\n", b"0  \n")
-THREE = each(2, "eth0 10.0.0.{n}/24 gw=10.0.0.254", "eth1 10.1.0.{n}/24 speed=10000", "eth2 10.2.0.{n}/24")
+THREE = build_nodes(2, "eth0 10.0.0.{n}/24 gw=10.0.0.254", "eth1 10.1.0.{n}/24 speed=10000", "eth2 10.2.0.{n}/24")
 THREE = {name: replace(node, corosync=Corosync("3.1.7", "/usr/sbin/corosync")) for name, node in THREE.items()}
 
 
@@ -121,7 +121,7 @@ async def test_replacing_link_keeps_its_number_and_settings(tmp_path: Path) -> N
 
 
 async def test_two_links_in_one_network_are_both_kept(tmp_path: Path) -> None:
-    facts = each(2, "eth0 10.0.0.{n}/24", "eth1 10.0.0.1{n}/24", "eth2 10.2.0.{n}/24")
+    facts = build_nodes(2, "eth0 10.0.0.{n}/24", "eth1 10.0.0.1{n}/24", "eth2 10.2.0.{n}/24")
     twice = TUNED
     for n in (b"1", b"2"):
         twice = twice.replace(
@@ -199,16 +199,16 @@ def conf(facts: dict[str, NodeFacts], version: str = "", cloud: Cloud | None = N
 
 
 def test_bindnetaddr_uses_the_nodes_netmask() -> None:
-    assert "bindnetaddr: 10.0.0.64\n" in conf(each(2, "eth0 10.0.0.7{n}/26"), "1.4.2")
+    assert "bindnetaddr: 10.0.0.64\n" in conf(build_nodes(2, "eth0 10.0.0.7{n}/26"), "1.4.2")
 
 
 def test_corosync_1_4_needs_a_common_bindnetaddr() -> None:
-    zones = each(2, "eth0 10.0.{n}.1/24 gw=10.0.{n}.254")
+    zones = build_nodes(2, "eth0 10.0.{n}.1/24 gw=10.0.{n}.254")
     with pytest.raises(UsageError, match="bindnetaddr"):
         conf(zones, "1.4.2")
     assert "ring0_addr: 10.0.1.1" in conf(zones, "3.1.7")
 
 
 def test_cloud_nodes_get_longer_token_timeout() -> None:
-    assert "token: 10000" in conf(each(2, "eth0 10.0.0.{n}/24"), "3.1.7", Cloud("ec2"))
-    assert "token:" not in conf(each(2, "eth0 10.0.0.{n}/24"), "3.1.7")
+    assert "token: 10000" in conf(build_nodes(2, "eth0 10.0.0.{n}/24"), "3.1.7", Cloud("ec2"))
+    assert "token:" not in conf(build_nodes(2, "eth0 10.0.0.{n}/24"), "3.1.7")

@@ -1,4 +1,4 @@
-"""`corotui explain LINE|CODE|WORD|-`: what messages, codes, options and words mean."""
+"""`corotui explain LINE|CODE|WORD|-`: explain log messages, codes, options and terms."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _MAX_WITHOUT_LINE_END = 256 << 20  # bytes; a log can hold megabytes of NUL byte
 
 
 async def explain(args: argparse.Namespace, out: Output) -> int:
-    """Explains the text. Returns the exit code."""
+    """Explain the text given as arguments or on stdin. Return the exit code."""
     text = " ".join(args.text)
     if text == "-":
         return _explain_log(_log_lines(sys.stdin.buffer), args.all, out)
@@ -59,30 +59,30 @@ def _explain_one(text: str, out: Output) -> int:
         return exit_codes.DONE
     found = messages.explain(text)
     if not found:
-        # The code of a finding about corosync.conf is "conf-" and that of the diagnostic.
+        # The code of a corosync.conf finding is the diagnostic's code with the prefix "conf-".
         name = _option_of_line(text) or text.strip().removeprefix("conf-")
         if explain_name(name, DEFAULT_RELEASE, out):
             return exit_codes.DONE
-        step = "The lines before and after it may say more; `corotui doctor` looks at all nodes."
+        step = "Try the surrounding log lines, or run `corotui doctor` to check all nodes."
         if text.startswith(("runtime.", "stats.")):
-            step = "`man cmap_keys` describes what Corosync itself writes into its map."
-        raise CorotuiError("The dictionary does not know this", changed="", next_step=step)
-    out.document({"explanations": [_document(each) for each in found]})
-    out.lines(*(_lines(each, out) for each in found))
+            step = "See `man cmap_keys` for the cmap keys that Corosync maintains."
+        raise CorotuiError("No explanation was found for this text", changed="", next_step=step)
+    out.document({"explanations": [_document(explanation) for explanation in found]})
+    out.lines(*(_lines(explanation, out) for explanation in found))
     return exit_codes.DONE
 
 
 def _vulnerability(text: str) -> tuple[str, str] | None:
-    """The number of a known vulnerability, and what it concerns; None for another text."""
+    """Return the CVE ID and description if `text` is a known vulnerability, otherwise None."""
     number = text.strip().upper()
-    found = next((each for each in read_manifest().vulnerabilities if number in each.cves), None)
-    return (number, f"a vulnerability of {found.component}, {found.remedy}.") if found else None
+    found = next((entry for entry in read_manifest().vulnerabilities if number in entry.cves), None)
+    return (number, f"a vulnerability in {found.component}, {found.remedy}.") if found else None
 
 
 def _option_of_line(text: str) -> str:
-    """The option that a line of corosync.conf sets, "two_node" for "two_node: 1"; "" for another text with a colon."""
+    """Return the option that a corosync.conf line sets, such as "two_node" for "two_node: 1". Otherwise return ""."""
     name, colon, value = (part.strip() for part in text.partition(":"))
-    known = options.find_by_name(name)  # the name of a section finds all its options
+    known = options.find_by_name(name)  # a section name matches all of its options
     is_section = len(known) > 1 and known[0].name != name.lower()
     if not colon or is_section:
         return ""
@@ -94,17 +94,17 @@ def _option_of_line(text: str) -> str:
 def _explain_log(lines: Iterable[str], everything: bool, out: Output) -> int:
     summary = summarise_log(lines, is_whole=True)
     shown = summary.messages if everything else summary.trouble
-    explanations = [{"line": each.line, "count": each.count, **_document(each.explanation)} for each in shown]
+    explanations = [{"line": logged.line, "count": logged.count, **_document(logged.explanation)} for logged in shown]
     counts = {"lines": summary.line_count, "unknown_lines": summary.unknown_count, "unknown": summary.unknown}
     out.document({"explanations": explanations, **counts})
-    unknown = ["The dictionary does not know:", *(f"    {line}" for line in summary.unknown)]
-    explained = (_lines(each.explanation, out, count=each.count) for each in shown)
+    unknown = ["Unrecognized lines:", *(f"    {line}" for line in summary.unknown)]
+    explained = (_lines(logged.explanation, out, count=logged.count) for logged in shown)
     out.lines(*explained, unknown if summary.unknown else [])
-    told = f"{format_count(len(shown), 'message')} in {format_count(summary.line_count, 'line')}"
+    totals = f"{format_count(len(shown), 'message')} in {format_count(summary.line_count, 'line')}"
     left_out = len(summary.messages) - len(shown)
     if left_out:
-        told += f"; {format_count(left_out, 'message')} of a healthy ring left out, --all shows them"
-    out.info(f"{told}; {summary.unknown_count:,} not known.")
+        totals += f"; {format_count(left_out, 'routine message')} hidden (use --all to show)"
+    out.info(f"{totals}; {summary.unknown_count:,} unrecognized.")
     return exit_codes.DONE if summary.messages else exit_codes.FAILED
 
 
@@ -115,14 +115,14 @@ def _document(explained: ExplainedMessage) -> dict[str, object]:
 def _lines(explanation: ExplainedMessage, out: Output, *, count: int = 1) -> list[str]:
     message = explanation.message
     times = f"  ({count} times)" if count > 1 else ""
-    head = f"{out.mark(message.severity)} {message.spoken_by}: {explanation.title}{times}"
+    head = f"{out.mark(message.severity)} {message.source_and_releases}: {explanation.title}{times}"
     return [head, *(f"    {line}" for line in message.describe())]
 
 
 def explain_name(name: str, release: Version, out: Output) -> bool:
-    """Explains an option, all options of a section, or a code. Returns False if the name is none of them.
+    """Explain an option, all options of a section, or a diagnostic code. Return False if `name` is unknown.
 
-    An option may be named by its key in the daemon's map, as corosync-cmapctl prints it: "totem.token (u32)".
+    An option can also be given as its cmap key, as printed by corosync-cmapctl: "totem.token (u32)".
     """
     key = name.partition(" (")[0].removeprefix("runtime.config.")
     by_key = options.find_by_map_key(key)
@@ -139,7 +139,7 @@ def explain_name(name: str, release: Version, out: Output) -> bool:
 
 
 def explain_all(release: Version, out: Output) -> None:
-    """Explains every option and every code."""
+    """Explain every option and every diagnostic code."""
     out.document({"options": options.ALL, "codes": CODES})
     out.lines(*(options.explain(option, release) for option in options.ALL))
-    out.lines(["", "Codes of diagnostics:", *(f"  {code:24} {doc}" for code, doc in CODES.items())])
+    out.lines(["", "Diagnostic codes:", *(f"  {code:24} {doc}" for code, doc in CODES.items())])

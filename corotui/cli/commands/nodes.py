@@ -1,4 +1,4 @@
-"""`corotui facts`, `corotui check` and `corotui network`: facts of the nodes, and what prevents a ring."""
+"""The `corotui facts`, `corotui check` and `corotui network` commands."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from corotui.workflow.workflow import Workflow
 
 
 async def facts(args: argparse.Namespace, out: Output) -> int:
-    """Asks the nodes and prints their facts. Returns the exit code."""
+    """Query the nodes and print their facts. Return the exit code."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
         names = [workflow.local.node(name).name for name in dict.fromkeys(args.node or workflow.state.node_names)]
         await workflow.nodes.discover(names)
@@ -39,22 +39,26 @@ async def facts(args: argparse.Namespace, out: Output) -> int:
 
 
 def _exit_code(errors: Iterable[CorotuiError]) -> int:
-    """The exit code for these errors of nodes: UNREACHABLE outweighs all others; DONE without errors."""
+    """Return the exit code for these node errors. UNREACHABLE takes precedence, and no errors means DONE."""
     codes = {error.exit_code for error in errors}
     return exit_codes.UNREACHABLE if exit_codes.UNREACHABLE in codes else max(codes, default=exit_codes.DONE)
 
 
 def facts_lines(facts: NodeFacts) -> list[str]:
-    """A key and its value a line; empty values are left out."""
+    """Format the facts as one key and value per line, omitting empty values."""
     return [f"{key:11} {value}".rstrip() for key, value in _pairs(facts) if value]
 
 
 def _pairs(facts: NodeFacts) -> Iterator[tuple[str, str]]:
     yield "system", ", ".join(filter(None, (system_summary(facts), facts.os.arch, facts.service_manager)))
-    root = ("" if facts.uid == 0 else ", root through sudo") if facts.root else ", not root"
+    root = ""
+    if not facts.root:
+        root = ", not root"
+    elif facts.uid != 0:
+        root = ", root through sudo"
     yield "user", f"{facts.user}{root}"
-    yield "name", f"{facts.hostname} = {', '.join(map(str, facts.own_name)) or 'nothing'}"
-    yield "pacemaker", "runs" if facts.pacemaker_running else ""
+    yield "name", f"{facts.hostname} = {', '.join(map(str, facts.own_name)) or 'unresolved'}"
+    yield "pacemaker", "running" if facts.pacemaker_running else ""
     key = "interfaces"
     stack = stack_of(facts)
     for interface in facts.interfaces:
@@ -62,21 +66,21 @@ def _pairs(facts: NodeFacts) -> Iterator[tuple[str, str]]:
             yield key, _interface(interface, stack)
             key = ""
     yield "route", facts.default_route
-    activity = {True: "filters", False: "open", None: "unknown"}
-    yield "firewall", ", ".join(f"{wall.tool} {activity[wall.active]}" for wall in facts.firewalls)
+    activity = {True: "filtering", False: "open", None: "unknown"}
+    yield "firewall", ", ".join(f"{firewall.tool} {activity[firewall.active]}" for firewall in facts.firewalls)
     if facts.clock is not None:
         state = {True: "synchronised", False: "not synchronised", None: ""}[facts.clock.synchronised]
         offset = f"{facts.clock.offset / 1000:+.3f} s ± {facts.clock.uncertainty / 1000:.3f} s"
         yield "clock", ", ".join(filter(None, (offset, state)))
     fullest = min((disk for disk in facts.disks if disk.total), key=lambda disk: disk.free, default=None)
-    yield "least room", f"{fullest.path} {fullest.free >> 20} MiB" if fullest else ""
+    yield "lowest free", f"{fullest.path} {fullest.free >> 20} MiB" if fullest else ""
     if facts.cloud is not None:
         yield "cloud", " ".join((facts.cloud.provider, facts.cloud.instance_id, facts.cloud.instance_type))
-    yield "unread", ", ".join(facts.not_understood)
+    yield "unparsed", ", ".join(facts.not_understood)
 
 
 def _interface(interface: Interface, stack: InterfaceStack) -> str:
-    addresses = " ".join(f"{each.ip}/{each.prefix}" for each in interface.addresses if each.scope != "link")
+    addresses = " ".join(f"{address.ip}/{address.prefix}" for address in interface.addresses if address.scope != "link")
     parts = [f"mtu {interface.mtu or '?'}", describe_state(interface.enabled, interface.carrier, interface.up)]
     speed = stack.speed(interface.name)
     parts += [format_speed(speed)] if speed else []
@@ -85,21 +89,22 @@ def _interface(interface: Interface, stack: InterfaceStack) -> str:
 
 
 async def check(args: argparse.Namespace, out: Output) -> int:
-    """Asks the nodes and prints all findings. Returns the exit code."""
+    """Query the nodes and print all findings. Return the exit code."""
     state, failed = await _examine(args, out)
     out.document({"findings": state.findings, "links": state.links, "probe": state.probe, "failed": failed})
     out.findings(state.findings)
-    is_proved = state.probe is None or state.probe.ok
-    is_harmless = worst_severity(state.findings).rank > Severity.WARNING.rank  # a graver severity has a lower rank
-    if is_harmless and is_proved and not failed:
-        out.data(f"{out.mark('ok')} Nothing prevents a ring of {format_count(len(state.nodes), 'node')}.")
+    is_verified = state.probe is None or state.probe.ok
+    is_harmless = worst_severity(state.findings).rank > Severity.WARNING.rank  # a higher severity has a lower rank
+    if is_harmless and is_verified and not failed:
+        nodes = format_count(len(state.nodes), "node")
+        out.data(f"{out.mark('ok')} No problems found that would prevent a cluster of {nodes}.")
     return _conclude(state.findings, failed, out)
 
 
 async def _examine(
     args: argparse.Namespace, out: Output, networks: list[IpNetwork] | None = None
 ) -> tuple[WorkflowState, Mapping[str, CorotuiError]]:
-    """Asks the nodes, uses `networks` as links, and probes with --prove. Returns the state, and nodes that failed."""
+    """Query the nodes, select `networks` as links, and probe if --prove is set. Return the state and node errors."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.discover()
         if networks is not None:
@@ -110,7 +115,7 @@ async def _examine(
 
 
 def _conclude(findings: tuple[Finding, ...], failed: Mapping[str, CorotuiError], out: Output) -> int:
-    """Says why nodes did not answer. Returns the exit code."""
+    """Print the errors of the nodes that failed, and return the exit code."""
     for error in failed.values():
         out.important(str(error))
     found = exit_codes.FAILED if worst_severity(findings) is Severity.ERROR else exit_codes.DONE
@@ -118,7 +123,7 @@ def _conclude(findings: tuple[Finding, ...], failed: Mapping[str, CorotuiError],
 
 
 async def network(args: argparse.Namespace, out: Output) -> int:
-    """Asks the nodes and prints the links with their reasons. Returns the exit code."""
+    """Query the nodes and print the candidate links with the reasons for their ranking. Return the exit code."""
     state, failed = await _examine(args, out, _networks(args.use))
     findings = state.findings_of(Step.NETWORK)
     chosen = state.chosen_links or [link.network for link in state.conf_links.values()]
@@ -143,7 +148,7 @@ async def network(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> None:
-    """Chooses links, and writes them into corosync.conf if there is one. Without `networks`: the recommended links."""
+    """Select links and save them to corosync.conf if it exists. Empty `networks` selects the recommended links."""
     before = workflow.state.conf
     if before is not None and not networks:
         networks = [link.network for link in workflow.state.links if link.recommended]
@@ -157,14 +162,14 @@ async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> No
     for change in diff_documents(parse(before), parse(conf)).changes:
         out.info(f"corosync.conf: {change.sentence}")
     if conf != before:
-        out.info(f"Roll it out: {command('corotui', 'apply', workflow.state.directory)}")
+        out.info(f"To apply the change, run: {command('corotui', 'apply', workflow.state.directory)}")
 
 
 def _networks(texts: list[str] | None) -> list[IpNetwork] | None:
-    """The networks of `--use`: an empty list for `recommended`, None without the option. Raises UsageError."""
+    """Parse `--use`. Return an empty list for `recommended` and None if the option is absent. Raises UsageError."""
     if texts == ["recommended"]:
         return []
     try:
         return [ip_network(text, strict=False) for text in texts] if texts else None
     except ValueError as error:
-        raise UsageError(f"{error}", next_step="Write a network as 10.0.0.0/24.") from error
+        raise UsageError(f"{error}", next_step="Use CIDR notation, for example 10.0.0.0/24.") from error

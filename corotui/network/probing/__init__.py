@@ -1,1 +1,1 @@
-"""Sends UDP between all pairs of nodes, on all links and ports of the ring at once, and records what arrived."""
+"""Send UDP between all pairs of nodes, on all cluster links and ports simultaneously, and record what arrives."""

@@ -1,5 +1,5 @@
-# One node's part in a probe: what node.python does, with the modules that a minimal Debian has in
-# perl-base, thus without Time::HiRes. $inbox is what followed the program on stdin.
+# The node side of the probe, equivalent to node.python. It uses only the modules in Debian's perl-base, which lacks
+# Time::HiRes. $inbox holds the stdin data that followed the program.
 use strict;
 use Socket;
 use Errno;
@@ -14,14 +14,14 @@ my ($began, $count, $gap, $spacing);
 my $zero;
 my $machine = (POSIX::uname())[4];
 my $gettime = {x86_64 => 228, aarch64 => 113, riscv64 => 113, ppc64le => 246, s390x => 260, i686 => 265}->{$machine}
-    or die "no clock is known for $machine";
+    or die "unsupported architecture $machine";
 
-# Seconds of a clock: 0 is the time of day, 1 never jumps.
+# Read a clock in seconds: 0 is the wall clock, 1 is monotonic.
 sub seconds {
     my $pair = pack 'l!l!', 0, 0;
     syscall($gettime, $_[0], $pair);
-    my ($whole, $nano) = unpack 'l!l!', $pair;
-    return $whole + $nano / 1e9;
+    my ($seconds, $nano) = unpack 'l!l!', $pair;
+    return $seconds + $nano / 1e9;
 }
 
 sub ready {
@@ -51,7 +51,7 @@ sub line {
     return split / /, $first;
 }
 
-sub say_line { syswrite(STDOUT, join(' ', @_) . "\n") }
+sub print_line { syswrite(STDOUT, join(' ', @_) . "\n") }
 
 sub place {
     my ($address, $port) = @_;
@@ -65,8 +65,8 @@ sub bind_path {
     my $v6 = $address =~ /:/;
     socket(my $sock, $v6 ? Socket::AF_INET6() : AF_INET, SOCK_DGRAM, 0) or return "failed $!";
     setsockopt($sock, $v6 ? 41 : 0, $v6 ? 23 : 10, pack('i', 3));    # IP_MTU_DISCOVER, IP_PMTUDISC_PROBE: never fragment
-    setsockopt($sock, $v6 ? 41 : 0, $v6 ? 25 : 11, pack('i', 1));    # IP_RECVERR: who rejects a packet, and why
-    setsockopt($sock, 1, 33, pack('i', 4 << 20));                     # SO_RCVBUFFORCE: what a busy node reads late
+    setsockopt($sock, $v6 ? 41 : 0, $v6 ? 25 : 11, pack('i', 1));    # IP_RECVERR: report ICMP errors
+    setsockopt($sock, 1, 33, pack('i', 4 << 20));                     # SO_RCVBUFFORCE: avoid drops on a busy node
     unless (bind($sock, place($address, $port))) {
         return $!{EADDRINUSE} ? 'port-taken' : $!{EADDRNOTAVAIL} ? 'no-address' : "failed $!";
     }
@@ -83,7 +83,7 @@ sub name_error {
 my %recvmsg = (x86_64 => 47, aarch64 => 212, riscv64 => 212, ppc64le => 342, s390x => 372);
 my $recvmsg = $recvmsg{$machine};
 
-# What the kernel learned by ICMP and ARP about packets that it had taken. Perl has no recvmsg of its own.
+# Read ICMP and ARP errors for packets that were already sent. Perl has no built-in recvmsg.
 sub take_errors {
     my ($path) = @_;
     my $taken = 0;
@@ -97,7 +97,7 @@ sub take_errors {
         my ($level, $kind, $number, $origin, $what, $code) = unpack 'x8 l l L C C C', $control;
         next unless ($level == 0 && $kind == 11 || $level == 41 && $kind == 25) && $number;
         next if $number == Errno::EMSGSIZE();
-        # ICMP "administratively prohibited", which IPv4 calls by the same errno as a host that is not there
+        # IPv4 reports ICMP "administratively prohibited" with the same errno as an unreachable host.
         my $error = $origin == 2 && $what == 3 && $code =~ /^(9|10|13)\z/ ? 'EACCES' : name_error($number);
         my $host = $level ? Socket::inet_ntop(Socket::AF_INET6(), substr $control, 40, 16) : inet_ntoa(substr $control, 36, 4);
         my $to = $level ? substr($name, 8, 16) : substr($name, 4, 4);
@@ -109,12 +109,12 @@ sub take_errors {
     return $taken;
 }
 
-# When the kernel got the last packet, by the time of day: a busy node reads it much later.
+# Return the kernel's wall-clock timestamp of the last packet, because a busy node may read it much later.
 sub came_at {
     my $pair = pack 'l!l!', 0, 0;
     return seconds(0) unless ioctl($_[0], 0x8906, $pair);    # SIOCGSTAMP
-    my ($whole, $micro) = unpack 'l!l!', $pair;
-    return $whole + $micro / 1e6;
+    my ($seconds, $micro) = unpack 'l!l!', $pair;
+    return $seconds + $micro / 1e6;
 }
 
 sub deliver {
@@ -126,7 +126,7 @@ sub deliver {
     $text .= 'x' x ($size - length $text) if $size > length $text;
     return 1 if defined send($flow->{sock}, $text, 0x40, $flow->{to});    # MSG_DONTWAIT
     my $error = $! + 0;
-    # An error of an earlier packet ends this call, too.
+    # An error caused by an earlier packet also makes this call fail.
     return deliver($flow, $number, $size, 1) if take_errors($flow->{path}) && !$again;
     $flow->{error} = name_error($error) unless grep { $error == $_ } Errno::EAGAIN(), Errno::ENOBUFS(), Errno::EMSGSIZE();
     return 0;
@@ -163,7 +163,7 @@ sub receive {
 
 sub largest_of { my $most = 0; for (@_) { $most = $_ if $_ > $most } return $most }
 
-# The largest packet that passes. A size counts as too large only after several were lost.
+# Search for the largest packet that arrives. A size is too large only after several attempts were lost.
 sub search {
     my ($flow, $at) = @_;
     my ($low, $queue) = ($flow->{confirmed}, $flow->{queue});
@@ -198,21 +198,21 @@ sub all_settled {
     return 1;
 }
 
-# In a process of its own, since a resolver and a connection may hang.
+# Runs in a child process because name resolution or the connection may hang.
 sub try_qnetd {
     my ($host, $port) = @_;
     my $child = fork;
     return $child if $child || !defined $child;
-    local $SIG{ALRM} = sub { say_line('qnetd', 'no answer'); POSIX::_exit(0) };
+    local $SIG{ALRM} = sub { print_line('qnetd', 'no response'); POSIX::_exit(0) };
     alarm 3;
     my ($error, @found) = Socket::getaddrinfo($host, $port, {socktype => SOCK_STREAM});
-    my $why = 'the name has no address';
+    my $why = 'the host name does not resolve';
     for my $to (@found) {
         socket(my $sock, $to->{family}, SOCK_STREAM, 0) or next;
         $why = connect($sock, $to->{addr}) ? '' : lc "$!";
         last if $why eq '';
     }
-    say_line('qnetd', $why);
+    print_line('qnetd', $why);
     POSIX::_exit(0);
 }
 
@@ -229,8 +229,8 @@ while (1) {
         };
     }
     elsif ($word eq 'bind') {
-        for (sort keys %owns) { say_line('end', $_, bind_path($_, @{$owns{$_}}[1, 2])) }
-        say_line('ready');
+        for (sort keys %owns) { print_line('end', $_, bind_path($_, @{$owns{$_}}[1, 2])) }
+        print_line('ready');
     }
 }
 for (keys %flows) {
@@ -242,10 +242,10 @@ for (keys %flows) {
     $flow->{head} = "corotui $settings{nonce} $owns{$path}[0] ";
 }
 
-say_line('going');
+print_line('going');
 my $qnetd = defined $settings{qnetd} ? try_qnetd(@settings{qw(qnetd qnetd-port)}) : 0;
 ($began, $zero) = (seconds(1), seconds(0));
-came_at($_) for values %sockets;    # the first call has the kernel keep the time
+came_at($_) for values %sockets;    # the first call enables kernel timestamps
 ($count, $gap) = @settings{qw(count gap)};
 my @order = map { $flows{$_} } sort keys %flows;
 $spacing = 0.005 * (int(@order / 10) || 1);
@@ -254,7 +254,7 @@ my %paths = map { fileno($sockets{$_}) => $_ } keys %sockets;
 while (1) {
     my $at = seconds(1);
     if ($last < $total) {
-        # What a busy node did not send in time is not sent in a burst.
+        # If a busy node falls behind, do not send the backlog in a burst.
         $shift = $at - $last * $gap - 0.02 if $shift < $at - $last * $gap - 0.02;
         while ($last < $total && $at >= $shift + $last * $gap) {
             my $flow = $order[$last % @order];
@@ -266,7 +266,7 @@ while (1) {
         deliver($_, $count, 0) for @order;
     }
     for (@order) { search($_, $at) if !$_->{found} && $at >= $_->{due} }
-    if (!$done && $last == $total && ($at - $began > $LIMIT || all_settled($at))) { $done = 1; say_line('done') }
+    if (!$done && $last == $total && ($at - $began > $LIMIT || all_settled($at))) { $done = 1; print_line('done') }
     POSIX::_exit(0) if $at - $began > 3 * $LIMIT;
     my $bits = ready($last < $total ? $gap : 0.005, 0, keys %paths);
     if ($bits ne '') {
@@ -288,13 +288,13 @@ for my $flow (@order) {
             ? inet_ntoa((unpack_sockaddr_in($flow->{source}))[1])
             : Socket::inet_ntop(Socket::AF_INET6(), (Socket::unpack_sockaddr_in6($flow->{source}))[1]);
     }
-    say_line('sent', @key, $flow->{sent}, $flow->{error} || '-', $flow->{rejected_by} || '-', $flow->{found} ? $flow->{confirmed} : 0);
-    say_line('got', @key, @$flow{qw(arrived duplicates reordered)}, $source);
+    print_line('sent', @key, $flow->{sent}, $flow->{error} || '-', $flow->{rejected_by} || '-', $flow->{found} ? $flow->{confirmed} : 0);
+    print_line('got', @key, @$flow{qw(arrived duplicates reordered)}, $source);
     my @trips = @{$flow->{trips}} or next;
     my $steps = 0;
     $steps += abs($trips[$_] - $trips[$_ - 1]) for 1 .. $#trips;
     my @ranked = sort { $a <=> $b } @trips;
-    say_line('trips', @key, map { sprintf '%.3f', $_ }
+    print_line('trips', @key, map { sprintf '%.3f', $_ }
         $ranked[0], $ranked[@ranked / 2], $ranked[int(@ranked * 99 / 100)], $steps / ($#trips || 1));
 }
 for my $path (sort keys %owns) {
@@ -304,8 +304,8 @@ for my $path (sort keys %owns) {
         if (open my $handle, '<', "$file/carrier") { $text = <$handle> }
         $carrier = int($text || 0);
     }
-    say_line('carrier', $path, $carrier);
+    print_line('carrier', $path, $carrier);
 }
 waitpid($qnetd, 0) if $qnetd;
-say_line('stopped');
-line(10);    # a port that closed while others still sent would look like one that rejects them
+print_line('stopped');
+line(10);    # closing the port while other nodes are still sending would look like a rejection

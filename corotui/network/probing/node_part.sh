@@ -1,8 +1,8 @@
-# One node's part in a probe between the nodes. Runs the first program that can probe here, which reads the rest of stdin,
-# and prints corosync's own links.
+# The node side of the probe. Starts the first suitable interpreter, which reads the rest of stdin, and then prints
+# corosync's link status.
 have() { command -v "$1" >/dev/null 2>&1; }
 
-# Each program begins with what it needs, so that one that cannot probe ends before it reads anything.
+# Each interpreter imports its modules first, so an unsuitable one exits before it consumes any input.
 probe() {
     for python in python3 platform-python /usr/libexec/platform-python python python2; do
         have "$python" && "$python" -S -c '
@@ -37,4 +37,4 @@ print "failed $@\n" if $@;' 2>/dev/null && return
 
 probe
 [ -z "$(daemon_pids corosync)" ] || limit 3 corosync-cfgtool -n 2>/dev/null | sed 's/^/ring /'
-printf '\nend-of-answer\n' # on a line of its own, even after output that was cut
+printf '\nend-of-answer\n' # starts a new line even after truncated output

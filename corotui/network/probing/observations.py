@@ -1,4 +1,4 @@
-"""What a probe covers and what it observed. `network.verdict` says what that means."""
+"""The paths that a probe tests and its observations. `network.verdict` evaluates them."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ from corotui.network.model import Endpoint, LinkProposal
 
 @dataclass(frozen=True, slots=True)
 class ProbePath:
-    """One link with the UDP port that the ring uses on it."""
+    """A link and the UDP port that corosync uses on it."""
 
     link: int
-    """Number of the link, from 0."""
+    """Link number, starting at 0."""
     port: int
-    """The UDP port of the ring on this link, by the configuration or the proposal."""
+    """The configured or proposed UDP port of the link."""
     probed_port: int
-    """The port that carries the packets: another one where a program, such as a running corosync, holds `port`."""
+    """The port that the probe uses. It differs from `port` if a program, such as corosync, is using that."""
     ends: tuple[Endpoint, ...]
-    """The ends of the nodes on this link."""
+    """The nodes' endpoints on this link."""
 
 
 class ProbeTool(StrEnum):
-    """What sent and listened on a node. The values are shown to the operator."""
+    """The interpreter that ran the probe on a node. The values are shown to the operator."""
 
     PYTHON = "python3"
     PERL = "perl"
@@ -41,18 +41,18 @@ class ProbeTool(StrEnum):
 
 
 class EndState(StrEnum):
-    """How an end of a path took part in the probe. The values are words of the node's script."""
+    """How an endpoint took part in the probe. The values are printed by the node's script."""
 
-    BOUND = "bound"  # it sent and listened from before the start to after the end of all others
-    PORT_TAKEN = "port-taken"  # a program holds the port
-    NO_ADDRESS = "no-address"  # the address is on no interface of the node
-    LATE = "late"  # it was not ready when the others had to start
-    FAILED = "failed"  # it did not take part; `detail` says why
+    BOUND = "bound"  # sent and listened for the entire probe
+    PORT_TAKEN = "port-taken"  # another program is using the port
+    NO_ADDRESS = "no-address"  # the node does not have the address
+    LATE = "late"  # was not ready when the probe started
+    FAILED = "failed"  # did not take part; `detail` gives the reason
 
 
 @dataclass(frozen=True, slots=True)
 class EndObservation:
-    """One node's end of one path."""
+    """The observation of one node's endpoint on one path."""
 
     node: str
     """Name of the node."""
@@ -61,44 +61,40 @@ class EndObservation:
     port: int
     """`ProbePath.port`."""
     state: EndState
-    """How it took part."""
     tool: ProbeTool = ProbeTool.NONE
-    """What the node sent and listened with."""
     detail: str = ""
-    """More about the state, as a phrase: the port's holder, the error of a connection."""
+    """Details of the state, such as the program using the port or a connection error."""
     interface_up: bool | None = None
-    """Whether the interface carried traffic after the probe; None if unknown."""
+    """True if the interface had a carrier after the probe. None if unknown."""
 
 
 class SendError(StrEnum):
-    """Why a kernel refused to send. The values are names of errno."""
+    """The reason why sending failed. The values are errno names."""
 
     NONE = ""
-    FILTERED = "EPERM"  # a packet filter of the sender's drops it on the way out
+    FILTERED = "EPERM"  # the sender's packet filter drops outgoing packets
     NETWORK_UNREACHABLE = "ENETUNREACH"  # the sender has no route, or the interface is down
-    HOST_UNREACHABLE = "EHOSTUNREACH"  # no answer to ARP, or an ICMP error
-    REFUSED = "ECONNREFUSED"  # the receiver answered with ICMP port unreachable
+    HOST_UNREACHABLE = "EHOSTUNREACH"  # no ARP reply, or an ICMP error
+    REFUSED = "ECONNREFUSED"  # the receiver replied with ICMP port unreachable
     ADMINISTRATIVELY = "EACCES"  # ICMP administratively prohibited, or a blackhole route
     OTHER = "other"
 
 
 @dataclass(frozen=True, slots=True)
 class RoundTrips:
-    """Round trips between two nodes, in ms."""
+    """Round-trip time statistics for two nodes, in ms."""
 
     minimum: float
-    """The shortest."""
     median: float
-    """Half took at most this long."""
     p99: float
-    """99 of 100 took at most this long."""
+    """The 99th percentile."""
     jitter: float
-    """Mean difference between one and the next."""
+    """Mean difference between consecutive round-trip times."""
 
 
 @dataclass(frozen=True, slots=True)
 class PairObservation:
-    """Packets from one node to another, on one path. `sent` and `arrived` count small packets of the same period."""
+    """Traffic from one node to another on one path. `sent` and `arrived` count small packets in the same period."""
 
     sender: str
     """Name of the sending node."""
@@ -109,72 +105,71 @@ class PairObservation:
     port: int
     """`ProbePath.port`."""
     sent: int = 0
-    """Packets that the sender's kernel took."""
+    """Packets accepted by the sender's kernel."""
     arrived: int = 0
-    """Different ones that the receiver got."""
+    """Distinct packets received."""
     duplicates: int = 0
-    """Packets that arrived again."""
+    """Packets received more than once."""
     reordered: int = 0
-    """Packets that arrived after one that was sent later."""
+    """Packets received out of order."""
     milliseconds: RoundTrips | None = None
-    """How long a packet and its echo took, None if no echo came back."""
+    """Round-trip times, or None if no reply was received."""
     largest: int | None = None
-    """Bytes of the largest IP packet that arrived unfragmented; None if that was not found out."""
+    """Size in bytes of the largest IP packet that arrived unfragmented. None if not determined."""
     wanted: int | None = None
-    """Bytes of the largest IP packet that both ends' MTU admits; None if unknown."""
+    """Size in bytes of the largest IP packet that both MTUs allow. None if unknown."""
     error: SendError = SendError.NONE
     """Why packets were not sent or were rejected."""
     rejected_by: str = ""
-    """Address of the host that answered with an ICMP error, "" for none."""
+    """Address of the host that replied with an ICMP error, or ""."""
     source: str = ""
-    """Address that the packets came from where it is not the sender's own on this link."""
+    """The packets' source address, if it differs from the sender's address on this link."""
     ring_connected: bool | None = None
-    """Whether a running corosync calls its own link between the two connected, on both nodes; None if none says so."""
+    """True if corosync on both nodes reports this link as connected. None unless both report a status."""
 
     @property
     def loss(self) -> float:
-        """Share of the packets that got lost, 0 to 1."""
+        """Fraction of packets lost, from 0 to 1."""
         return max(0.0, 1 - self.arrived / self.sent) if self.sent else 0.0
 
     @property
     def is_limited(self) -> bool:
-        """Whether packets that both ends' MTU admits are known not to arrive.
+        """True if packets that both MTUs allow are known not to arrive.
 
-        Each size is tried 6 times. Where 3 of 10 packets get lost anyway, all of them may be.
+        Each size is tried 6 times, so the result is unreliable if general loss is 30% or more.
         """
         return self.loss < 0.3 and self.largest is not None and self.wanted is not None and self.largest < self.wanted
 
 
 @dataclass(frozen=True, slots=True)
 class QnetdServer:
-    """The quorum device's server of a configuration."""
+    """The qnetd server specified in a configuration."""
 
     host: str
-    """Name or address, as written."""
+    """Host name or address, as configured."""
     port: int
-    """Its TCP port."""
 
 
 @dataclass(frozen=True, slots=True)
 class Observations:
-    """All that one probe saw."""
+    """Everything that one probe observed."""
 
     paths: tuple[ProbePath, ...]
-    """The paths that were probed, all at the same time."""
+    """The paths, which were probed simultaneously."""
     ends: tuple[EndObservation, ...]
-    """Each end of each path."""
+    """One observation for each endpoint of each path."""
     pairs: tuple[PairObservation, ...]
-    """Each ordered pair of nodes on each path where both ends took part."""
+    """One observation for each path and ordered pair of nodes that both took part."""
     qnetd: QnetdServer | None = None
-    """The quorum device's server to which each node opened a TCP connection, None where none is configured."""
+    """The qnetd server that each node tried to connect to, or None if none is configured."""
     qnetd_errors: Mapping[str, str] = field(default_factory=dict)
-    """Why nodes did not reach it, as a phrase: "connection refused", "no answer", "the name has no address"."""
+    """The error for each node that could not reach qnetd, such as "connection refused"."""
     seconds: float = 0.0
-    """How long the whole probe took, in seconds."""
+    """Total duration of the probe."""
 
 
 def proposed_paths(links: Sequence[LinkProposal], *, grammar: int = DEFAULT_RELEASE.grammar) -> tuple[ProbePath, ...]:
-    """The paths of a ring over these links, link 0 first, with the ports that a new configuration gives them."""
+    """Return the paths for these links, starting with link 0, with the ports that a new configuration would use."""
     ports = [new_ring_port(number, grammar) for number in range(len(links))]
     return tuple(
         ProbePath(number, port, port, link.endpoints)
@@ -185,9 +180,9 @@ def proposed_paths(links: Sequence[LinkProposal], *, grammar: int = DEFAULT_RELE
 def configured_paths(
     conf: ConfSummary, facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal] = ()
 ) -> tuple[ProbePath, ...]:
-    """The paths of a configuration. Nodes and addresses that nobody of `facts` has are left out.
+    """Return the paths of a configuration, skipping nodes and addresses that are not in `facts`.
 
-    `proposals`: the networks of the nodes. A file of 1.x may name only those, by `bindnetaddr`.
+    `proposals` are the nodes' networks. They are needed for corosync 1.x files that specify only `bindnetaddr`.
     """
     ends: dict[int, list[Endpoint]] = {}
     for node_id, addresses in conf.addresses.items():
@@ -206,14 +201,14 @@ def configured_paths(
 
 
 def on_free_ports(paths: Sequence[ProbePath], facts: Mapping[str, NodeFacts]) -> tuple[ProbePath, ...]:
-    """The paths, with the next port that no node uses where the ring's own is taken."""
+    """Return the paths, moving the probe to the next port that is free on all nodes if a cluster port is in use."""
     taken = {use.port for node in facts.values() for use in node.ports if use.protocol == "udp"}
     free = (port for port in count(max([path.port for path in paths], default=0) + 1) if port not in taken)
     return tuple(replace(path, probed_port=next(free)) if path.port in taken else path for path in paths)
 
 
 def configured_qnetd(conf: ConfSummary) -> QnetdServer | None:
-    """The quorum device's server of a configuration, None if it has none."""
+    """Return the configured qnetd server, or None."""
     host = conf.cmap.get("quorum.device.net.host", "")
     port = conf.cmap.get("quorum.device.net.port", "")
     if conf.cmap.get("quorum.device.model") != "net" or not re.fullmatch(r"[\w.:-]{1,253}", host):
@@ -222,21 +217,21 @@ def configured_qnetd(conf: ConfSummary) -> QnetdServer | None:
 
 
 def node_of(name: str, addresses: Mapping[int, str], facts: Mapping[str, NodeFacts]) -> str:
-    """The node of the cluster that an entry of the nodelist means: the one with its name, else with an address; ""."""
+    """Return the node that a nodelist entry refers to, matching by name and then by address, or ""."""
     if name in facts:
         return name
     return next(
         (
             node
             for node, own in facts.items()
-            if {_resolve(each, node, facts) for each in addresses.values()} & _addresses(own)
+            if {_resolve(address, node, facts) for address in addresses.values()} & _addresses(own)
         ),
         "",
     )
 
 
 def _resolve(written: str, node: str, facts: Mapping[str, NodeFacts]) -> IpAddress | None:
-    """The address that a written one means to the node itself, which is what corosync binds to."""
+    """Resolve a configured address on the node itself, giving the address that corosync binds to."""
     answers = facts[node].resolves.get(written, ())
     own = _addresses(facts[node])
     return (
@@ -251,7 +246,7 @@ def _addresses(facts: NodeFacts) -> set[IpAddress]:
 
 
 def _endpoint(node: str, ip: IpAddress, facts: NodeFacts) -> Endpoint:
-    """The end that has the address. One on loopback takes the MTU of the interface that its packets leave by."""
+    """Return the endpoint with this address. An address on loopback gets the MTU of the default route's interface."""
     mtus = {interface.name: interface.mtu for interface in facts.interfaces}
     for interface, address in facts.addresses():
         if address.ip == ip:

@@ -1,21 +1,20 @@
-"""Runs a probe: one process on each node for all paths, which start together and stop together.
+"""Run a probe: one process per node covers all paths, and all nodes start and stop together.
 
-What a node reads and prints:
+The remote command reads a shell script that ends with "#end" and prints "tool NAME". The node then reads the program
+for that interpreter, also ending with "#end", followed by these lines:
 
-The command reads a shell script, which ends with "#end" and prints "tool NAME". The node then reads the program of that
-tool, which ends like the script, and these lines:
+    set NAME VALUE                     nonce, count (packets per peer), gap (seconds between packets), and the
+                                       host and TCP port of the qnetd server (qnetd, qnetd-port)
+    end PATH OWN ADDRESS PORT IFACE    the node's endpoint on a path; OWN is its index among the endpoints
+    peer PATH NUMBER ADDRESS SIZE      another endpoint; SIZE is the largest payload both MTUs allow, 0 if unknown
+    bind                               the node replies "end PATH STATE" for each path, then "ready"
+    go                                 the node replies "going", then "done" when it has finished measuring
 
-    set NAME VALUE                     nonce, count (packets to each peer), gap (seconds between two packets), and the
-                                       host and TCP port of the quorum device's server: qnetd, qnetd-port
-    end PATH OWN ADDRESS PORT IFACE    its own end of a path; OWN is its number among the ends
-    peer PATH NUMBER ADDRESS SIZE      another end, with the payload that fills a packet of both MTUs, 0 if unknown
-    bind                               answered with "end PATH STATE" for each path, and "ready"
-    go                                 answered with "going", and with "done" when all is sent and all answers are there
+The next line stops the sending. The node prints "sent", "got" and "trips" for each peer, "carrier" for each path, and
+"stopped". One more line releases the ports. The node then prints corosync's link status on "ring" lines, and
+"end-of-answer". It exits immediately if stdin is closed.
 
-The next line ends the sending: it prints "sent", "got" and "trips" for each peer, "carrier" for each path, "stopped".
-One more line lets go of the ports. Then come "ring" with what corosync says of its links, and "end-of-answer". The end
-of stdin ends it at once. The nonce keeps packets of another probe out. It comes through stdin, because every user of a
-node can read arguments.
+The nonce excludes packets from other probes. It is passed on stdin because any local user can read process arguments.
 """
 
 from __future__ import annotations
@@ -50,29 +49,30 @@ from corotui.ssh.remote_script import RemoteScript, read_script, reading_command
 from corotui.ssh.shell import LineSession, Shell
 
 SENDING_SECONDS = 0.8
-"""How long the nodes send packets that are counted."""
-_MOST, _LEAST = 250, 100  # packets to each peer on each path
-_BUDGET = 4000  # packets of a node in all, unless that leaves less than _LEAST for each peer
-_LEAST_MTU = 576
-_LARGEST = 65_000  # what a UDP packet holds at most, and a little less
+"""How long the nodes send the packets that are counted."""
+_MAX_PACKETS = 250  # per peer and path
+_MIN_PACKETS = 100
+_BUDGET = 4000  # total packets per node, unless that leaves fewer than _MIN_PACKETS per peer
+_MIN_MTU = 576
+_MAX_PAYLOAD = 65_000  # slightly below the UDP maximum
 HEADERS = {4: 28, 6: 48}
-"""Version of IP -> bytes of the headers of IP and UDP."""
+"""Combined size of the IP and UDP headers in bytes, by IP version."""
 
 PROGRAMS = {ProbeTool.PYTHON: "node.python", ProbeTool.PERL: "node.pl"}
 
 
 def start_command() -> str:
-    """The command that starts a node's part."""
+    """Return the remote command that starts the probe on a node."""
     return reading_command("corotui-probe")
 
 
 def shell_part() -> str:
-    """What the command reads first."""
+    """Return the shell script that the remote command reads first."""
     return f"{with_functions(_text('node_part.sh'))}\n#end"
 
 
 def program(tool: ProbeTool) -> str:
-    """The program for a tool, with the line that ends it. Raises KeyError for ProbeTool.NONE."""
+    """Return the probe program for `tool`, including its end marker. Raises KeyError for ProbeTool.NONE."""
     return f"{_text(PROGRAMS[tool])}\n#end"
 
 
@@ -81,9 +81,9 @@ def _text(name: str) -> str:
 
 
 def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServer | None) -> Iterator[str]:
-    """The lines that describe the probe to a node."""
+    """Yield the protocol lines that configure the probe on a node."""
     flows = max(sum(len(path.ends) - 1 for path in paths), 1)
-    count = max(_LEAST, min(_MOST, _BUDGET // flows))
+    count = max(_MIN_PACKETS, min(_MAX_PACKETS, _BUDGET // flows))
     yield f"set nonce {nonce}"
     yield f"set count {count}"
     yield f"set gap {SENDING_SECONDS / (count * flows):.7f}"
@@ -102,76 +102,73 @@ def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServ
 
 
 def payload(one: Endpoint, other: Endpoint) -> int:
-    """Bytes of UDP payload that fill a packet of the smaller MTU; 0 where none is known."""
+    """Return the UDP payload size that fills a packet of the smaller MTU, or 0 if neither MTU is known."""
     mtus = [end.mtu for end in (one, other) if end.mtu is not None]
-    return min(max(min(mtus), _LEAST_MTU) - HEADERS[one.address.version], _LARGEST) if mtus else 0
+    return min(max(min(mtus), _MIN_MTU) - HEADERS[one.address.version], _MAX_PAYLOAD) if mtus else 0
 
 
 Key = tuple[int, int]
-"""Number of the path, and of the other node among its ends."""
+"""The index of a path, and the index of the peer among its endpoints."""
 
 
 class Sent(NamedTuple):
-    """What a node sent to another one."""
+    """A node's report of what it sent to one peer."""
 
     packets: int = 0
-    """Small ones that the kernel took."""
+    """Small packets accepted by the kernel."""
     error: SendError = SendError.NONE
-    """Why the kernel did not take others."""
+    """Why other packets could not be sent."""
     rejected_by: str = ""
-    """Address of the host that answered with an ICMP error, "" for none."""
+    """Address of the host that replied with an ICMP error, or ""."""
     largest: int = 0
-    """Bytes of payload of the largest packet that arrived, 0 if the search for it did not end."""
+    """Payload size of the largest packet that arrived, or 0 if the search did not finish."""
 
 
 class Received(NamedTuple):
-    """What a node received from another one."""
+    """A node's report of what it received from one peer."""
 
     arrived: int = 0
-    """Different small packets."""
+    """Distinct small packets."""
     duplicates: int = 0
-    """Packets that came again."""
+    """Packets received more than once."""
     reordered: int = 0
-    """Packets that came after one that was sent later."""
+    """Packets received out of order."""
     source: str = ""
-    """Address that they came from, "" for none."""
+    """The packets' source address, or "" if none arrived."""
 
 
 @dataclass(slots=True)
-class NodeAnswer:
-    """All that one node reported."""
+class NodeResult:
+    """Everything that one node reported."""
 
     tool: ProbeTool = ProbeTool.NONE
-    """What it sends and listens with."""
     late: bool = False
-    """Whether it was not ready when the others had to start."""
+    """True if the node was not ready when the probe started."""
     failure: str = ""
-    """Why it did not take part or stopped, "" if it did not."""
+    """Why the node did not take part or stopped early, or ""."""
     ends: dict[int, tuple[EndState, str]] = field(default_factory=dict)
-    """Number of the path -> how its end takes part, and more about that."""
+    """The state of the node's endpoint and its details, by path index."""
     sent: dict[Key, Sent] = field(default_factory=dict)
-    """What it sent to each node."""
     received: dict[Key, Received] = field(default_factory=dict)
-    """What it received from each node."""
     round_trips: dict[Key, RoundTrips] = field(default_factory=dict)
-    """Round trips to each node that answered."""
+    """Round-trip times for each peer that replied."""
     ring_links: dict[tuple[str, str], bool] = field(default_factory=dict)
-    """(own address, peer's address) -> whether a running corosync calls the link connected."""
+    """Whether corosync reports each link as connected, keyed by (local address, peer address)."""
     qnetd_error: str = ""
-    """Why the quorum device's server did not answer, "" if it did or was not tried."""
+    """The error in connecting to qnetd, or "" if the connection succeeded or was not attempted."""
     carrier: dict[int, bool] = field(default_factory=dict)
-    """Number of the path -> whether its interface carried traffic after the probe."""
+    """Whether the interface had a carrier after the probe, by path index."""
     size: int = 0
-    """Characters of all lines that it took, with their ends."""
+    """Number of characters read so far, including line endings."""
 
     def end(self, path: int) -> tuple[EndState, str]:
-        """How its end of a path took part, and more about that."""
+        """Return the state of the node's endpoint on a path, and its details."""
         if self.late:
             return EndState.LATE, ""
         return (EndState.FAILED, self.failure) if self.failure else self.ends.get(path, (EndState.FAILED, ""))
 
     def take(self, line: str) -> None:
-        """Takes a line of the node's output. Never raises: a line that means nothing is left out."""
+        """Parse one line of the node's output. Invalid lines are ignored."""
         self.size += len(line) + 1
         with suppress(ValueError):
             self._read(line)
@@ -187,7 +184,7 @@ class NodeAnswer:
             case ["qnetd", *why]:
                 self.qnetd_error = " ".join(why)
             case ["failed", *detail] if not self.failure:
-                self.failure = f"its part of the probe failed: {one_line(' '.join(detail), limit=200)}"
+                self.failure = f"the probe process failed: {one_line(' '.join(detail), limit=200)}"
             case ["carrier", path, up]:
                 self.carrier[int(path)] = bool(int(up))
             case ["sent", path, peer, packets, error, by, largest]:
@@ -205,11 +202,11 @@ class NodeAnswer:
 _RING_LINK = re.compile(r"\((\S+)->(\S+)\)\s+enabled\s+(connected|disconnected)\b")
 
 STEPS = ("listen", "send", "count")
-"""What each node does, one after another."""
+"""The steps that each node performs, in order."""
 PATIENCE = 20.0
-"""Seconds from the first node that is ready until the others start without the rest."""
-_ANSWER_SECONDS = 60.0  # for each answer; under load the longest takes a few
-_ANSWER_BYTES = 1 << 20  # of all answers of a node
+"""Seconds to wait after the first node is ready before starting without the remaining nodes."""
+_RESPONSE_TIMEOUT = 60.0  # seconds per response; even under load, the slowest takes only a few
+_MAX_OUTPUT_BYTES = 1 << 20  # total per node
 
 
 async def observe(
@@ -220,26 +217,26 @@ async def observe(
     patience: float = PATIENCE,
     report: EventSink = ignore_event,
 ) -> Observations:
-    """Lets every node send to every other one on all paths at once, and listen. It leaves nothing behind.
+    """Make every node send to and listen for every other node on all paths simultaneously.
 
-    Each node also opens a TCP connection to `qnetd`, if there is one. `report` gets the STEPS of each node.
-    Never raises for a node: its ends say why it did not take part.
+    Each node also opens a TCP connection to `qnetd`, if given. `report` receives each node's progress through STEPS.
+    Nothing is left on the nodes. A node's failure is recorded in its endpoint observations instead of being raised.
     """
     began = time.monotonic()
     probe = _Probe(paths, qnetd, patience, report)
-    answers = await probe.run(shells)
+    results = await probe.run(shells)
     return Observations(
         paths=tuple(paths),
-        ends=tuple(_ends(paths, answers)),
-        pairs=tuple(_pairs(paths, answers)),
+        ends=tuple(_ends(paths, results)),
+        pairs=tuple(_pairs(paths, results)),
         qnetd=qnetd,
-        qnetd_errors={node: answer.qnetd_error for node, answer in answers.items() if answer.qnetd_error},
+        qnetd_errors={node: result.qnetd_error for node, result in results.items() if result.qnetd_error},
         seconds=time.monotonic() - began,
     )
 
 
 class _Probe:
-    """One probe while it runs. The nodes wait for each other at each stage; one that comes too late to it is out."""
+    """A running probe. The nodes wait for each other at each stage, and a node that is too late is excluded."""
 
     def __init__(
         self, paths: Sequence[ProbePath], qnetd: QnetdServer | None, patience: float, report: EventSink
@@ -250,23 +247,25 @@ class _Probe:
         self._report = report
         self._nonce = secrets.token_hex(8)
         self._nodes = tuple(dict.fromkeys(end.node for path in paths for end in path.ends))
-        self._tasks: dict[str, asyncio.Task[NodeAnswer]] = {}
+        self._tasks: dict[str, asyncio.Task[NodeResult]] = {}
         self._awaited = set(self._nodes)
-        self._ready, self._done, self._stopped = set[str](), set[str](), set[str]()
+        self._ready: set[str] = set()
+        self._done: set[str] = set()
+        self._stopped: set[str] = set()
         self._change = asyncio.Condition()
 
-    async def run(self, shells: Shells) -> dict[str, NodeAnswer]:
-        """Runs it on all nodes; returns what each of them answered."""
+    async def run(self, shells: Shells) -> dict[str, NodeResult]:
+        """Run the probe on all nodes and return each node's report."""
         reachable = shells.for_nodes(self._nodes)
         async with asyncio.TaskGroup() as group:
             for node in self._nodes:
-                self._tasks[node] = group.create_task(self._take_part(reachable, node))
+                self._tasks[node] = group.create_task(self._run_node(reachable, node))
         return {
-            node: NodeAnswer(late=True) if task.cancelled() else task.result() for node, task in self._tasks.items()
+            node: NodeResult(late=True) if task.cancelled() else task.result() for node, task in self._tasks.items()
         }
 
-    async def _meet(self, node: str, arrived: set[str]) -> None:
-        """Waits for the others at a stage, where `arrived` are those that are there already."""
+    async def _barrier(self, node: str, arrived: set[str]) -> None:
+        """Wait for the other nodes to reach a stage. `arrived` contains the nodes that already have."""
         arrived.add(node)
         async with self._change:
             self._change.notify_all()
@@ -278,95 +277,97 @@ class _Probe:
             await self._leave(late)
 
     async def _leave(self, node: str) -> None:
-        """Nobody waits for this node any more."""
+        """Stop waiting for this node."""
         async with self._change:
             self._awaited.discard(node)
             self._change.notify_all()
 
-    async def _take_part(self, shells: Shells, node: str) -> NodeAnswer:
-        answer = NodeAnswer()
+    async def _run_node(self, shells: Shells, node: str) -> NodeResult:
+        result = NodeResult()
         try:
             shell: Shell = shells.shell(node)
             async with shell.session(start_command(), privileged=True) as session:
-                await self._converse(session, node, answer)
+                await self._run_protocol(session, node, result)
         except CommandError as error:
-            answer.failure = f"its part of the probe ended: {one_line(error.output, limit=200) or 'without a word'}"
+            result.failure = f"the probe process exited: {one_line(error.output, limit=200) or 'no output'}"
         except CorotuiError as error:
-            answer.failure = error.what
+            result.failure = error.what
         finally:
             await self._leave(node)
-        return answer
+        return result
 
-    async def _converse(self, session: LineSession, node: str, answer: NodeAnswer) -> None:
-        self._show(node, 0)
+    async def _run_protocol(self, session: LineSession, node: str, result: NodeResult) -> None:
+        self._report_step(node, 0)
         await session.write_line(shell_part())
-        await _read_until(session, answer, "tool")
-        if answer.tool not in PROGRAMS:
-            raise WorkError("it has neither Python nor Perl")
+        await _read_until(session, result, "tool")
+        if result.tool not in PROGRAMS:
+            raise WorkError("neither Python nor Perl is installed")
         lines = settings(node, self._paths, self._nonce, self._qnetd)
-        await session.write_line("\n".join([program(answer.tool), *lines, "bind"]))
-        await _read_until(session, answer, "ready")
-        await self._meet(node, self._ready)
-        self._show(node, 1)
+        await session.write_line("\n".join([program(result.tool), *lines, "bind"]))
+        await _read_until(session, result, "ready")
+        await self._barrier(node, self._ready)
+        self._report_step(node, 1)
         await session.write_line("go")
-        await _read_until(session, answer, "going")
-        await _read_until(session, answer, "done")
-        self._show(node, 2)
-        await self._meet(node, self._done)
+        await _read_until(session, result, "going")
+        await _read_until(session, result, "done")
+        self._report_step(node, 2)
+        await self._barrier(node, self._done)
         await session.write_line("stop")
-        await _read_until(session, answer, "stopped")
-        await self._meet(node, self._stopped)
+        await _read_until(session, result, "stopped")
+        await self._barrier(node, self._stopped)
         await session.write_line("end")
-        await _read_until(session, answer, "end-of-answer")
-        self._show(node, 3)
+        await _read_until(session, result, "end-of-answer")
+        self._report_step(node, 3)
 
-    def _show(self, node: str, step: int) -> None:
-        """Reports that a node begins a step, and has ended the one before."""
+    def _report_step(self, node: str, step: int) -> None:
+        """Report that a node has finished the previous step and started this one."""
         if step > 0:
             self._report(StepChanged(step=STEPS[step - 1], state=ProgressState.DONE, node=node))
         if step < len(STEPS):
             self._report(StepChanged(step=STEPS[step], state=ProgressState.RUNNING, node=node))
 
 
-async def _read_until(session: LineSession, answer: NodeAnswer, word: str) -> None:
-    """Takes the node's lines up to one that begins with `word`. Raises WorkError if that takes too long or too much."""
+async def _read_until(session: LineSession, result: NodeResult, word: str) -> None:
+    """Read the node's output up to a line that starts with `word`. Raises WorkError on timeout or excess output."""
     try:
-        async with asyncio.timeout(_ANSWER_SECONDS):
+        async with asyncio.timeout(_RESPONSE_TIMEOUT):
             while True:
                 line = await session.read_line()
-                answer.take(line)
-                if answer.size > _ANSWER_BYTES:
-                    raise WorkError(f"its part of the probe printed more than {_ANSWER_BYTES >> 20} MiB")
+                result.take(line)
+                if result.size > _MAX_OUTPUT_BYTES:
+                    raise WorkError(f"the probe process printed more than {_MAX_OUTPUT_BYTES >> 20} MiB")
                 if line.partition(" ")[0] == word:
                     return
                 if line == "end-of-answer":
-                    raise WorkError(answer.failure or "its part of the probe ended early")
+                    raise WorkError(result.failure or "the probe process exited early")
     except TimeoutError:
-        raise WorkError(f"its part of the probe gave no answer within {_ANSWER_SECONDS:.0f} s") from None
+        raise WorkError(f"the probe process did not respond within {_RESPONSE_TIMEOUT:.0f} s") from None
 
 
-def _ends(paths: Sequence[ProbePath], answers: dict[str, NodeAnswer]) -> Iterator[EndObservation]:
+def _ends(paths: Sequence[ProbePath], results: dict[str, NodeResult]) -> Iterator[EndObservation]:
     for number, path in enumerate(paths):
         for end in path.ends:
-            answer = answers[end.node]
-            state, detail = answer.end(number)
-            up = answer.carrier.get(number)
-            yield EndObservation(end.node, path.link, path.port, state, answer.tool, detail, up)
+            result = results[end.node]
+            state, detail = result.end(number)
+            up = result.carrier.get(number)
+            yield EndObservation(end.node, path.link, path.port, state, result.tool, detail, up)
 
 
-def _pairs(paths: Sequence[ProbePath], answers: dict[str, NodeAnswer]) -> Iterator[PairObservation]:
+def _pairs(paths: Sequence[ProbePath], results: dict[str, NodeResult]) -> Iterator[PairObservation]:
     for number, path in enumerate(paths):
-        present = [at for at, end in enumerate(path.ends) if answers[end.node].end(number)[0] is EndState.BOUND]
+        present = [at for at, end in enumerate(path.ends) if results[end.node].end(number)[0] is EndState.BOUND]
         for one, other in permutations(present, 2):
-            yield _pair(path, number, one, other, answers)
+            yield _pair(path, number, one, other, results)
 
 
-def _pair(path: ProbePath, number: int, one: int, other: int, answers: dict[str, NodeAnswer]) -> PairObservation:
-    """Packets from the end number `one` to the end number `other` of a path."""
-    sender, receiver = path.ends[one], path.ends[other]
-    sent = answers[sender.node].sent.get((number, other), Sent())
-    received = answers[receiver.node].received.get((number, one), Received())
-    size, headers = payload(sender, receiver), HEADERS[sender.address.version]
+def _pair(path: ProbePath, number: int, one: int, other: int, results: dict[str, NodeResult]) -> PairObservation:
+    """Build the observation for packets from endpoint index `one` to endpoint index `other`."""
+    sender = path.ends[one]
+    receiver = path.ends[other]
+    sent = results[sender.node].sent.get((number, other), Sent())
+    received = results[receiver.node].received.get((number, one), Received())
+    size = payload(sender, receiver)
+    headers = HEADERS[sender.address.version]
     return PairObservation(
         sender.node,
         receiver.node,
@@ -376,38 +377,39 @@ def _pair(path: ProbePath, number: int, one: int, other: int, answers: dict[str,
         received.arrived,
         received.duplicates,
         received.reordered,
-        answers[sender.node].round_trips.get((number, other)),
+        results[sender.node].round_trips.get((number, other)),
         largest=sent.largest + headers if size and sent.largest else None,
         wanted=size + headers if size else None,
         error=sent.error,
         rejected_by=sent.rejected_by,
         source=received.source if received.source != str(sender.address) else "",
-        ring_connected=_ring_connected(sender, receiver, answers),
+        ring_connected=_ring_connected(sender, receiver, results),
     )
 
 
-def _ring_connected(one: Endpoint, other: Endpoint, answers: dict[str, NodeAnswer]) -> bool | None:
-    """What the running corosync of both nodes calls the link between them; None unless both say something."""
-    here, there = str(one.address), str(other.address)
-    said = (answers[one.node].ring_links.get((here, there)), answers[other.node].ring_links.get((there, here)))
-    return None if None in said else all(said)
+def _ring_connected(one: Endpoint, other: Endpoint, results: dict[str, NodeResult]) -> bool | None:
+    """Return whether corosync on both nodes reports their link as connected, or None unless both report it."""
+    here = str(one.address)
+    there = str(other.address)
+    states = (results[one.node].ring_links.get((here, there)), results[other.node].ring_links.get((there, here)))
+    return None if None in states else all(states)
 
 
 @dataclass(frozen=True, slots=True)
 class SizeTrial:
-    """What is sent to one address."""
+    """A large-packet test against one address."""
 
     address: str
     """IP address of the other node."""
     port: int
-    """A UDP port on which nobody listens there."""
+    """A UDP port that is unused on that node."""
     size: int
-    """Bytes of a large packet, without the headers of UDP and IP."""
+    """Payload size in bytes, excluding the UDP and IP headers."""
 
 
-# Three large packets and a small one, each from a socket of its own: a refusal is told to the socket whose packet it is
-# about. Kernels refuse six packets at once, then one a second. `dd` writes a packet in one piece. The first `shift`
-# drops the script's name.
+# Send three large packets and one small one, each from its own socket, because an ICMP rejection is delivered to the
+# socket that sent the packet. Kernels reject a burst of six packets, then one per second. `dd` writes each packet in a
+# single call. The first `shift` drops the script's name.
 _SCRIPT = RemoteScript(
     r"""
 shift
@@ -439,10 +441,10 @@ end
 
 
 async def try_full_size(shell: Shell, trials: Sequence[SizeTrial]) -> Mapping[str, bool]:
-    """Returns for each address whether large packets arrive there; none for one that refuses no small packet either.
+    """Return whether large packets reach each address. An address is omitted if no packet of any size was rejected.
 
-    Raises what `Shell.run` raises.
+    Raises the same errors as `Shell.run`.
     """
     words = [word for trial in trials for word in (trial.address, str(trial.port), str(trial.size))]
-    answers = dict(re.findall(r"(?m)^(\S+) (all|small)$", (await _SCRIPT.run(shell, *words)).text))
-    return {trial.address: answers[trial.address] == "all" for trial in trials if trial.address in answers}
+    results = dict(re.findall(r"(?m)^(\S+) (all|small)$", (await _SCRIPT.run(shell, *words)).text))
+    return {trial.address: results[trial.address] == "all" for trial in trials if trial.address in results}

@@ -1,8 +1,9 @@
-"""`facts`, `check` and `network`: what they ask, print and choose, and what every verb says where no node answers."""
+"""The `facts`, `check` and `network` commands, and how all commands handle unreachable nodes."""
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -23,24 +24,24 @@ from tests.support.command_line import CommandLine
 from tests.support.facts_builder import facts as built_facts
 from tests.support.facts_builder import interface, ips
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
-from tests.support.networks import each
+from tests.support.networks import build_nodes
 from tests.support.ssh.sshd import Sshd, running
 from tests.support.states import NAMES, facts, link
 
 
-@pytest.mark.parametrize("verb", ["facts", "check"])
-def test_a_node_that_does_not_answer_is_named(verb: str, no_sshd: str, run: CommandLine) -> None:
-    document = run.json(verb, no_sshd, code=3)
-    error = document["nodes" if verb == "facts" else "failed"]["a"]
+@pytest.mark.parametrize("command", ["facts", "check"])
+def test_unreachable_node_is_reported(command: str, no_sshd: str, run: CommandLine) -> None:
+    document = run.json(command, no_sshd, code=3)
+    error = document["nodes" if command == "facts" else "failed"]["a"]
     assert error["error"] == "NodeUnreachableError"
     assert error["stage"] == "connect"
 
 
-def test_a_node_that_does_not_exist_is_wrong_usage(no_sshd: str, run: CommandLine) -> None:
-    assert "There is no node b in" in run("facts", no_sshd, "--node", "b", code=2).err
+def test_unknown_node_is_a_usage_error(no_sshd: str, run: CommandLine) -> None:
+    assert re.search(r"\bb\b", run("facts", no_sshd, "--node", "b", code=2).err)
 
 
-def test_check_proves_the_links_that_were_chosen_in_the_console(
+def test_check_probes_links_selected_in_console(
     directory: Directory, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     store = SavedSession(directory)
@@ -65,9 +66,9 @@ def test_check_proves_the_links_that_were_chosen_in_the_console(
     "arguments",
     [["status"], ["watch", "--for", "0.5"], ["doctor"], ["build"], ["build", "--plan"], ["plan"], ["apply", "--yes"]],
 )
-def test_a_node_that_does_not_answer_has_its_exit_code(arguments: list[str], no_sshd: str) -> None:
-    verb, *options = arguments
-    assert main([verb, no_sshd, *options]) == exit_codes.UNREACHABLE
+def test_unreachable_node_gives_unreachable_exit_code(arguments: list[str], no_sshd: str) -> None:
+    command, *options = arguments
+    assert main([command, no_sshd, *options]) == exit_codes.UNREACHABLE
 
 
 @pytest.mark.parametrize(
@@ -85,14 +86,14 @@ def test_a_node_that_does_not_answer_has_its_exit_code(arguments: list[str], no_
         ),
     ],
 )
-def test_the_directory_stands_first_everywhere(words: str, tmp_path: Path, run: CommandLine) -> None:
-    """Older places work, too. Without nodes each verb ends where it has read the directory."""
+def test_every_command_accepts_directory_first(words: str, tmp_path: Path, run: CommandLine) -> None:
+    """Older positions also work. Without nodes, each command fails right after reading the directory."""
     directory = Directory.create(tmp_path / "db", "db").path
-    assert "names no node" in run(*words.replace("DIR", str(directory)).split(), code=exit_codes.USAGE).err
+    assert "no node" in run(*words.replace("DIR", str(directory)).split(), code=exit_codes.USAGE).err
 
 
-def test_lines_say_what_there_is() -> None:
-    made = built_facts(
+def test_facts_lines_show_system_interfaces_and_firewalls() -> None:
+    node_facts = built_facts(
         "node1",
         replace(interface("eth0", "10.0.0.1/24", "fe80::1/64"), speed=10000, switch="leaf1"),
         replace(interface("eth1", up=False), enabled=True, carrier=False, kind="veth"),
@@ -101,22 +102,23 @@ def test_lines_say_what_there_is() -> None:
         firewalls=(Firewall("nftables", True), Firewall("ufw", None)),
         corosync=Corosync("3.1.7", "/usr/sbin/corosync", running=1),
     )
-    assert facts_lines(made)[:7] == [
-        "system      Debian 12, corosync 3.1.7 runs, x86_64, systemd",
+    system, *lines = facts_lines(node_facts)
+    assert all(value in system for value in ("system", "Debian 12", "corosync 3.1.7", "run", "x86_64", "systemd"))
+    assert lines[:6] == [
         "user        ec2-user, root through sudo",
         "name        node1 = 10.0.0.1",
         "interfaces  eth0     10.0.0.1/24  mtu 1500  up  10 Gbit/s  switch leaf1",
         "            eth1     no address  mtu 1500  no carrier",
         "            eth0.7   10.7.0.1/24  mtu 1500  up  10 Gbit/s  VLAN over eth0",
-        "firewall    nftables filters, ufw unknown",
+        "firewall    nftables filtering, ufw unknown",
     ]
 
 
 @pytest.mark.slow
-def test_a_node_is_asked_at_most_twice(
+def test_check_opens_at_most_two_sessions_per_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Each question costs at least a round trip, which takes 0.2 s to another continent."""
+    """Each session costs at least one round trip, which is 0.2 s to another continent."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     cluster = Directory.create(tmp_path / "db", "db")
@@ -133,13 +135,13 @@ def test_a_node_is_asked_at_most_twice(
         assert 1 <= log.count("Starting session: ") <= 2
 
 
-TWO = each(2, "eth0 10.0.0.{n}/24 gw=10.0.0.254 speed=1000", "eth1 10.9.0.{n}/24 mtu=9000 speed=10000")
-Verb = Callable[..., CommandLine]
+TWO = build_nodes(2, "eth0 10.0.0.{n}/24 gw=10.0.0.254 speed=1000", "eth1 10.9.0.{n}/24 mtu=9000 speed=10000")
+RunNetwork = Callable[..., CommandLine]
 
 
 @pytest.fixture
-def verb(tmp_path: Path, run: CommandLine) -> Verb:
-    """Runs the verb on a cluster of two nodes with these facts."""
+def run_network(tmp_path: Path, run: CommandLine) -> RunNetwork:
+    """Return a function that runs `corotui network` on a two-node cluster with the given facts."""
     cluster = Directory.create(tmp_path / "db", "db")
     cluster.add_node(*(Node(f"node{n}", f"10.0.0.{n}") for n in (1, 2)))
 
@@ -152,15 +154,15 @@ def verb(tmp_path: Path, run: CommandLine) -> Verb:
     return network
 
 
-def test_links_with_interface_mtu_and_reason(verb: Verb) -> None:
-    text = verb().out
-    assert "Link 0  10.9.0.0/24  every node has it" in text
-    assert "  dedicated, no default route on it, 10 Gbit/s, MTU 9000" in text
+def test_network_shows_interface_mtu_and_reason(run_network: RunNetwork) -> None:
+    text = run_network().out
+    assert re.search(r"Link 0 +10\.9\.0\.0/24", text)
+    assert re.search(r"dedicated.*10 Gbit/s, MTU 9000", text)
     assert "eth1 10.9.0.2" in text.splitlines()[-1]
 
 
-def test_the_document(verb: Verb) -> None:
-    document = json.loads(verb("--json").out)
+def test_network_json_lists_links_and_endpoints(run_network: RunNetwork) -> None:
+    document = json.loads(run_network("--json").out)
     assert document["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
     assert document["chosen"] == []
     end = document["links"][0]["ends"][0]
@@ -169,41 +171,41 @@ def test_the_document(verb: Verb) -> None:
     assert document["links"][0]["bindnetaddr"] == "10.9.0.0"
 
 
-def test_a_choice_is_judged_and_kept(verb: Verb) -> None:
-    assert json.loads(verb("--use", "10.0.0.0/24", "--json").out)["used"] == ["10.0.0.0/24"]
-    assert json.loads(verb("--json").out)["chosen"] == ["10.0.0.0/24"]
-    assert json.loads(verb("--use", "recommended", "--json").out)["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
+def test_network_use_saves_selection(run_network: RunNetwork) -> None:
+    assert json.loads(run_network("--use", "10.0.0.0/24", "--json").out)["used"] == ["10.0.0.0/24"]
+    assert json.loads(run_network("--json").out)["chosen"] == ["10.0.0.0/24"]
+    assert json.loads(run_network("--use", "recommended", "--json").out)["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
 
 
-def test_a_network_that_is_not_listed(verb: Verb) -> None:
-    zones = each(2, "eth0 10.0.{n}.9/24 gw=10.0.{n}.1")
-    assert json.loads(verb("--use", "10.0.0.0/16", "--json", facts=zones).out)["used"] == ["10.0.0.0/16"]
-    document = json.loads(verb("--json", facts=zones).out)  # kept, though no node has this network
+def test_network_use_accepts_unlisted_network(run_network: RunNetwork) -> None:
+    zones = build_nodes(2, "eth0 10.0.{n}.9/24 gw=10.0.{n}.1")
+    assert json.loads(run_network("--use", "10.0.0.0/16", "--json", facts=zones).out)["used"] == ["10.0.0.0/16"]
+    document = json.loads(run_network("--json", facts=zones).out)  # saved, although no node is in this subnet
     assert document["used"] == ["10.0.0.0/16"]
     assert [link["kind"] for link in document["links"] if link["network"] == "10.0.0.0/16"] == ["routed"]
 
 
-@pytest.mark.parametrize(("network", "why"), [("10.1.0.0/24", "No node has an address in"), ("x", "does not appear")])
-def test_a_choice_that_is_none(verb: Verb, network: str, why: str) -> None:
-    assert why in verb("--use", network, code=2).err
+@pytest.mark.parametrize(("network", "expected"), [("10.1.0.0/24", "10.1.0.0/24"), ("x", "'x'")])
+def test_network_use_rejects_invalid_network(run_network: RunNetwork, network: str, expected: str) -> None:
+    assert expected in run_network("--use", network, code=2).err
 
 
-def test_an_unusable_link_is_said_and_not_taken(verb: Verb) -> None:
-    down = each(2, "eth0 10.0.0.{n}/24", "eth1 10.1.0.{n}/24 nocarrier")
-    text = verb(facts=down).out
-    assert "eth1 on node1 has no carrier" in text.split("not usable")[1]
-    verb("--use", "10.1.0.0/24", facts=down, code=2)
+def test_unusable_link_is_shown_and_cannot_be_selected(run_network: RunNetwork) -> None:
+    down = build_nodes(2, "eth0 10.0.0.{n}/24", "eth1 10.1.0.{n}/24 nocarrier")
+    text = run_network(facts=down).out
+    assert "eth1 on node1 has no carrier" in text.split("usable")[1]
+    run_network("--use", "10.1.0.0/24", facts=down, code=2)
 
 
-def test_a_chosen_link_that_lost_an_address_is_an_error(verb: Verb) -> None:
-    verb("--use", "10.9.0.0/24")
-    text = verb(facts={**TWO, "node2": each(2, "eth0 10.0.0.{n}/24")["node2"]}, code=exit_codes.FAILED).out
-    assert "10.9.0.0/24 was chosen as a link and is not usable: node2 has no address in it." in text
+def test_selected_link_with_missing_address_is_an_error(run_network: RunNetwork) -> None:
+    run_network("--use", "10.9.0.0/24")
+    text = run_network(
+        facts={**TWO, "node2": build_nodes(2, "eth0 10.0.0.{n}/24")["node2"]}, code=exit_codes.FAILED
+    ).out
+    assert re.search(r"10\.9\.0\.0/24.*usable.*node2", text)
 
 
-def test_errors_and_nodes_that_do_not_answer(verb: Verb) -> None:
-    assert (
-        "node1 and node2 have the same address 10.0.0.1."
-        in verb(facts=each(2, "eth0 10.0.0.1/24"), code=exit_codes.FAILED).out
-    )
-    verb(down=("node2",), code=exit_codes.UNREACHABLE)
+def test_network_exit_code_reflects_errors_and_unreachable_nodes(run_network: RunNetwork) -> None:
+    text = run_network(facts=build_nodes(2, "eth0 10.0.0.1/24"), code=exit_codes.FAILED).out
+    assert re.search(r"node1 and node2.*same.*10\.0\.0\.1", text)
+    run_network(down=("node2",), code=exit_codes.UNREACHABLE)

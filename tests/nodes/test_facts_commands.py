@@ -1,4 +1,4 @@
-"""`corotui facts` and `corotui check` on practice nodes, with one that is off."""
+"""The `facts`, `check` and `network` commands on practice nodes, including an unreachable node."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def document(*words: str) -> tuple[int, dict[str, Any]]:
     return code, found
 
 
-def test_facts(practice: PracticeCluster) -> None:
+def test_facts_lists_all_or_selected_nodes(practice: PracticeCluster) -> None:
     code, found = document("facts", str(practice.directory))
     assert code == 0
     assert list(found["nodes"]) == [node.name for node in practice.nodes]
@@ -40,7 +40,7 @@ def test_facts(practice: PracticeCluster) -> None:
     assert f"eth0     {practice.node('node2').host}/24" in text
 
 
-def test_check_tells_errors_by_its_exit_code(practice: PracticeCluster) -> None:
+def test_check_exit_code_reflects_errors(practice: PracticeCluster) -> None:
     code, found = document("check", str(practice.directory))
     assert code == 0, found
     assert [link["recommended"] for link in found["links"]] == [True]
@@ -51,12 +51,12 @@ def test_check_tells_errors_by_its_exit_code(practice: PracticeCluster) -> None:
     finally:
         practice_clusters.heal(name=practice.name)
     assert code == 1
-    blocked = [one for one in found["findings"] if one["code"] == "host-firewall"]
-    assert [(one["node"], one["severity"]) for one in blocked] == [("node2", "error")]
+    blocked = [finding for finding in found["findings"] if finding["code"] == "host-firewall"]
+    assert [(finding["node"], finding["severity"]) for finding in blocked] == [("node2", "error")]
     assert any("nft" in command for command in blocked[0]["remedies"][0]["commands"])
 
 
-def test_check_proves_that_udp_passes(practice: PracticeCluster) -> None:
+def test_check_prove_verifies_all_pairs(practice: PracticeCluster) -> None:
     code, found = document("check", str(practice.directory), "--prove")
     assert code == 0, found
     assert found["probe"]["ok"]
@@ -64,7 +64,7 @@ def test_check_proves_that_udp_passes(practice: PracticeCluster) -> None:
     assert "all 6 pairs" in corotui("check", str(practice.directory), "--prove")[1]
 
 
-def test_a_node_without_sshd_is_named_and_the_others_are_reported(practice: PracticeCluster) -> None:
+def test_node_without_sshd_fails_and_others_are_reported(practice: PracticeCluster) -> None:
     practice_clusters.execute(practice.name, "node3", ["systemctl", "stop", "ssh"])
     try:
         code, found = document("facts", str(practice.directory))
@@ -77,7 +77,7 @@ def test_a_node_without_sshd_is_named_and_the_others_are_reported(practice: Prac
     assert list(findings["failed"]) == ["node3"]
 
 
-def test_network_says_which_link_is_used_and_why(practice: PracticeCluster) -> None:
+def test_network_reports_selected_link_and_reason(practice: PracticeCluster) -> None:
     code, found = document("network", str(practice.directory))
     assert code == 0, found
     assert len(found["used"]) == 1

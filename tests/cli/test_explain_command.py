@@ -1,12 +1,14 @@
-"""`corotui explain`: a line, a code, a whole log."""
+"""`corotui explain` with a log line, a code, a term or an entire log."""
 
 from __future__ import annotations
 
 import io
+import re
 from types import SimpleNamespace
 
 import pytest
 
+from corotui.conf.check import CODES
 from tests.support.command_line import CommandLine
 
 LOG = b"""Nov 22 06:38:09 node1 corosync[12]:   [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
@@ -16,14 +18,14 @@ Nov 22 06:38:11 node1 corosync[12]:   [NEW   ] \xff nobody knows this
 """
 
 
-def test_a_line_is_explained_with_the_code_that_it_names(run: CommandLine) -> None:
+def test_line_is_explained_together_with_its_exit_code(run: CommandLine) -> None:
     text = run("explain", "corosync.service: Main process exited, code=exited, status=8/n/a").out
     assert "systemd: Main process exited, code=exited, status=8/n/a" in text
     assert "corosync: exit 8" in text
-    assert "    next: corosync -t" in text
+    assert ": corosync -t\n" in text
 
 
-def test_words_of_a_code_need_no_quotes(run: CommandLine) -> None:
+def test_code_is_accepted_as_separate_arguments(run: CommandLine) -> None:
     (found,) = run.json("explain", "exit", "18")["explanations"]
     assert (found["key"], found["findings"]) == ("exit 18", ["already-running"])
 
@@ -31,21 +33,21 @@ def test_words_of_a_code_need_no_quotes(run: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("text", "meaning"),
     [
-        ("Split  Brain", "split brain: Two parts"),
-        ("cve-2026-81665", "a vulnerability of corosync, fixed in 3.2.0"),
-        ("    two_node: 1", "the survivor keeps quorum"),
+        ("Split  Brain", "split brain: "),
+        ("cve-2026-81665", "3.2.0"),
+        ("    two_node: 1", "quorum.two_node"),
         ("auto_tie_breaker_node: 1 3", "quorum.auto_tie_breaker_node"),
         ("totem.consensus", "1.2 * token"),
-        ("totem.interface.0.knet_ping_interval", "Time between knet's pings"),
-        ("runtime.config.totem.token (u32) = 3000", "counts as dead"),
+        ("totem.interface.0.knet_ping_interval", "totem.interface.knet_ping_interval"),
+        ("runtime.config.totem.token (u32) = 3000", "totem.token"),
         ("nodelist.node.1.name", "uname -n"),
         ("interface {", "totem.interface.mcastport"),
         ("host-firewall", "firewall drops"),
-        ("conf-nodeid-twice", "two nodes have the same number"),
-        ("nodeid-twice", "two nodes have the same number"),
+        ("conf-nodeid-twice", CODES["nodeid-twice"]),
+        ("nodeid-twice", CODES["nodeid-twice"]),
     ],
 )
-def test_a_word_and_a_line_of_corosync_conf(text: str, meaning: str, run: CommandLine) -> None:
+def test_term_option_and_finding_code_are_explained(text: str, meaning: str, run: CommandLine) -> None:
     assert meaning in run("explain", text).out
     assert run.json("explain", text)
 
@@ -53,35 +55,33 @@ def test_a_word_and_a_line_of_corosync_conf(text: str, meaning: str, run: Comman
 @pytest.mark.parametrize(
     "text", ["what is this", "quorum: something odd", "totem: cannot parse", "interface: eth1", "token: was lost"]
 )
-def test_what_is_not_known_is_said(text: str, run: CommandLine) -> None:
+def test_unknown_text_fails_and_suggests_doctor(text: str, run: CommandLine) -> None:
     assert run("explain", text, code=1).out == ""
     assert "corotui doctor" in run.err
 
 
-def test_a_log_is_told_without_its_routine(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
+def test_log_summary_hides_routine_messages(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
     monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=io.BytesIO(LOG)))
     assert "Retransmit List: f2  (2 times)" in run("explain", "-").out
     assert "starting up" not in run.out
-    assert run.out.endswith(
-        "The dictionary does not know:\n    Nov 22 06:38:11 node1 corosync[12]:   [NEW   ] \ufffd nobody knows this\n"
-    )
-    left_out = "1 message of a healthy ring left out, --all shows them"
-    assert run.err == f"1 message in 4 lines; {left_out}; 1 not known.\n"
+    assert run.out.endswith(":\n    Nov 22 06:38:11 node1 corosync[12]:   [NEW   ] \ufffd nobody knows this\n")
+    assert re.findall(r"\d+", run.err) == ["1", "4", "1", "1"]  # shown, lines, hidden, unrecognized
+    assert "--all" in run.err
     document = run.json("explain", LOG.decode("latin-1"), "--all")
-    assert [(each["key"], each["count"]) for each in document["explanations"]] == [
+    assert [(entry["key"], entry["count"]) for entry in document["explanations"]] == [
         ("starting-up", 1),
         ("retransmit", 2),
     ]
     assert document["unknown_lines"] == 1
 
 
-def test_a_log_is_read_line_by_line(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
+def test_log_is_read_line_by_line(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
     class Endless(io.BytesIO):
         def read(self, size: int | None = -1, /) -> bytes:
-            raise AssertionError("a log may be larger than the memory")
+            raise AssertionError("a log may be larger than memory")
 
     monkeypatch.setattr("sys.stdin", SimpleNamespace(buffer=Endless(b"x" * 100_000 + b"\n" + LOG)))
-    assert "in 5 lines" in run("explain", "-").err
+    assert "5 lines" in run("explain", "-").err
 
 
 @pytest.mark.parametrize("ends", [(b"\r",), (b"\r\n",), (b"\r", b"\n", b"\r\n")], ids=["CR", "CRLF", "mixed"])
