@@ -129,7 +129,7 @@ FIRMWARE = {
 }
 
 CURL = """
-echo "$@" >>{asked}
+echo "$@" >>{calls}
 case "$*" in *api/token*) echo s3cret; exit ;; esac
 while read -r key _ value; do
     value=${{value#\\"}}; value=${{value%\\"}}
@@ -137,7 +137,7 @@ while read -r key _ value; do
     header) echo "$value" >>{headers} ;;
     url)
         echo "$value" >>{urls}
-        found=$(sed -n "s|^$value ||p" {answers})
+        found=$(sed -n "s|^$value ||p" {responses})
         if [ -n "$found" ]; then cat "$found"; code=200; else code=404; fi
         printf '\\n@@ %s %s\\n' "$value" "$code"
         ;;
@@ -197,10 +197,10 @@ async def run_cloud_section(tmp_path: Path, firmware: dict[str, str], responses:
         (dmi / name).write_text(f"{value}\n")
     listed = []
     for at, (url, body) in enumerate(responses.items()):
-        (tmp_path / f"answer{at}").write_text(body)
-        listed.append(f"{url} {tmp_path}/answer{at}")
-    (tmp_path / "answers").write_text("\n".join(listed) + "\n")
-    files = {name: tmp_path / name for name in ("asked", "headers", "urls", "answers")}
+        (tmp_path / f"response{at}").write_text(body)
+        listed.append(f"{url} {tmp_path}/response{at}")
+    (tmp_path / "responses").write_text("\n".join(listed) + "\n")
+    files = {name: tmp_path / name for name in ("calls", "headers", "urls", "responses")}
     (tmp_path / "curl").write_text("#!/bin/sh\n" + CURL.format(**files))
     (tmp_path / "curl").chmod(0o755)
     text = gather.facts_script().script.text.replace("SYS=/sys", f"SYS={tmp_path}/sys")
@@ -213,11 +213,11 @@ async def run_cloud_section(tmp_path: Path, firmware: dict[str, str], responses:
 async def test_script_detects_cloud_and_fetches_metadata(provider: str, tmp_path: Path) -> None:
     section, _ = await run_cloud_section(tmp_path, FIRMWARE[provider], blocks(RECORDED[provider]))
     assert parse_cloud(section) == EXPECTED[provider]
-    assert "s3cret" not in (tmp_path / "asked").read_text()
+    assert "s3cret" not in (tmp_path / "calls").read_text()
     urls = (tmp_path / "urls").read_text().split()
     assert all(url.startswith(URL) for url in urls)
     assert not any(word in url for url in urls for word in ("user-data", "userdata", "vendor", "password", "v1.json"))
-    runs = (tmp_path / "asked").read_text().splitlines()
+    runs = (tmp_path / "calls").read_text().splitlines()
     assert len(runs) <= 3
     assert all("--noproxy *" in run and run.startswith("-q ") for run in runs)
 
@@ -239,7 +239,7 @@ async def test_ec2_token_is_sent_as_header(tmp_path: Path) -> None:
 async def test_metadata_is_not_requested_outside_clouds(firmware: dict[str, str], tmp_path: Path) -> None:
     section, _ = await run_cloud_section(tmp_path, firmware, {})
     assert "provider" not in section
-    assert not (tmp_path / "asked").exists()
+    assert not (tmp_path / "calls").exists()
 
 
 async def test_xen_instance_is_detected_as_ec2(tmp_path: Path) -> None:

@@ -128,7 +128,7 @@ def test_ipv6_for_only_some_names_is_reported() -> None:
 
 
 @pytest.mark.parametrize(
-    ("answer", "ip_version", "codes"),
+    ("result", "ip_version", "codes"),
     [
         ("10.0.0.2 fd00::2", "ipv6-4", ["name-family-differs"]),
         ("10.0.0.2 fd00::2", "ipv4-6", []),

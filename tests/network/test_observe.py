@@ -141,11 +141,11 @@ async def test_port_in_use_is_reported(tmp_path: Path) -> None:
 
 
 def test_corosync_link_status_is_parsed() -> None:
-    answer = NodeResult()
+    result = NodeResult()
     # corosync 3.1.7, corosync-cfgtool -n
-    answer.take("ring LINK: 0 udp (10.0.0.1->10.0.0.2) enabled connected mtu: 1397")
-    answer.take("ring LINK: 1 udp (10.0.1.1->10.0.1.2) enabled disconnected")
-    assert answer.ring_links == {("10.0.0.1", "10.0.0.2"): True, ("10.0.1.1", "10.0.1.2"): False}
+    result.take("ring LINK: 0 udp (10.0.0.1->10.0.0.2) enabled connected mtu: 1397")
+    result.take("ring LINK: 1 udp (10.0.1.1->10.0.1.2) enabled disconnected")
+    assert result.ring_links == {("10.0.0.1", "10.0.0.2"): True, ("10.0.1.1", "10.0.1.2"): False}
 
 
 @given(st.text(max_size=300))

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
-from corotui.network.diagnose import Cause, find_causes
+from corotui.network.verdict import Cause, find_causes
 from hypothesis import given
 from hypothesis import strategies as st
 

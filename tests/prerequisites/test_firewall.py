@@ -289,7 +289,7 @@ def test_truncated_rules_give_uncertain_block() -> None:
 
 
 @pytest.mark.parametrize(
-    "wall", [saved("-A INPUT -j DROP"), nft("udp dport 5405 drop")], ids=lambda firewall: firewall.tool
+    "firewall", [saved("-A INPUT -j DROP"), nft("udp dport 5405 drop")], ids=lambda firewall: firewall.tool
 )
 def test_truncation_at_any_position_never_raises(firewall: Firewall) -> None:
     for end in range(len(firewall.rules)):
