@@ -89,7 +89,7 @@ def test_unreachable_node_gives_unreachable_exit_code(arguments: list[str], no_s
 def test_every_command_accepts_directory_first(words: str, tmp_path: Path, run: CommandLine) -> None:
     """Older positions also work. Without nodes, each command fails right after reading the directory."""
     directory = Directory.create(tmp_path / "db", "db").path
-    assert "no node" in run(*words.replace("DIR", str(directory)).split(), code=exit_codes.USAGE).err
+    assert "[[node]]" in run(*words.replace("DIR", str(directory)).split(), code=exit_codes.USAGE).err
 
 
 def test_facts_lines_show_system_interfaces_and_firewalls() -> None:
