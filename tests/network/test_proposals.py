@@ -480,4 +480,4 @@ def test_bindnetaddr_selects_link_address(first: int, prefix: int, second: int) 
 
 def test_addresses_beyond_limit_are_not_proposed() -> None:
     addresses = " ".join(f"10.{number // 256}.{number % 256}.1/24" for number in range(2 * MAX_ADDRESSES))
-    assert len(propose_links(each(1, f"eth0 {addresses}"))) == MAX_ADDRESSES
+    assert len(propose_links(build_nodes(1, f"eth0 {addresses}"))) == MAX_ADDRESSES
