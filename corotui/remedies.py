@@ -1,4 +1,4 @@
-"""Runs remedies: harmless ones on all nodes at once, and those that may take a node out of the ring node by node."""
+"""Runs remedies: safe ones on all nodes in parallel, and those that may disrupt a member one node at a time."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ from corotui.ssh.remote_script import WHILE_RUNNING, RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
 
 LIMIT = 1800.0
-"""Seconds for one command: a package manager on a slow line takes many minutes."""
-_VERIFY_LIMIT = 120.0  # seconds; a ring takes up to 40 to form, Pacemaker then 20 to elect its coordinator
+"""The timeout for one command, in seconds. A package manager on a slow connection takes many minutes."""
+_VERIFY_LIMIT = 120.0  # seconds; the cluster forms in up to 40 s, then Pacemaker elects a coordinator in 20 s
 _UNSTAGE_LIMIT = 15.0  # seconds
 _TEST_CONF = RemoteScript(
     """
@@ -36,27 +36,25 @@ esac
 """,
     timeout=60.0,
 )
-_LAST_LINES = 5  # lines of a command's output that tell why it failed
+_LAST_LINES = 5  # lines of output to report when a command fails
 _COROSYNC_TOOL = re.compile(r"\bcorosync-\w+tool\b|\bcorosync-(?:cmapctl|objctl)\b")
 
 
 @dataclass(frozen=True, slots=True)
 class FixResult:
-    """What came of one remedy."""
+    """The result of one remedy."""
 
     remedy: Remedy
-    """The remedy."""
     node: str
-    """Name of the node it ran on."""
     error: CorotuiError | None = None
-    """Why it failed, None where it did not."""
+    """The error if the remedy failed, otherwise None."""
     skipped: bool = False
-    """Whether the remedy never began: an earlier remedy of its node failed, one with a risk failed on another node, or
-    a stop was requested."""
+    """True if the remedy was not started, because an earlier remedy failed on the same node, a risky remedy failed on
+    another node, or a stop was requested."""
 
     @property
     def ok(self) -> bool:
-        """Whether it ran and did not fail."""
+        """True if the remedy ran successfully."""
         return self.error is None and not self.skipped
 
 
@@ -69,15 +67,14 @@ async def run_remedies(
     conf: bytes | None = None,
     lock: ClusterLock | None = None,
 ) -> tuple[FixResult, ...]:
-    """Runs remedies in the given order on each node; the same command runs once on a node.
+    """Run remedies in the given order on each node. A repeated command runs only once per node.
 
-    Nodes whose remedies put nothing at risk come first, all at once. The others follow one after another, as each
-    remedy's `consequence` holds only while the other members stay; after a failure among them the rest is skipped.
+    Nodes with only risk-free remedies go first, in parallel. The other nodes follow one at a time, because a remedy's
+    `consequence` assumes that the other members stay up. If one of these nodes fails, the rest are skipped.
 
-    A remedy without a node runs on the first node in `shells`. `conf` is the cluster directory's corosync.conf, for
-    CopyConf. `lock` holds the nodes: a node whose lock was lost is changed no further. The events name the lock's step.
-    A RollOut fails here: it changes all nodes together, so the caller runs it as a rollout. A failure is part of the
-    result and never raised.
+    A remedy without a node runs on the first node in `shells`. `conf` is the cluster directory's corosync.conf, which
+    CopyConf uses. A node whose `lock` was lost is not changed any further. Events use the lock's step name. A RollOut
+    remedy fails here: the caller has to run it as a rollout. Failures are returned, never raised.
     """
     run = _FixRun(shells, report, stop or StopRequest(), conf, lock)
     by_node: dict[str, list[Remedy]] = {}
@@ -98,18 +95,16 @@ async def run_remedies(
 
 @dataclass(frozen=True, slots=True)
 class _FixRun:
-    """What the remedies of one run share."""
+    """The state shared by the remedies of one run."""
 
     shells: Shells
-    """Shells of all nodes."""
     report: EventSink
-    """Receives the events."""
     stop: StopRequest
-    """Asked before each remedy."""
+    """Checked before each remedy."""
     conf: bytes | None
-    """The directory's corosync.conf; None if there is none."""
+    """The cluster directory's corosync.conf, or None if it does not exist."""
     lock: ClusterLock | None
-    """Holds the nodes; None where nobody else can change them."""
+    """The node locks, or None if no other operator can change the nodes."""
 
     async def run_on_node(self, node: str, remedies: Sequence[Remedy]) -> list[FixResult]:
         results: list[FixResult] = []
@@ -132,7 +127,7 @@ class _FixRun:
 
     async def _run_remedy(self, remedy: Remedy, shell: Shell, commands_run: set[str]) -> None:
         if self.lock is not None:
-            self.lock.raise_if_lost(shell.node)  # another operator may work on the node by now
+            self.lock.raise_if_lost(shell.node)  # another operator may have locked the node since
         token = file_scripts.NO_LOCK if self.lock is None else self.lock.token
         match remedy.action:
             case CopyAuthkey(source):
@@ -144,10 +139,10 @@ class _FixRun:
                     read = self.shells.shell(source).run(command("cat", CONF_PATH), privileged=True)
                     conf = (await read).expect().stdout
                 if conf is None:
-                    raise WorkError("The cluster directory holds no corosync.conf.", node=shell.node)
+                    raise WorkError("The cluster directory has no corosync.conf.", node=shell.node)
                 await _replace_file(shell, CONF_PATH, conf, token)
             case RollOut():
-                raise WorkError("Only a rollout fixes this.", node=shell.node, next_step="Run `corotui apply`.")
+                raise WorkError("This fix requires a rollout.", node=shell.node, next_step="Run `corotui apply`.")
             case None:
                 pass
         for line in remedy.commands:
@@ -158,7 +153,7 @@ class _FixRun:
             result = await _run_verify(shell, remedy)
             if not result.ok:
                 raise WorkError(
-                    f"{remedy.title}: the commands ran, and it is not fixed (`{remedy.verify}` returned "
+                    f"The fix '{remedy.title}' ran, but the problem remains (`{remedy.verify}` returned "
                     f"{result.exit_code})",
                     node=shell.node,
                     changed="",
@@ -170,7 +165,7 @@ class _FixRun:
 
 
 async def _run_verify(shell: Shell, remedy: Remedy) -> CommandResult:
-    """Runs the command that shows whether a remedy helped. corosync's tools answer only for a daemon of root."""
+    """Run the remedy's verification command. corosync's tools run only if a root-owned corosync is running."""
     if _COROSYNC_TOOL.search(remedy.verify):
         return await WHILE_RUNNING.run(shell, remedy.verify, timeout=_VERIFY_LIMIT)
     return await shell.run(remedy.verify, privileged=remedy.privileged, timeout=_VERIFY_LIMIT)
@@ -193,15 +188,17 @@ async def _run_command(shell: Shell, line: str, *, privileged: bool) -> None:
             output=excerpt(" | ".join(last), 400),
         ) from None
     if reason := reload_error("\n".join(last)):
-        raise WorkError(f"`{line}`: corosync has not read its configuration ({reason})", node=shell.node, changed="")
+        raise WorkError(
+            f"corosync did not reload its configuration after `{line}` ({reason})", node=shell.node, changed=""
+        )
 
 
 async def _replace_file(target: Shell, path: str, data: bytes, token: str) -> None:
-    """Replaces the target's authkey or corosync.conf, only while its lock is held by `token`.
+    """Replace the target's authkey or corosync.conf, provided that `token` still holds the node's lock.
 
-    The old configuration is kept beside the new one, which gets the same owner and no wider mode; the old key is not
-    kept. The staged file is removed in any case, even if this is cancelled. Raises WorkError where the node's corosync
-    refuses a file.
+    A new corosync.conf keeps the owner of the old file and never gets a more permissive mode. The old configuration is
+    kept as a backup; the old key is not. The staged file is always removed, even on cancellation. Raises WorkError if
+    corosync on the node rejects the file.
     """
     file_id = file_scripts.new_file_id()
     staged = file_scripts.staged_path(path, file_id)
@@ -211,7 +208,8 @@ async def _replace_file(target: Shell, path: str, data: bytes, token: str) -> No
         else:
             present = file_scripts.parse_owner((await file_scripts.OWNER.run(target, file_id, path)).text)
             mode = file_mode(data, None if present is None else present.mode)
-            owner, group = ("0", "0") if present is None else (str(present.uid), str(present.gid))
+            owner = "0" if present is None else str(present.uid)
+            group = "0" if present is None else str(present.gid)
             await target.put(staged, data, mode=mode, owner=owner, group=group)
             await _test_conf(target, staged)
         digest = file_scripts.sha256_of(data)
@@ -224,17 +222,17 @@ async def _replace_file(target: Shell, path: str, data: bytes, token: str) -> No
 
 
 async def _test_conf(target: Shell, path: str) -> None:
-    """Raises WorkError if the node's corosync refuses a file. Releases before 2.4 are not asked.
+    """Raise WorkError if corosync on the node rejects the file. Releases before 2.4 are not tested.
 
-    A key that is missing is no fault of the file: another remedy brings it.
+    A missing authkey is ignored, because a separate remedy installs it.
     """
     result = await _TEST_CONF.run(target, path)
-    said = list(lines_of(result.text))
-    lacks_key = any((reason := match_reason(line)) is not None and reason.code == AUTHKEY for line in said)
+    output = list(lines_of(result.text))
+    lacks_key = any((reason := match_reason(line)) is not None and reason.code == AUTHKEY for line in output)
     if not result.ok and not lacks_key:
-        why = excerpt(" | ".join(causal_lines(said)), 400) or "it gave no reason"
+        why = excerpt(" | ".join(causal_lines(output)), 400) or "no reason was given"
         raise WorkError(
-            f"corosync there refuses the file (`corosync -t` returned {result.exit_code}): {why}",
+            f"corosync rejected the file (`corosync -t` returned {result.exit_code}): {why}",
             node=target.node,
-            changed="It has its old corosync.conf.",
+            changed="The node's corosync.conf was not changed.",
         )

@@ -1,1 +1,1 @@
-"""Changes all nodes or none: plans a rollout, carries it out, finishes or undoes one that was interrupted."""
+"""Plans and runs changes that apply to all nodes or none, and recovers interrupted changes."""

@@ -1,6 +1,6 @@
-"""The members of a cluster, its former members, and the changes that nodes missed: kept in state.db.
+"""Stores current members, former members and pending changes in state.db.
 
-A node that is taken out of cluster.toml still runs corosync. To stop that, corotui must remember how to reach the node.
+A node that is deleted from cluster.toml still runs corosync. To stop it, corotui has to remember how to reach it.
 """
 
 from __future__ import annotations
@@ -20,150 +20,143 @@ from corotui.directory import Directory
 from corotui.directory.database import StateDatabase
 
 PARKED_SUFFIX = ".corotui-left"
-"""The name of a parked file is its own name, this suffix, and the id of the rollout."""
+"""Appended, with the rollout ID, to the names of corosync.conf and the authkey on a removed node."""
 
 
 class MemberState(StrEnum):
-    """How a node stands to the cluster."""
+    """The membership state of a node."""
 
     MEMBER = "member"
-    """The node ran corosync with a configuration of this cluster."""
+    """The node has run corosync with this cluster's configuration."""
     LISTED = "listed"
-    """corosync.conf names it; whether it was ever a member is not known from this directory."""
+    """corosync.conf lists the node, but corotui has never seen it as a member."""
     LEFT = "left"
-    """Its corosync was stopped, and its files were parked: renamed, so that corosync does not find them."""
+    """corosync was stopped on the node, and its files were renamed so that it cannot start."""
     DEAD = "dead"
-    """It was removed without being asked: it may come back with its old files."""
+    """The node was removed without being contacted. It may return with its old files."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemberRecord:
-    """A node that is or was a member."""
+    """A current or former member."""
 
     node: Node
-    """How ssh reaches it, or reached it last."""
+    """The last known SSH settings of the node."""
     nodeid: int | None
-    """Its number in the ring, None if it is not known."""
+    """The corosync node ID, or None if it is unknown."""
     state: MemberState
-    """How it stands to the cluster."""
     since: float
-    """Since when, Unix seconds."""
+    """When the node entered this state, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """What a node missed: rollouts went on without it."""
+    """A configuration change that a node has not received, because rollouts skipped the node."""
 
     node: str
-    """Name of the node."""
     run: int
-    """Id of the first rollout that it missed, in the journal."""
+    """The journal ID of the first rollout that skipped the node."""
     generation: int
-    """The generation that the other nodes got last."""
+    """The latest generation that the other nodes received."""
     since: float
-    """When the node missed the first rollout, Unix seconds."""
+    """When the node was first skipped, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemberRequest:
-    """The nodes that a plan does not configure, as the cluster directory knows them."""
+    """The former, dead and skipped nodes, which a plan does not configure."""
 
     former: tuple[MemberRecord, ...] = ()
-    """Members that were taken out of cluster.toml. Their corosync may still run."""
+    """Members that were deleted from cluster.toml. They may still be running corosync."""
     dead: tuple[MemberRecord, ...] = ()
-    """Members that were removed as dead for ever."""
+    """Members that were removed as permanently dead."""
     absent: tuple[str, ...] = ()
-    """Names of nodes of cluster.toml that the operator goes on without."""
-    debts: tuple[Debt, ...] = ()
-    """The changes that nodes miss."""
+    """Nodes in cluster.toml that the operator chose to skip."""
+    pending_changes: tuple[Debt, ...] = ()
 
 
 NO_MEMBER_REQUEST = MemberRequest()
-"""The plan configures all nodes of the cluster."""
+"""The request for a plan that configures every node."""
 
 
 @dataclass(frozen=True, slots=True)
 class LeavingNode:
-    """A node that leaves the cluster: its corosync is stopped and disabled, its files are renamed."""
+    """A node to remove from the cluster: corosync is stopped and disabled, and its files are renamed."""
 
     node: Node
-    """How ssh reaches it."""
     service_manager: ServiceManager
-    """What manages its services."""
     key_path: str
-    """Path of the key that its corosync reads."""
+    """The path of the node's authkey."""
     key_mode: int
-    """Permission bits of the key, which an undo gives back."""
+    """The permission bits of the authkey, which a rollback restores."""
     was_running: bool
-    """Whether its corosync runs when the plan is made."""
+    """True if corosync was running when the plan was made."""
     was_enabled: bool
-    """Whether its corosync starts at boot when the plan is made."""
+    """True if corosync was enabled at boot when the plan was made."""
     votes: int = 1
-    """Votes that it counts in the ring that runs."""
+    """The node's votes in the running cluster."""
     pacemaker: bool = False
-    """Whether Pacemaker runs there when the plan is made; it stops with corosync."""
+    """True if Pacemaker was running when the plan was made. It is stopped together with corosync."""
 
     @property
     def name(self) -> str:
-        """Name of the node."""
         return self.node.name
 
 
 @dataclass(frozen=True, slots=True)
 class MemberChanges:
-    """Which nodes leave by a rollout, and which it goes on without."""
+    """The nodes that a rollout removes or skips."""
 
     leaving: tuple[LeavingNode, ...] = ()
-    """The nodes that are stopped, disabled and parked before the others change."""
+    """The nodes that are removed before the remaining nodes are reconfigured."""
     dead: tuple[str, ...] = ()
-    """Names of the nodes that leave without being asked, since they are dead for ever."""
+    """The nodes that are removed without being contacted, because they are permanently dead."""
     absent: tuple[str, ...] = ()
-    """Names of the cluster's nodes that the rollout goes on without; each owes the change."""
+    """The nodes that the rollout skips. The change stays pending for them."""
     gone: tuple[str, ...] = ()
-    """Names of former members that were asked and run as no part of this cluster any more."""
+    """Former members that were queried and are no longer part of this cluster."""
 
     @property
     def leaving_names(self) -> tuple[str, ...]:
-        """Names of the nodes that are stopped."""
         return tuple(node.name for node in self.leaving)
 
     def to_json(self) -> dict[str, object]:
-        """Returns the changes as one JSON object: all that another process needs to go on with them."""
-        leaving = [{**asdict(each), "node": node_to_json(each.node)} for each in self.leaving]
+        """Return a JSON object with everything that another process needs to resume the changes."""
+        leaving = [{**asdict(member), "node": node_to_json(member.node)} for member in self.leaving]
         return {**encode(self), "leaving": leaving}
 
 
-def changes_from_json(saved: Mapping[str, Any]) -> MemberChanges:  # Any: JSON that `MemberChanges.to_json` made
-    """Returns the changes that `MemberChanges.to_json` described; no changes for a journal of an earlier version."""
-    leaving = [{**each, "node": encode(node_from_json(each["node"]))} for each in saved.get("leaving", ())]
+def changes_from_json(saved: Mapping[str, Any]) -> MemberChanges:  # Any: JSON from `MemberChanges.to_json`
+    """Parse the result of `MemberChanges.to_json`. Keys that older journals lack get their defaults."""
+    leaving = [{**member, "node": encode(node_from_json(member["node"]))} for member in saved.get("leaving", ())]
     return decode(MemberChanges, {**saved, "leaving": leaving})
 
 
 NO_MEMBER_CHANGES = MemberChanges()
-"""All nodes stay, and all of them are changed."""
+"""No node is removed or skipped."""
 
 
 def node_to_json(node: Node) -> dict[str, object]:
-    """Returns how ssh reaches a node as one JSON object. It holds no secret: `key` is a path."""
+    """Return a node's SSH settings as a JSON object. It contains no secret: `key` is a path."""
     return {"name": node.name, "host": node.host, "local": node.local, **asdict(node.ssh)}
 
 
-def node_from_json(saved: Mapping[str, Any]) -> Node:  # Any: JSON that `node_to_json` made
-    """Returns the node that `node_to_json` described."""
-    name, host, local, *ssh = (saved[key] for key in ("name", "host", "local", "user", "port", "sudo", "jump", "key"))
-    return Node(name, host, Ssh(*ssh), local)
+def node_from_json(saved: Mapping[str, Any]) -> Node:  # Any: JSON from `node_to_json`
+    """Parse the result of `node_to_json`."""
+    ssh = Ssh(saved["user"], saved["port"], saved["sudo"], saved["jump"], saved["key"])
+    return Node(saved["name"], saved["host"], ssh, saved["local"])
 
 
 def is_same_host(one: Node, other: Node) -> bool:
-    """Whether ssh reaches the same machine for both nodes."""
+    """True if both nodes have the same SSH destination."""
     return (one.host.lower(), one.ssh.port, one.local) == (other.host.lower(), other.ssh.port, other.local)
 
 
 class MemberRegistry:
-    """The members of one directory. Each call opens state.db anew: other processes write there, too.
+    """The member records of a cluster directory.
 
-    StateDatabase turns a dictionary among the values, such as `node_to_json` makes, into JSON text. What a plan sees on
-    the nodes is written lazily: if it is lost, the next plan sees it again.
+    Each call reopens state.db, because other processes also write to it. StateDatabase stores dictionary parameters as
+    JSON text. Observations from planning are written lazily: if they are lost, the next plan repeats them.
     """
 
     def __init__(self, directory: Directory) -> None:
@@ -173,7 +166,7 @@ class MemberRegistry:
         return closing(self._directory.open_database())
 
     def records(self) -> tuple[MemberRecord, ...]:
-        """Returns all nodes that are or were members, by name."""
+        """Return all current and former members, sorted by name."""
         with self._open() as database:
             rows = database.execute("SELECT nodeid, node, state, since FROM member ORDER BY name").fetchall()
         return tuple(
@@ -182,16 +175,16 @@ class MemberRegistry:
         )
 
     def record_members(self, nodes: Iterable[Node], nodeids: Mapping[str, int]) -> None:
-        """Records nodes whose corosync runs with a configuration of this cluster. `nodeids`: name -> number.
+        """Record nodes that run this cluster's configuration. `nodeids` maps names to node IDs.
 
-        An earlier record with another name and the same host or number is of the same node, which was renamed. It is
-        replaced.
+        An existing record with another name but the same host or node ID belongs to a renamed node, and is replaced.
         """
         known = self.records()
+        members = [(record.node, record.nodeid) for record in known if record.state is MemberState.MEMBER]
         with self._open() as database, database.lazily():
             for node in nodes:
                 nodeid = nodeids.get(node.name)
-                if any((each.node, each.nodeid, each.state) == (node, nodeid, MemberState.MEMBER) for each in known):
+                if (node, nodeid) in members:
                     continue
                 for other in known:
                     is_same = is_same_host(other.node, node) or (nodeid is not None and other.nodeid == nodeid)
@@ -200,7 +193,7 @@ class MemberRegistry:
                 _write(database, MemberRecord(node, nodeid, MemberState.MEMBER, time.time()))
 
     def mark(self, name: str, state: MemberState) -> None:
-        """Records that a node left, or is dead. An unknown name, or a node already in that state, changes nothing."""
+        """Set the state of a node. Does nothing if the node is unknown or already in that state."""
         with self._open() as database, database.lazily():
             database.execute(
                 "UPDATE member SET state = ?, since = ? WHERE name = ? AND state <> ?",
@@ -208,13 +201,13 @@ class MemberRegistry:
             )
 
     def put(self, records: Iterable[MemberRecord]) -> None:
-        """Writes these records, and replaces earlier records of the same names."""
+        """Store the records, replacing existing records with the same names."""
         with self._open() as database, database:
             for record in records:
                 _write(database, record)
 
     def add_debts(self, nodes: Iterable[str], run: int, generation: int) -> None:
-        """Records that a rollout goes on without these nodes. `Debt.run` stays the first rollout that a node missed."""
+        """Record that a rollout skips these nodes. `Debt.run` keeps the first rollout that skipped a node."""
         with self._open() as database, database:
             for node in nodes:
                 database.execute(
@@ -224,20 +217,20 @@ class MemberRegistry:
                 )
 
     def debts(self) -> tuple[Debt, ...]:
-        """Returns what nodes missed, sorted by node. A rollout that was undone leaves no debt."""
+        """Return the pending changes, sorted by node."""
         with self._open() as database:
             rows = database.execute("SELECT node, run, generation, since FROM debt ORDER BY node").fetchall()
         return tuple(Debt(*row) for row in rows)
 
     def settle(self, nodes: Iterable[str]) -> None:
-        """Removes the debts of nodes that have the present configuration, or are no members any more."""
+        """Delete the pending changes of nodes that are up to date or are no longer members."""
         with self._open() as database, database.lazily():
             database.executemany("DELETE FROM debt WHERE node = ?", [(node,) for node in nodes])
 
-    def cancel_debts(self, run: int) -> None:
-        """Removes the debts that began with a rollout which was undone.
+    def cancel_pending_changes(self, run: int) -> None:
+        """Delete the pending changes that a rolled-back rollout created.
 
-        Older debts may name its generation, which is gone: they get the newest generation that still exists.
+        Older pending changes may refer to its deleted generation. They are set to the newest remaining generation.
         """
         with self._open() as database, database:
             database.execute("DELETE FROM debt WHERE run = ?", (run,))

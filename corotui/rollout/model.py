@@ -1,4 +1,4 @@
-"""What an operator asks of a rollout, what it would do, and what came of it."""
+"""Data types for rollout requests, plans and outcomes."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class KeyChoice:
-    """What the operator said about the key."""
+    """The operator's choices about the authkey."""
 
     source: str = ""
-    """The node whose key all others get, "" to let the plan choose and ask."""
+    """The node whose key is copied to the others, or "" to let the planner propose a node."""
     accepted_path: str = ""
-    """Path of a file that is the key although it does not look like one, "" for none."""
+    """A path that the operator accepts as the key file although it fails the safety checks, or ""."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,65 +60,64 @@ class ConfRequest:
 
 @dataclass(frozen=True, slots=True)
 class ServiceRequest:
-    """What the operator wants done to daemons."""
+    """A request to start, stop or restart corosync."""
 
     verb: ServiceVerb
-    """Whether the daemons are started, stopped or restarted."""
     nodes: tuple[str, ...] = ()
-    """The nodes, in the order of the restart; empty for all."""
+    """The nodes in restart order, or empty for all nodes."""
     order: StartOrder | None = None
-    """Together or one by one; None lets the plan choose: one by one where the ring keeps quorum meanwhile."""
+    """None selects a rolling restart if that keeps quorum, and otherwise a simultaneous restart."""
 
 
 @dataclass(frozen=True, slots=True)
 class UpgradeRequest:
-    """Other packages of corosync on all nodes."""
+    """A request to upgrade the corosync packages on all nodes."""
 
     to: str = ""
-    """The version, as the package manager or as corosync writes it; "" for the newest that all nodes can get, or
-    for the one that cluster.toml has built."""
+    """A package version or an upstream version. "" selects the newest version available on all nodes, or the version
+    that was built from source."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyRotationRequest:
-    """A new authkey on all nodes."""
+    """A request to replace the authkey on all nodes."""
 
 
 Request = ConfRequest | ServiceRequest | UpgradeRequest | KeyRotationRequest
 
 
 ABSENT = "-"
-"""Stands in place of the sha256 of a file that does not exist."""
+"""Placeholder for the sha256 of a file that does not exist."""
 
 
 ROOT_READABLE = FileOwner(0o644, 0, 0)
-"""Mode and owner that corosync.conf gets on a node that had none."""
+"""The mode and owner of a newly created corosync.conf."""
 
 
 class KeyAction(StrEnum):
-    """What happens to the authkey of a node."""
+    """The planned action for a node's authkey."""
 
     NONE = "none"
-    """The configuration needs no key."""
+    """The configuration does not need a key."""
     KEEP = "keep"
     CREATE = "create"
-    """corosync-keygen creates it on this node."""
+    """corosync-keygen creates the key on this node."""
     COPY = "copy"
     """The key is copied from the node that has or creates it."""
 
 
 class ConfAction(StrEnum):
-    """What happens to the corosync.conf of a node."""
+    """The planned action for a node's corosync.conf."""
 
     KEEP = "keep"
     WRITE = "write"
 
 
 class ServiceAction(StrEnum):
-    """What happens to the daemon of a node."""
+    """The planned action for a node's corosync daemon."""
 
     NONE = "none"
-    """The daemon runs with this configuration already."""
+    """The daemon is already running with this configuration."""
     START = "start"
     RESTART = "restart"
     RELOAD = "reload"
@@ -126,93 +125,87 @@ class ServiceAction(StrEnum):
 
 
 STARTS = (ServiceAction.START, ServiceAction.RESTART)
-"""The actions after which a daemon has read its files and bound its addresses anew."""
+"""The actions that make a daemon read its files and bind its addresses."""
 STOPS = (ServiceAction.RESTART, ServiceAction.STOP)
-"""The actions that end a running daemon."""
+"""The actions that terminate a running daemon."""
 
 
 class StartOrder(StrEnum):
-    """In which order the daemons start."""
+    """The order in which daemons start."""
 
     TOGETHER = "together"
     ROLLING = "rolling"
-    """One node after another; each one must be back in the ring before the next one stops."""
+    """One node at a time. Each node must rejoin the cluster before the next node stops."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodePlan:
-    """What happens on one node."""
+    """The planned changes for one node."""
 
     name: str
-    """Name of the node."""
     version: str = ""
-    """The corosync there as the node reports it, "" if none is installed."""
+    """The installed corosync version, or "" if corosync is not installed."""
     program: str = "corosync"
     """Path of the daemon."""
     needs_install: bool = False
-    """Whether corosync is not installed there."""
+    """True if corosync has to be installed first."""
     key_action: KeyAction = KeyAction.NONE
-    """What happens to its authkey."""
     conf_action: ConfAction = ConfAction.KEEP
-    """What happens to its corosync.conf."""
     service_action: ServiceAction = ServiceAction.NONE
-    """What happens to its daemon."""
     enable: bool = False
-    """Whether the service is enabled at boot by this rollout."""
-    goes_back: bool = False
-    """Whether this undoes an earlier change of the node: its service is disabled instead of enabled, and it gets its
-    earlier packages again."""
+    """True if the rollout enables the service at boot."""
+    is_rollback: bool = False
+    """True if this plan reverts an earlier change: the service is disabled instead of enabled, and the previous
+    packages are reinstalled."""
     conf_owner: FileOwner = ROOT_READABLE
-    """Mode and owner with which its corosync.conf is written: those of the present file, unless they are too wide."""
+    """The mode and owner for the new corosync.conf. They match the current file, unless its mode is too permissive."""
     conf_sha256_before: str = ABSENT
-    """sha256 of the present corosync.conf, ABSENT if there is none."""
+    """The sha256 of the current corosync.conf, or ABSENT."""
     key_sha256_before: str = ABSENT
-    """sha256 of the present authkey, ABSENT if there is none."""
+    """The sha256 of the current authkey, or ABSENT."""
     missing_directories: tuple[str, ...] = ()
-    """Directories that the daemon needs and the node lacks; the rollout creates them."""
+    """Directories that corosync needs and that the rollout has to create."""
     diff: str = ""
-    """Unified diff of the node's corosync.conf and the new one, without secrets; "" if it is not written."""
+    """A unified diff from the current to the new corosync.conf with secrets redacted, or "" if the file is kept."""
     service_manager: ServiceManager = ServiceManager.SYSTEMD
-    """What manages its services."""
     was_running: bool = False
-    """Whether corosync runs there now."""
+    """True if corosync was running when the plan was made."""
     was_in_ring: bool = False
-    """Whether it runs as part of a ring, not on the distribution's sample, so that a restart is noticed."""
+    """True if corosync was running as a cluster member, rather than with the package's default configuration."""
     replaces_unmanaged: bool = False
-    """Whether a corosync that its service does not know has to be stopped first."""
+    """True if a corosync process that was started outside the service manager has to be stopped first."""
     pacemaker: bool = False
-    """Whether Pacemaker is stopped before its corosync, and started after it."""
+    """True if Pacemaker is stopped before corosync and started after it."""
     packages: PackageSwap | None = None
-    """The packages that are replaced while its corosync is stopped, None for none."""
+    """The packages to replace while corosync is stopped, or None."""
 
     @property
     def release(self) -> Version | None:
-        """The node's corosync as numbers; None if it has none."""
+        """The parsed corosync version, or None if corosync is not installed."""
         return version_or_none(self.version)
 
     @property
     def gets_key(self) -> bool:
-        """Whether it has another key afterwards."""
+        """True if the rollout writes the node's authkey."""
         return self.key_action in (KeyAction.CREATE, KeyAction.COPY)
 
     @property
     def gets_conf(self) -> bool:
-        """Whether its corosync.conf is written."""
+        """True if the rollout writes the node's corosync.conf."""
         return self.conf_action is ConfAction.WRITE
 
     @property
     def rejoins(self) -> bool:
-        """Whether it leaves a running ring for a restart."""
+        """True if the node is a running member that will be restarted."""
         return self.was_in_ring and self.service_action is ServiceAction.RESTART
 
     @property
     def is_noop(self) -> bool:
-        """Whether nothing happens on this node."""
+        """True if the plan changes nothing on this node."""
         changes = self.needs_install or self.gets_key or self.gets_conf or self.enable
         return not changes and self.service_action is ServiceAction.NONE
 
     def to_json(self) -> dict[str, object]:
-        """Returns the node's plan as one JSON object."""
         return {
             "name": self.name,
             "corosync": self.version,
@@ -227,161 +220,156 @@ class NodePlan:
 
 
 class PlannedFile(NamedTuple):
-    """A file of a node during a rollout."""
+    """The checksums of a file on a node before and after a rollout."""
 
     path: str
-    """Where it is."""
     before: str
-    """Its sha256 when the plan is made, ABSENT for none."""
+    """The sha256 when the plan was made, or ABSENT."""
     after: str
-    """Its sha256 after the commit."""
+    """The sha256 after the commit."""
     is_changed: bool
-    """Whether the rollout writes it."""
+    """True if the rollout writes the file."""
 
 
 @dataclass(frozen=True, slots=True)
 class ServiceChange:
-    """What a plan that writes no files does to daemons, and what the ring must be afterwards."""
+    """A start, stop or restart that writes no files, and the expected state of the cluster afterwards."""
 
     title: str
-    """What is done, for people and for the journal: "Restart of node1, node2"."""
+    """The title for display and for the journal, such as "Restart of node1, node2"."""
     verb: ServiceVerb
-    """What happens to the daemons."""
     nodes: tuple[str, ...]
-    """The nodes whose daemons change, in the order of the change."""
+    """The affected nodes, in the order in which they are changed."""
     present: tuple[str, ...]
-    """The nodes that are in the ring afterwards."""
+    """The nodes that will be members afterwards."""
     quorate: bool
-    """Whether that ring has quorum."""
+    """True if the cluster will have quorum afterwards."""
 
 
 @dataclass(frozen=True, slots=True)
 class VersionRaise:
-    """How the directory's corosync.conf gets a config_version above all others."""
+    """An increase of config_version in the cluster directory's corosync.conf."""
 
     old: int
-    """The number in the directory's file, 0 if it has none."""
+    """The value in the directory's file, or 0 if it is not set."""
     new: int
-    """The number that is rolled out."""
+    """The value that is rolled out."""
     why: str
-    """What holds the highest number so far, without a full stop."""
+    """A clause that gives the highest value in use and its location."""
 
     @property
     def sentence(self) -> str:
-        """What happens to the directory's file, and why."""
-        before = f" in place of {self.old}" if self.old else ""
-        return f"corosync.conf of this directory gets config_version {self.new}{before}: {self.why}."
+        """The increase and its reason as a line of the plan."""
+        old = f" from {self.old}" if self.old else ""
+        return f"Increase config_version{old} to {self.new} in the local corosync.conf, because {self.why}."
 
 
-def name_links(links: Collection[int]) -> str:
-    """Returns links by their numbers: "link 1", "links 1, 2"."""
-    return f"link{'s' if len(links) > 1 else ''} {', '.join(map(str, sorted(links)))}"
+def format_links(links: Collection[int]) -> str:
+    """Format link numbers as "link 1" or "links 1, 2"."""
+    noun = "links" if len(links) > 1 else "link"
+    numbers = ", ".join(map(str, sorted(links)))
+    return f"{noun} {numbers}"
 
 
 @dataclass(frozen=True, slots=True)
 class LinkMove:
-    """How links get new values without a stop: one reload takes them out, another adds them again."""
+    """A change of link settings without downtime: one reload removes the links, and a second adds them again."""
 
     links: tuple[int, ...]
-    """Numbers of the links."""
     conf: bytes = field(repr=False)
-    """The configuration between the two reloads, without these links."""
+    """The intermediate configuration, which omits these links."""
 
     @property
     def subject(self) -> str:
-        """The links in a sentence."""
-        return name_links(self.links)
+        """The links as a phrase, such as "link 1"."""
+        return format_links(self.links)
 
 
 @dataclass(frozen=True, slots=True)
 class PlanStep:
-    """One step of a plan, in the order in which the steps are done."""
+    """One step of a plan."""
 
     what: str
-    """What is done, in a few words."""
+    """A short description in the imperative."""
     nodes: tuple[str, ...]
-    """The nodes on which it is done."""
     command: str
-    """The command that runs there, or what corotui does itself."""
+    """The command that runs on the nodes, or a description of the operation."""
     risk: str
-    """What may happen to the ring meanwhile."""
+    """The possible effect on the cluster during the step."""
     undo: str
-    """What takes it back, "" where there is nothing to take back."""
+    """How the step is rolled back, or "" if it needs no rollback."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlanReport:
-    """What a plan found on the nodes, how it goes on, and what it costs."""
+    """The details of a plan that are shown to the operator."""
 
     found: tuple[str, ...] = ()
-    """What differs on the nodes from what was rolled out, as sentences: hand edits, a divided ring, unnamed nodes."""
+    """Sentences that describe drift on the nodes, such as manual edits or a partitioned cluster."""
     settings: tuple[str, ...] = ()
-    """What each changed setting takes, as sentences: a reload, a restart of one node after the other, a stop."""
+    """One sentence per changed setting, stating whether it needs a reload, a rolling restart or a full restart."""
     steps: tuple[PlanStep, ...] = ()
-    """The steps in their order."""
     revert: str = ""
     """A sentence with the command that reverts the completed change, or "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a rollout changes on all nodes."""
+    """The planned changes for the whole cluster."""
 
     cluster: str
-    """Name of the cluster directory's cluster."""
+    """The cluster name from the cluster directory."""
     conf: bytes = field(repr=False)
     """The corosync.conf that is rolled out."""
     conf_sha256: str
     """SHA-256 of the new configuration in hex digits."""
     nodes: tuple[NodePlan, ...]
-    """Every node of the cluster that is changed, in the order of cluster.toml."""
+    """The plan for each node, in the order of cluster.toml."""
     members: MemberChanges = NO_MEMBER_CHANGES
-    """The nodes that leave, and the nodes that the rollout goes on without."""
+    """The nodes that are removed or skipped."""
     order: StartOrder = StartOrder.TOGETHER
-    """In which order daemons are started."""
     keeps_quorum: bool = False
-    """Whether the plan promises that the ring keeps quorum while nodes stop. No stop may break that promise."""
+    """True if the plan promises to keep quorum while nodes stop. A stop that would break the promise is refused."""
     may_lose_quorum: bool = False
-    """Whether the operator was told that quorum is lost. If not, no stop may end the quorum of the ring, not even one
-    that came back after the plan was made."""
+    """True if the plan announces a loss of quorum. Otherwise no stop may cause one, even if the cluster regained quorum
+    only after the plan was made."""
     title: str = ""
-    """What is done, for people and for the journal; "" for a rollout of the configuration."""
+    """The title for display and for the journal, or "" for a configuration rollout."""
     service_change: ServiceChange | None = None
-    """What is done to daemons if the plan changes no file; None for a rollout."""
+    """The start, stop or restart that this plan performs, or None for a plan that writes files."""
     key_source: str = ""
-    """The node whose key the others get, or which creates it; "" if no key is needed."""
+    """The node that provides or creates the authkey, or "" if no key is needed."""
     key_path: str = AUTHKEY_PATH
-    """Where the key is on every node."""
+    """The path of the authkey on every node."""
     key_sha256_after: str = ABSENT
-    """sha256 of the key that the nodes get; ABSENT until it is known."""
+    """The sha256 of the authkey that is distributed, or ABSENT until it is known."""
     logfiles: tuple[str, ...] = ()
-    """The files that the configuration logs to."""
+    """The log files that the configuration specifies."""
     ring_limit: float = 60.0
-    """How long the ring may take to form, seconds."""
+    """The timeout for the cluster to form, in seconds."""
     node_names: Mapping[int, str] = field(default_factory=dict)
-    """Node id -> name."""
+    """Node names by node ID."""
     summary: tuple[str, ...] = ()
-    """What happens, one sentence each, in the order in which it happens."""
+    """One sentence per planned action, in order."""
     changes: tuple[Mapping[str, object], ...] = ()
-    """The settings that change for a running ring: conf.SettingChange as JSON."""
+    """The settings that change in the running cluster, each a `SettingChange` as JSON."""
     current_conf: bytes | None = field(default=None, repr=False)
-    """The configuration on which the ring runs, None if its nodes have different ones or there is no ring."""
+    """The members' current corosync.conf, or None if their files differ or the cluster is not running."""
     version_raise: VersionRaise | None = None
-    """How `conf` differs from the directory's file, None if it does not. The rollout writes it there first."""
+    """The config_version increase that `conf` includes, or None. The rollout saves it in the cluster directory
+    first."""
     publisher: str = ""
-    """The node on which /etc/pve/corosync.conf is replaced, for Proxmox VE to bring it to all; "" where each node's own
-    file is written."""
+    """The node on which /etc/pve/corosync.conf is replaced so that Proxmox VE distributes it, or "" if corotui writes
+    the file on each node."""
     kept_resources: tuple[str, ...] = ()
-    """Resources that run on in Pacemaker's maintenance mode while daemons restart."""
+    """Resources that keep running in Pacemaker's maintenance mode while corosync restarts."""
     link_move: LinkMove | None = None
-    """The links that are taken out and added again on the way to `conf`, None if none are. The rollout that only takes
-    them out has it as well."""
+    """The links that are removed and added again, or None. Also set in the first of the two rollouts, which only
+    removes them."""
     links_back: tuple[int, ...] = ()
-    """The links that the rollout before this one took out, and that this one adds again."""
+    """The links that the previous rollout removed and that this rollout adds again."""
     report: PlanReport = field(default_factory=PlanReport)
-    """What was found, the steps, their price and the way back."""
     warnings: tuple[str, ...] = ()
-    """What the operator should know, as sentences."""
     failed_checks: tuple[Refusal, ...] = ()
     """Refusals that do not follow from the impact."""
     impact: Impact = NO_IMPACT
@@ -429,47 +417,46 @@ class Plan:
 
     @property
     def guards_quorum(self) -> bool:
-        """Whether a node must not be stopped if the ring would lose quorum by that: the operator was not told so."""
+        """True if a stop that would lose quorum must be refused, because the plan did not announce the loss."""
         return self.keeps_quorum or not self.may_lose_quorum
 
     @property
     def rolling_nodes(self) -> tuple[NodePlan, ...]:
-        """The nodes that are restarted one after another, in that order; empty unless `order` is ROLLING."""
+        """The nodes of a rolling restart, in order. Empty unless `order` is ROLLING."""
         return tuple(node for node in self.nodes if node.rejoins and self.order is StartOrder.ROLLING)
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Names of `nodes`."""
         return tuple(node.name for node in self.nodes)
 
     @property
     def expected_ring(self) -> ExpectedRing:
-        """What the ring must be once this configuration runs on all nodes."""
+        """The expected state of the cluster once all nodes run this configuration."""
         releases = [node.release for node in self.nodes if node.release is not None]
         release = max(releases, default=DEFAULT_RELEASE)
-        order = [*self.node_names.values()]  # that of the file, whichever nodes are changed first
+        order = [*self.node_names.values()]  # the nodelist order, which may differ from the restart order
         names = sorted(self.names, key=lambda name: order.index(name) if name in order else -1)
         ring = ring_from_conf(names, self.node_names, self.conf, release, absent=self.members.absent)
         return replace(ring, needs_device=False)
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to change on any node, and nothing is refused."""
+        """True if the plan has neither changes nor refusals."""
         return self.changes_nothing and not self.refusals
 
     @property
     def changes_nothing(self) -> bool:
-        """Whether there is nothing to change on any node."""
+        """True if there is nothing to change on any node."""
         return all(node.is_noop for node in self.nodes) and not self.members.leaving
 
     def node(self, name: str) -> NodePlan:
-        """Returns the plan of a node. Raises KeyError for an unknown name."""
+        """Return the plan for one node. Raises KeyError for an unknown name."""
         return {node.name: node for node in self.nodes}[name]
 
     def files(self, node: NodePlan) -> tuple[PlannedFile, ...]:
-        """Returns the files of a node that nobody else may change meanwhile.
+        """Return the node's files that must not be modified by others during the rollout.
 
-        The key comes first, so that a node never has a new configuration without its key.
+        The key comes first, so that a node never has a new configuration without the matching key.
         """
         key_after = self.key_sha256_after if node.gets_key else node.key_sha256_before
         conf_after = self.conf_sha256 if node.gets_conf else node.conf_sha256_before
@@ -479,27 +466,31 @@ class Plan:
         return PlannedFile(self.key_path, node.key_sha256_before, key_after, node.gets_key), conf
 
     def changed_files(self, node: NodePlan) -> tuple[PlannedFile, ...]:
-        """Returns the files of a node that the rollout writes."""
+        """Return the files of a node that the rollout writes."""
         return tuple(file for file in self.files(node) if file.is_changed)
 
-    def undoing(self, node: NodePlan) -> NodePlan:
-        """Returns what brings the daemon of a node back to how it ran before this plan."""
-        # A member that somebody started by hand is started by its service from now on: nothing else can start it.
-        ran = node.was_in_ring or (node.was_running and not node.replaces_unmanaged)
-        action = ServiceAction.RESTART if ran else ServiceAction.STOP
-        if ran and self.service_change is not None and node.packages is None:
-            action = ServiceAction.START  # no daemon that runs is stopped
+    def rollback_plan(self, node: NodePlan) -> NodePlan:
+        """Return the node plan that restores the daemon to its state before this plan."""
+        # A member that was started manually is restored through the service manager, the only way to start it.
+        was_active = node.was_in_ring or (node.was_running and not node.replaces_unmanaged)
         if node.service_action is ServiceAction.NONE:
-            action = node.service_action
-        return replace(node, service_action=action, goes_back=True, replaces_unmanaged=False)
+            action = ServiceAction.NONE
+        elif not was_active:
+            action = ServiceAction.STOP
+        elif self.service_change is not None and node.packages is None:
+            action = ServiceAction.START  # nothing was replaced, so a running daemon does not need a restart
+        else:
+            action = ServiceAction.RESTART
+        return replace(node, service_action=action, is_rollback=True, replaces_unmanaged=False)
 
-    def made_paths(self, node: NodePlan) -> tuple[str, ...]:
-        """Returns the logs and directories that the rollout makes on a node, in the order in which to remove them."""
-        made = node.missing_directories
-        return (*(path for path in self.logfiles if path.rpartition("/")[0] in made), *reversed(made))
+    def created_paths(self, node: NodePlan) -> tuple[str, ...]:
+        """Return the log files and directories that the rollout creates on a node, in removal order."""
+        directories = node.missing_directories
+        logfiles = [path for path in self.logfiles if path.rpartition("/")[0] in directories]
+        return (*logfiles, *reversed(directories))
 
     def to_json(self) -> dict[str, object]:
-        """Returns the plan, without the files as one JSON object."""
+        """Return the plan as a JSON object, without the file contents."""
         return {
             "cluster": self.cluster,
             "empty": self.is_empty,
@@ -532,33 +523,32 @@ class RolloutStatus(StrEnum):
     """There was nothing to change."""
     DONE = "done"
     FAILED = "failed"
-    """The files are in place, and the ring is not as it should be."""
+    """The files are in place, but the cluster is not healthy."""
     UNDONE = "undone"
-    """It failed, and all nodes are as before."""
+    """The change failed and was rolled back on all nodes."""
     FORGOTTEN = "forgotten"
-    """It was closed without being finished or undone; nodes stay as they are."""
+    """The change was closed without being finished or rolled back."""
     INTERRUPTED = "interrupted"
-    """It was stopped at a safe point."""
+    """The change was stopped at a safe point."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The result of a rollout that changed something, or had nothing to change."""
+    """The result of a rollout."""
 
     status: RolloutStatus
-    """How it ended."""
     what: str
-    """What happened, one or two sentences."""
+    """The result in one or two sentences."""
     ring: Ring | None = None
-    """The ring at the end, None if it was not asked."""
+    """The final state of the cluster, or None if it was not queried."""
     problems: Mapping[str, str] = field(default_factory=dict)
-    """Node -> what it lacks of a healthy ring."""
+    """The remaining problem on each unhealthy node."""
     recent_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Node -> the lines of corosync's log that say why it failed, oldest first."""
+    """The corosync log lines that explain the failure on each node, oldest first."""
     generation: int | None = None
-    """The number under which the configuration is kept."""
+    """The generation number of the configuration."""
     next_step: str = ""
-    """What the operator can do now, or ""."""
+    """Advice for the operator, or ""."""
     overrun: str = ""
     """A sentence with the real length of a quorum outage that was longer than planned, otherwise ""."""
     revert: str = ""
@@ -566,11 +556,10 @@ class Outcome:
 
     @property
     def healthy(self) -> bool:
-        """Whether the ring was asked and is healthy."""
+        """True if the cluster was queried and is healthy."""
         return self.ring is not None and self.ring.healthy
 
     def to_json(self) -> dict[str, object]:
-        """Returns the outcome as one JSON object."""
         return {
             "result": self.status.value,
             "what": self.what,

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from corotui.cluster.events import ProgressState
 from corotui.directory import Directory
 from corotui.errors import UsageError
-from corotui.rollout.history.generations import RECORD_LOST, GenerationStore, describe_change, describe_changes
+from corotui.rollout.history.generations import GenerationNote, GenerationStore, describe_change, describe_changes
 from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.impact import NO_IMPACT
@@ -78,7 +78,7 @@ def test_generations_of_a_lost_journal_can_be_restored(directory: Directory) -> 
         generations = GenerationStore(directory, journal)
         assert not generations.is_newest(b"one\n")
         for _ in range(2):
-            assert [(kept.number, kept.note) for kept in generations.all()] == [(1, RECORD_LOST)]
+            assert [(kept.number, kept.note) for kept in generations.all()] == [(1, GenerationNote.RECORD_LOST)]
             assert generations.add(b"two\n") == (2, True)
             assert generations.read_conf(1) == b"one\n"
             assert generations.number_before(b"two\n") == 1

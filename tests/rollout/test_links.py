@@ -19,8 +19,8 @@ from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import Plan, RolloutStatus
 from corotui.rollout.node.snapshot import take_snapshots
+from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
 from corotui.rollout.plan.planner import make_plan
-from corotui.rollout.plan.refusals import find_link_refusals, removed_links
 from corotui.ssh.fanout import Shells, StopRequest
 from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.machines import Machine

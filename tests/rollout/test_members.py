@@ -30,7 +30,7 @@ from corotui.rollout.model import Plan, RolloutStatus
 from corotui.rollout.node.service import PacemakerState, set_boot
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override
-from corotui.rollout.plan.members import MemberJudgement
+from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.planner import plan_rollout
 from corotui.ssh.fanout import NodeResults, Shells
 from tests.support.rollout.fixtures import Machines, at
@@ -83,7 +83,7 @@ def judged(
         name: replace(facts(name, version=release), managers=managers, packages={"corosync": version}) for name in names
     }
     plan = planned(target, snapshots, known)
-    return MemberJudgement(inputs_of(plan.conf, snapshots, known), request, NodeResults(answers or {})).complete(plan)
+    return MemberPlanner(inputs_of(plan.conf, snapshots, known), request, NodeResults(answers or {})).complete(plan)
 
 
 def test_a_former_member_that_runs_leaves_first() -> None:
@@ -366,7 +366,7 @@ def test_the_registry_remembers_addresses_and_debts(directory: Directory) -> Non
         generations = GenerationStore(directory, journal)
         for conf in (b"first", b"second"):
             generations.add(conf)
-    registry.cancel_debts(8)
+    registry.cancel_pending_changes(8)
     assert [(debt.run, debt.generation) for debt in registry.debts()] == [(7, 2)]
     registry.settle(["node3"])
     assert not registry.debts()

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from corotui.ring.membership import forecast_stop
 from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
-from corotui.rollout.execute.daemons import find_lacking, refuse_stop
+from corotui.rollout.execute.daemons import find_rejoin_problem, refuse_stop
 from corotui.rollout.model import Plan
 from tests.support.rollout.plan_builder import NAMES
 
@@ -115,7 +115,7 @@ def test_the_forecast_is_votequorums_sum(votes: list[int], device: int, stopped:
 
 
 def test_a_whole_ring_lacks_nothing() -> None:
-    assert find_lacking(whole(), whole(ring_id="1.d"), ["node2"]) == ""
+    assert find_rejoin_problem(whole(), whole(ring_id="1.d"), ["node2"]) == ""
 
 
 @pytest.mark.parametrize(
@@ -136,21 +136,21 @@ def test_a_whole_ring_lacks_nothing() -> None:
 @pytest.mark.parametrize("restarted", ["node2", "node3"])
 def test_every_nodes_own_view_counts(changes: dict[str, object], lacking: str, restarted: str) -> None:
     now = ring_with([view("node1"), view("node2", **changes), view("node3")])
-    assert find_lacking(whole(), now, [restarted]) == lacking
+    assert find_rejoin_problem(whole(), now, [restarted]) == lacking
 
 
 def test_a_link_that_was_down_before_is_not_waited_for() -> None:
     down = (LinkView(0, "node1", connected=True), LinkView(0, "node3", connected=False))
     before = ring_with([view("node1"), view("node2", links=down), view("node3")])
-    assert find_lacking(before, before, ["node1"]) == ""
+    assert find_rejoin_problem(before, before, ["node1"]) == ""
     worse = ring_with([view("node1", links=(LinkView(0, "node2", connected=False),)), *before.nodes[1:]])
-    assert "node1 is not connected" in find_lacking(before, worse, ["node1"])
+    assert "node1 is not connected" in find_rejoin_problem(before, worse, ["node1"])
 
 
 def test_a_node_that_was_silent_before_is_not_waited_for() -> None:
     before = ring_with([view("node1"), view("node2"), view("node3", reachable=False)], NAMES)
-    assert find_lacking(before, before, ["node1"]) == ""
-    assert find_lacking(before, before, ["node3"]) == "node3 cannot be asked"
+    assert find_rejoin_problem(before, before, ["node1"]) == ""
+    assert find_rejoin_problem(before, before, ["node3"]) == "node3 cannot be asked"
 
 
 def test_a_node_is_not_stopped_unless_the_operator_was_told_what_it_costs() -> None:

@@ -160,7 +160,7 @@ def test_unstage_removes_only_its_own(target: Path, tmp_path: Path) -> None:
     for path in (*logs, full / "other"):
         put(path, "")
     plan = Plan(cluster="db", conf=b"", conf_sha256="", nodes=(), logfiles=tuple(map(str, logs)))
-    made = plan.made_paths(NodePlan("node1", missing_directories=(str(full), str(created))))
+    made = plan.created_paths(NodePlan("node1", missing_directories=(str(full), str(created))))
     assert sh(UNSTAGE, ID, target, "in", *made).returncode == 0
     assert not created.exists()
     assert (full / "other").exists()

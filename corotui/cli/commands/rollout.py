@@ -18,7 +18,7 @@ from corotui.conf.semantic_diff import diff_documents
 from corotui.directory import Directory
 from corotui.errors import UsageError
 from corotui.rollout.approval import refusals_of
-from corotui.rollout.history.generations import AS_FOUND, LINKS_OUT, RECORD_LOST, GenerationStore, describe_changes
+from corotui.rollout.history.generations import GenerationStore, describe_changes
 from corotui.rollout.history.journal import Journal, describe_interrupted
 from corotui.rollout.model import ConfRequest, Outcome, Plan
 from corotui.rollout.overrides import QUORUM_LOSS
@@ -131,7 +131,7 @@ def _list_generations(directory: Directory, out: Output) -> int:
     listed = []
     for generation, change in zip(generations, changes, strict=True):
         listed.append({**generation.to_json(), "changes": change})
-        note = f" ({generation.note})" if generation.note in (AS_FOUND, LINKS_OUT, RECORD_LOST) else ""
+        note = f" ({generation.remark})" if generation.remark else ""
         out.data(f"{generation.number:4}  {format_moment(generation.at)}  {generation.sha256[:12]}  {change}{note}")
     out.document({"generations": listed})
     if not generations:

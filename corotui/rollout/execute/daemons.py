@@ -1,8 +1,7 @@
-"""In which order the nodes' daemons are stopped, reloaded, restarted and started, and how that is taken back.
+"""Stops, reloads, restarts and starts the daemons in a safe order, and rolls these steps back.
 
-Nodes that leave are stopped first, and their files put away. Between two steps corotui waits for the ring.
-
-What happens on one node is in `node/service.py`.
+Removed nodes are stopped first, and their files are renamed. Between steps, corotui waits for the cluster to recover.
+The operations on a single node are in `node/service.py`.
 """
 
 from __future__ import annotations
@@ -34,71 +33,73 @@ from corotui.ssh.shell import Shell
 
 _PREAMBLE = f"""{file_scripts.PREAMBLE}\
 is_held "$1" || exit {file_scripts.EXIT_NOT_HELD}
-parked={PARKED_SUFFIX}-$2 mode=$3
+retired={PARKED_SUFFIX}-$2 mode=$3
 shift 3
 """
 
-PARK = RemoteScript(
+RETIRE_FILES = RemoteScript(
     _PREAMBLE
-    + service.PARK_PACEMAKER
+    + service.DISABLE_PACEMAKER
     + """\
 for t; do
-  if [ -f "$t" ]; then mv -f "$t" "$t$parked" || exit 1; fi
+  if [ -f "$t" ]; then mv -f "$t" "$t$retired" || exit 1; fi
   rm -f "$t$new" "$t$test"
   settle "$t"
 done
-if [ -f "$2$parked" ]; then chmod "$mode" "$2$parked" || exit 1; fi
+if [ -f "$2$retired" ]; then chmod "$mode" "$2$retired" || exit 1; fi
 rm -f "$2$previous"
 """,
     timeout=file_scripts.TIMEOUT,
-    name="park",
+    name="retire",
 )
-"""`park ID TOKEN RUN MODE CONF KEY`: renames configuration and key to NAME.corotui-left-RUN, gives the key the mode
-MODE, and disables Pacemaker. A second run changes nothing. TOKEN is that of the node's lock."""
+"""`retire ID TOKEN RUN MODE CONF KEY` renames CONF and KEY to NAME.corotui-left-RUN, sets the key's mode to MODE, and
+disables Pacemaker. It is idempotent. TOKEN is the node's lock token."""
 
-UNPARK = RemoteScript(
+RESTORE_FILES = RemoteScript(
     _PREAMBLE
-    + service.UNPARK_PACEMAKER
+    + service.REENABLE_PACEMAKER
     + """\
 for t; do
-  if [ -f "$t$parked" ] && [ ! -e "$t" ]; then mv -f "$t$parked" "$t" || exit 1; fi
+  if [ -f "$t$retired" ] && [ ! -e "$t" ]; then mv -f "$t$retired" "$t" || exit 1; fi
   settle "$t"
 done
 if [ -f "$2" ]; then chmod "$mode" "$2" || exit 1; fi
 """,
     timeout=file_scripts.TIMEOUT,
-    name="unpark",
+    name="restore-retired",
 )
-"""`unpark ID TOKEN RUN MODE CONF KEY`: undoes `park`. A file that somebody else has put there meanwhile stays."""
+"""`restore-retired ID TOKEN RUN MODE CONF KEY` reverts `retire`. It does not overwrite a file created since."""
 
 
-async def park_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
-    """Stops, disables and parks corosync on all nodes that leave. Can be repeated.
+async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
+    """Stop and disable corosync on the nodes to remove, and rename their files. Idempotent.
 
-    A node where that fails has a WorkError: then the other nodes must not be told to go on without it.
+    If this fails on any node, the remaining nodes must not be reconfigured without that node.
     """
 
-    async def park(node: LeavingNode, shell: Shell) -> str:
-        await service.change(_daemon(node, ServiceAction.STOP, enable=True, goes_back=True), shell)
-        await _move_files(run, PARK, "0000", node, shell)
-        return "corosync is stopped and disabled, its files are parked"
+    async def remove_node(node: LeavingNode, shell: Shell) -> str:
+        await service.change(_node_plan(node, ServiceAction.STOP, enable=True, is_rollback=True), shell)
+        await _move_files(run, RETIRE_FILES, "0000", node, shell)
+        return "stopped and disabled corosync, and renamed its files"
 
-    results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, park, limit=service.LIMIT)
+    results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, remove_node, limit=service.LIMIT)
     if run.plan.members.leaving:
         run.report_step(LEAVE, ProgressState.FAILED if results.failed else ProgressState.DONE)
     return results
 
 
-async def return_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
-    """Puts files and service of the nodes that this run stopped back to what they were."""
+async def restore_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
+    """Restore the files and the service on the nodes that this run removed."""
 
-    async def unpark(node: LeavingNode, shell: Shell) -> str:
-        await _move_files(run, UNPARK, f"{node.key_mode:04o}", node, shell)
+    async def restore_node(node: LeavingNode, shell: Shell) -> str:
+        await _move_files(run, RESTORE_FILES, f"{node.key_mode:04o}", node, shell)
         action = ServiceAction.START if node.was_running else ServiceAction.NONE
-        return await service.change(_daemon(node, action, enable=node.was_enabled), shell)
+        return await service.change(_node_plan(node, action, enable=node.was_enabled), shell)
 
     touched = {entry.node for entry in run.journal.entries(run.run_id) if entry.step == LEAVE}
-    return await run.run_on_nodes_quietly([node for node in run.plan.members.leaving if node.name in touched], unpark)
+    return await run.run_on_nodes_quietly(
+        [node for node in run.plan.members.leaving if node.name in touched], restore_node
+    )
 
 
 async def _move_files(run: RolloutRun, script: RemoteScript, key_mode: str, node: LeavingNode, shell: Shell) -> None:
@@ -106,13 +107,13 @@ async def _move_files(run: RolloutRun, script: RemoteScript, key_mode: str, node
     file_scripts.expect_done(await script.run(shell, *arguments))
 
 
-def _daemon(node: LeavingNode, action: ServiceAction, *, enable: bool, goes_back: bool = False) -> NodePlan:
-    """Returns what `service.change` needs to know of a leaving node."""
+def _node_plan(node: LeavingNode, action: ServiceAction, *, enable: bool, is_rollback: bool = False) -> NodePlan:
+    """Return the plan that `service.change` needs for a removed node."""
     return NodePlan(
         node.name,
         service_action=action,
         enable=enable,
-        goes_back=goes_back,
+        is_rollback=is_rollback,
         service_manager=node.service_manager,
         pacemaker=node.pacemaker,
     )
@@ -123,9 +124,9 @@ _LONGEST_PAUSE = 2.0
 
 
 def refuse_stop(plan: Plan, current: Ring, stopping: Sequence[str]) -> RefusedError | None:
-    """Returns why these nodes may not be stopped now: the ring would lose quorum, and the operator was not told so.
+    """Return an error if stopping these nodes now would cause a loss of quorum that the plan did not announce.
 
-    A plan that promises to keep quorum also stops no node while the ring has no quorum.
+    A plan that promises to keep quorum also refuses any stop while the cluster has no quorum.
     """
     forecast = forecast_stop(current, stopping)
     is_guarded = plan.guards_quorum and (plan.keeps_quorum or current.quorate)
@@ -133,32 +134,32 @@ def refuse_stop(plan: Plan, current: Ring, stopping: Sequence[str]) -> RefusedEr
         return None
     is_one = len(stopping) == 1
     return RefusedError(
-        f"corosync is not stopped there now: {forecast.sentence}",
+        f"Refused to stop corosync, to protect quorum. {forecast.sentence}",
         node=stopping[0] if is_one else None,
-        changed="This node runs as before." if is_one else "They run as before.",
-        next_step="`corotui status` shows what the ring lacks.",
+        changed="The node is still running." if is_one else "The nodes are still running.",
+        next_step="Run `corotui status` to see which votes are missing.",
     )
 
 
 def problems_by_node(current: Ring, expected: Sequence[str]) -> dict[str, str]:
-    """Returns what each node lacks of a whole ring; nodes that lack nothing are left out."""
+    """Return the problem of each node that does not see a complete, healthy cluster."""
     problems = {view.name: find_lack(view, expected) for view in current.nodes if view.name in expected}
     return {name: problem for name, problem in problems.items() if problem}
 
 
-def find_lacking(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
-    """Returns why the ring is not yet what it was before these nodes were stopped, a sentence; "" if it is.
+def find_rejoin_problem(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
+    """Return the reason why the cluster has not yet returned to its state `before` a restart, or "" if it has.
 
-    Every earlier member and every restarted node must see all of these nodes in the same ring. A member that could not
-    be asked earlier is not waited for.
+    All previous members and all restarted nodes must see each other in one membership. A member that was already
+    unreachable before the restart is ignored.
     """
     expected = tuple(dict.fromkeys((*before.members, *restarted)))
     views = {view.name: view for view in current.nodes}
     earlier_views = {view.name: view for view in before.nodes}
     for name in sorted(expected, key=lambda name: name not in restarted):  # the restarted nodes first
         earlier = earlier_views.get(name)
-        was_silent = earlier is not None and not earlier.answers
-        if was_silent and name not in restarted:
+        was_unreachable = earlier is not None and not earlier.answers
+        if was_unreachable and name not in restarted:
             continue
         if problem := find_lack(views.get(name), expected, quorate=before.quorate, before=earlier):
             return f"{name} {problem}"
@@ -166,49 +167,50 @@ def find_lacking(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
     counted = _total_votes(before)
     now = _total_votes(current)
     if counted and now and min(now) < max(counted):
-        return f"the ring counts {format_count(min(now), 'vote')}, before there were {max(counted)}"
+        return f"the cluster has {format_count(min(now), 'vote')} instead of {max(counted)}"
     return ""
 
 
 def _total_votes(ring: Ring) -> list[int]:
-    """Returns the total votes that each member counts, if it reports them."""
+    """Return the total votes that each member counts, if it reports them."""
     return [view.total_votes for view in ring.nodes if view.name in ring.members and view.total_votes is not None]
 
 
-async def ask_ring(run: RolloutRun) -> Ring:
-    """Returns the ring of a rollout as its nodes see it now."""
+async def query_cluster(run: RolloutRun) -> Ring:
+    """Query the nodes of the rollout and return the current cluster state."""
     expected = run.plan.expected_ring
     return await ring_query.query_ring(run.shells.for_nodes(expected.nodes), expected, purpose=Purpose.POLL)
 
 
-async def _ask_until(
-    is_over: Callable[[Ring], bool], shells: Shells, expected: ExpectedRing, stop: StopRequest | None = None
+async def _poll_until(
+    is_done: Callable[[Ring], bool], shells: Shells, expected: ExpectedRing, stop: StopRequest | None = None
 ) -> Ring:
-    """Asks the nodes for the ring again and again until `is_over`, and returns the last answer."""
+    """Poll the cluster state until `is_done`, and return the last state."""
     shells = shells.for_nodes(expected.nodes)
     stop = stop or StopRequest()
     pause = _FIRST_PAUSE
-    while not is_over(current := await ring_query.query_ring(shells, expected, purpose=Purpose.POLL)):
+    while not is_done(current := await ring_query.query_ring(shells, expected, purpose=Purpose.POLL)):
         await stop.wait_for(pause)
         pause = min(2 * pause, _LONGEST_PAUSE)
     return current
 
 
-async def wait_until_back(run: RolloutRun, before: Ring, nodes: Sequence[str]) -> Ring:
-    """Waits until these nodes are back in the ring as it was `before`, by every node's own view. Returns the ring.
+async def wait_until_rejoined(run: RolloutRun, before: Ring, nodes: Sequence[str]) -> Ring:
+    """Wait until every node reports that `nodes` have rejoined the cluster as it was `before`, and return its state.
 
-    No stop request ends the wait: a node between two states is no safe point. Raises WorkError after the plan's limit.
+    A stop request does not end the wait, because a half-restarted node is not a safe point. Raises WorkError after the
+    plan's timeout.
     """
     limit = run.plan.ring_limit
     deadline = time.monotonic() + limit
-    current = await _ask_until(
-        lambda now: not find_lacking(before, now, nodes) or time.monotonic() > deadline,
+    current = await _poll_until(
+        lambda now: not find_rejoin_problem(before, now, nodes) or time.monotonic() > deadline,
         run.shells,
         run.plan.expected_ring,
     )
-    if lacking := find_lacking(before, current, nodes):
+    if missing := find_rejoin_problem(before, current, nodes):
         raise WorkError(
-            f"the ring is not whole again within {limit:.0f} s: {lacking}",
+            f"The cluster did not recover within {limit:.0f} s ({missing})",
             node=nodes[0] if len(nodes) == 1 else None,
             changed="",
         )
@@ -224,15 +226,15 @@ async def wait_for_ring(
     *,
     is_part: bool = False,
 ) -> Ring:
-    """Returns the ring once it is healthy, or as it is after `limit` seconds or a stop request.
+    """Wait until the cluster is healthy, `limit` seconds have passed or a stop is requested, and return its state.
 
-    `is_part`: the other nodes of the ring are known to be gone, so it is enough if these nodes see each other with
+    Set `is_part` if the other nodes are known to be down. It is then enough that these nodes see each other and have
     quorum.
     """
     deadline = time.monotonic() + limit
     reported: dict[str, str] = {}
 
-    def is_over(current: Ring) -> bool:
+    def is_done(current: Ring) -> bool:
         problems = problems_by_node(current, expected.nodes)
         for view in current.nodes:
             problem = problems.get(view.name, "")
@@ -242,9 +244,9 @@ async def wait_for_ring(
                 state = ProgressState.WAITING if problem else ProgressState.DONE
                 detail = problem or f"{ring}{len(view.members)} members"
                 report(StepChanged(step=RING, state=state, node=view.name, detail=detail))
-        is_whole = current.healthy or (is_part and not problems)
-        is_end = is_whole or stop.requested or time.monotonic() >= deadline
-        if is_whole:
+        is_complete = current.healthy or (is_part and not problems)
+        is_end = is_complete or stop.requested or time.monotonic() >= deadline
+        if is_complete:
             state = ProgressState.DONE
         elif is_end:
             state = ProgressState.FAILED
@@ -254,17 +256,17 @@ async def wait_for_ring(
         report(StepChanged(step=RING, state=state, detail=detail, limit=None if is_end else limit))
         return is_end
 
-    return await _ask_until(is_over, shells, expected, stop)
+    return await _poll_until(is_done, shells, expected, stop)
 
 
-def is_whole_elsewhere(current: Ring, expected: Sequence[str]) -> bool:
-    """Whether some nodes cannot be asked, and all others see the whole ring, the silent nodes included."""
+def is_complete_without_unreachable(current: Ring, expected: Sequence[str]) -> bool:
+    """True if some nodes cannot be queried, but all other nodes see a complete cluster that includes them."""
     problems = [find_lack(view, expected) for view in current.nodes if view.reachable]
     return 0 < len(problems) < len(current.nodes) and not any(problems)
 
 
 async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool = False) -> Ring:
-    """Waits for the ring as `wait_for_ring` does, and journals the step."""
+    """Run `wait_for_ring` as a journaled step."""
     limit = run.plan.ring_limit
     run.report_step(RING, ProgressState.RUNNING, limit=limit)
     current = await wait_for_ring(expected, run.shells, run.report, run.stop, limit, is_part=is_part)
@@ -272,15 +274,15 @@ async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool
     return current
 
 
-_PAUSE = 0.5  # seconds between two looks at a daemon's values
+_PAUSE = 0.5  # seconds between polls of a daemon's cmap
 
 
 async def start_daemons(run: RolloutRun) -> NodeResults[str]:
-    """Enables, reloads, restarts and starts corosync as the plan says.
+    """Enable, reload, restart and start corosync as planned.
 
-    A reload comes first, so that the ring knows the nodes that start. Nodes that do not run start before a rolling
-    restart, which needs their votes. The work ends at the first node that fails or that may not be stopped, or when a
-    stop is requested; the remaining nodes run as before.
+    The reload comes first, so that the members know about the nodes that start. Stopped nodes start before a rolling
+    restart, which needs their votes. The work ends at the first failure, refused stop or stop request, and the
+    remaining nodes are left unchanged.
     """
     nodes = changing_nodes(run)
     if idle := [node.name for node in run.plan.nodes if node not in nodes]:
@@ -303,18 +305,18 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
     finished = await _still_finished(run, others)
     left = [node for node in others if node.name not in finished or node.service_action is ServiceAction.STOP]
     rolling = [node for node in left if node in run.plan.rolling_nodes]
-    at_once = [node for node in left if node not in rolling]
-    results = await _change_at_once(run, at_once)
+    together = [node for node in left if node not in rolling]
+    results = await _change_together(run, together)
     if results.failed or not rolling:
         return results
-    if started := [node.name for node in at_once if node.service_action is not ServiceAction.NONE]:
+    if started := [node.name for node in together if node.service_action is not ServiceAction.NONE]:
         with suppress(WorkError):  # a node with the new settings may join only after the others have restarted
-            await wait_until_back(run, await ask_ring(run), started)
-    async for node, before in _in_turn(run, rolling):
+            await wait_until_rejoined(run, await query_cluster(run), started)
+    async for node, before in _one_at_a_time(run, rolling):
         if run.stop.requested:
             break
         if refusal := refuse_stop(run.plan, before, [node.name]):
-            # The journal gets no entry for this node: it runs as before, and an undo has nothing to bring back there.
+            # This node gets no journal entry: it is unchanged, so a rollback has nothing to restore on it.
             return NodeResults({node.name: refusal})
         limit = service.LIMIT + run.plan.ring_limit
         results = await run.run_part_on_nodes(START, [node], partial(_restart_and_rejoin, run, before), limit=limit)
@@ -323,81 +325,79 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
     return results
 
 
-async def _change_at_once(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    """Starts, restarts or stops these nodes at once, if what the plan says of quorum still holds.
+async def _change_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
+    """Start, restart or stop these nodes simultaneously, provided that the plan's quorum forecast still holds.
 
-    The ring forms soonest when all nodes start at once: three practice nodes (3.1.7, token 1 s, two loaded cores, 4 or
-    5 starts each) were one quorate ring after 2.8 s in the median and 3.0 s at worst; with a start each 0.25 s it took
-    3.2 and 3.3 s, one node first and then the rest 3.3 and 3.6 s, one by one 3.5 and 4.7 s. Larger rings are not
-    measured.
+    A simultaneous start forms the cluster fastest: a median of 2.8 s, compared with 3.2 to 3.5 s for staggered starts
+    (three nodes, corosync 3.1.7, 1 s token). Larger clusters have not been measured.
     """
     stopping = [node.name for node in nodes if node.was_in_ring and node.service_action in STOPS]
-    if stopping and run.plan.guards_quorum and (refusal := refuse_stop(run.plan, await ask_ring(run), stopping)):
+    if stopping and run.plan.guards_quorum and (refusal := refuse_stop(run.plan, await query_cluster(run), stopping)):
         return NodeResults(dict.fromkeys(stopping, refusal))
     return await run.run_part_on_nodes(START, nodes, service.change, limit=service.LIMIT)
 
 
-async def _in_turn(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIterator[tuple[NodePlan, Ring]]:
-    """Yields one node after another, each with the ring as it is then.
+async def _one_at_a_time(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIterator[tuple[NodePlan, Ring]]:
+    """Yield each node together with the cluster state at that moment.
 
-    Nodes that are out of the ring come first: until they are back, no other node can leave.
+    Nodes outside the membership come first, because no other node can stop until they have rejoined.
     """
     remaining = list(nodes)
     while remaining:
-        current = await ask_ring(run)
+        current = await query_cluster(run)
         node = min(remaining, key=lambda node: node.name in current.members)
         remaining.remove(node)
         yield node, current
 
 
 async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, shell: Shell) -> str:
-    """Restarts one node of a running ring, and waits until it is back in the ring as it was `before`.
+    """Restart one member, and wait until it has rejoined the cluster as it was `before`.
 
-    Raises WorkError if it does not come back. If the node got other packages, it gets its earlier ones again first. It
-    does not where the ring needs the node: then the node is back, and another one has fallen out meanwhile.
+    Raises WorkError if the node does not rejoin. An upgraded node is first rolled back to its previous packages, unless
+    quorum depends on it, which means that it has rejoined and another node has failed.
     """
     try:
         done = await service.change(node, shell)
-        await wait_until_back(run, before, [node.name])
+        await wait_until_rejoined(run, before, [node.name])
     except CorotuiError as error:
-        if node.packages is None or node.goes_back:
+        if node.packages is None or node.is_rollback:
             raise
-        earlier = f"corosync {node.packages.version_before}"
-        run.note(f"{error.what}. It gets {earlier} again.", node.name)
-        came_of_it = f"it has {earlier} again and is in the ring"
+        previous = f"corosync {node.packages.version_before}"
+        run.note(f"{error.what}. Rolling back to {previous}.", node.name)
+        result = f"The node was rolled back to {previous} and has rejoined the cluster"
         try:
-            await _restore_and_rejoin(run, await ask_ring(run), run.plan.undoing(node), shell, joined=before)
-        except CorotuiError as second:
-            came_of_it = f"and {earlier} could not be brought back: {second.what}"
-        changed = "The nodes behind it were not touched."
-        raise WorkError(f"{error.what}; {came_of_it}", node=node.name, changed=changed) from error
+            await _restore_and_rejoin(run, await query_cluster(run), run.plan.rollback_plan(node), shell, joined=before)
+        except CorotuiError as rollback_error:
+            result = f"The rollback to {previous} failed: {rollback_error.what}"
+        changed = "The remaining nodes were not changed."
+        raise WorkError(f"{error.what}. {result}", node=node.name, changed=changed) from error
     return done
 
 
 async def _still_finished(run: RolloutRun, nodes: Sequence[NodePlan]) -> frozenset[str]:
-    """Returns those of `nodes` that an interrupted attempt finished, and whose corosync runs on the new values now.
+    """Return the nodes that an interrupted attempt completed and that are running the new configuration.
 
-    They are not stopped again, since they may have formed a ring.
+    They are not stopped again, because they may have formed a cluster.
     """
     finished = run.finished_nodes(START) & {node.name for node in nodes}
     if not finished:
         return finished
-    return finished & {view.name for view in (await ask_ring(run)).nodes if _runs_on_new_values(run, view)}
+    return finished & {view.name for view in (await query_cluster(run)).nodes if _runs_on_new_values(run, view)}
 
 
 def changing_nodes(run: RolloutRun) -> list[NodePlan]:
-    """Returns the nodes whose service changes."""
+    """Return the nodes whose service changes."""
     return [node for node in run.plan.nodes if node.service_action is not ServiceAction.NONE or node.enable]
 
 
 def unfinished_nodes(run: RolloutRun) -> list[str]:
-    """Returns the nodes whose service still has to change."""
+    """Return the nodes whose service still has to change."""
     finished = run.finished_nodes(START)
     return [node.name for node in changing_nodes(run) if node.name not in finished]
 
 
 def _runs_on_new_values(run: RolloutRun, view: NodeView) -> bool:
-    """Whether corosync runs on a node, and with the new file if one is rolled out and its content is known."""
+    """True if corosync is running on the node, and has loaded the new file if the plan has one."""
     if not view.running or run.plan.service_change is not None or not run.plan.conf:
         return view.running
     release = run.plan.node(view.name).release or DEFAULT_RELEASE
@@ -405,26 +405,26 @@ def _runs_on_new_values(run: RolloutRun, view: NodeView) -> bool:
 
 
 async def _reload(
-    run: RolloutRun, step: str, asked: Sequence[str], nodes: Sequence[NodePlan], confirm: NodeOperation
+    run: RolloutRun, step: str, members: Sequence[str], nodes: Sequence[NodePlan], confirm: NodeOperation
 ) -> NodeResults[str]:
-    """Reloads the ring by `corosync-cfgtool -R` on one of the nodes `asked`, then has all `nodes` confirm it.
+    """Run `corosync-cfgtool -R` on one of `members`, then run `confirm` on all `nodes`.
 
-    The command returns 0 even if a daemon ignored a change, so its exit code proves nothing.
+    The command exits with 0 even if a daemon ignored a change, so its exit code cannot be trusted.
     """
     run.report_step(step, ProgressState.RUNNING, [node.name for node in nodes], limit=service.RELOAD_LIMIT)
-    if error := await _reload_on_one(run, asked):
-        name = error.node or asked[0]
+    if error := await _reload_on_one(run, members):
+        name = error.node or members[0]
         run.report_step(step, ProgressState.FAILED, [name], error.what)
         return NodeResults({name: error})
     results = await run.run_part_on_nodes(step, nodes, confirm, limit=service.RELOAD_LIMIT)
     if run.has_outdated_pings and not results.failed:
-        # If this reload fails, nothing is undone: the daemons hold the new values, and the ring is confirmed next.
-        await _reload_on_one(run, asked)
+        # A failure here needs no rollback: the daemons have the new values, and the cluster is checked next.
+        await _reload_on_one(run, members)
     return results
 
 
 async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError | None:
-    """Has the first node that can be reached reload the whole ring. Returns None, or why that failed."""
+    """Reload the cluster from the first reachable node. Return the error, or None on success."""
     failure: CorotuiError | None = None
     for name in names:
         try:
@@ -441,62 +441,62 @@ async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError 
 async def _confirm_reload(run: RolloutRun, node: NodePlan, shell: Shell) -> str:
     await wait_until_applied(run, node, shell, run.plan.conf)
     await service.set_boot(node, shell)
-    return "runs on the new values"
+    return "applied the new configuration"
 
 
 async def wait_until_applied(run: RolloutRun, node: NodePlan, shell: Shell, conf: bytes) -> None:
-    """Waits until the daemon of a node holds the values of `conf`.
+    """Wait until the node's daemon has applied `conf`.
 
-    Raises WorkError with the settings that it has not taken over, or with its reason for refusing the file.
+    Raises WorkError with the unapplied settings, or with corosync's reason for rejecting the file.
     """
     async for _ in attempts(service.RELOAD_LIMIT, _PAUSE):
         report = await ring_query.fetch_map(shell)
         if reason := report.cmap.get("config.reload_error_message"):
-            raise WorkError(f"corosync refuses its new configuration ({reason})", node=node.name, changed="")
+            raise WorkError(f"corosync rejected the new configuration ({reason})", node=node.name, changed="")
         settings = unapplied_settings(conf, report.cmap, node.release or DEFAULT_RELEASE)
         if not report.cmap and "cmap" in report.sections:
-            settings = ("the new file",)  # a daemon that does not say what it holds has shown nothing
+            settings = ("the new file",)  # an empty cmap does not confirm the reload
         if not settings:
             run.has_outdated_pings |= has_outdated_pings(report.cmap)
             return
     raise WorkError(
-        f"corosync has not taken over {', '.join(settings[:5])} by the reload",
+        f"The reload did not apply {', '.join(settings[:5])}",
         node=node.name,
         changed="",
-        next_step="Restart corosync there.",
+        next_step="Restart corosync on the node.",
     )
 
 
 async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResults[str]:
-    """Brings the daemons back after the earlier files were put back, and returns what came of each.
+    """Roll back the daemons after the previous files were restored, and return the result for each node.
 
-    This is `start_daemons` backwards. Daemons that joined are stopped first, so that they leave the ring before it
-    forgets them. Daemons that were reloaded are reloaded again, and the nodes of a rolling restart restart in turn.
-    Some daemons are left alone: those that this run did not touch, those that an earlier attempt brought back, and
-    those on the nodes `without`, whose files are not back.
+    This reverses `start_daemons`. Newly joined daemons stop first, so that they leave before the members drop them from
+    the nodelist. Reloaded daemons are reloaded again, and a rolling restart is repeated one node at a time. It skips
+    daemons that this run did not touch, daemons that an earlier attempt restored, and the nodes in `without`, whose
+    files could not be restored.
     """
     plan = run.plan
     touched = nodes_to_restore(run.journal.entries(run.run_id)) - frozenset(without)
     nodes = [node for node in plan.nodes if node.name in touched]
     if plan.service_change is not None:
-        return await _restore_in_turn(run, nodes[::-1])
+        return await _restore_one_at_a_time(run, nodes[::-1])
     in_ring = [node for node in nodes if node.service_action is ServiceAction.RELOAD or node in plan.rolling_nodes]
-    results = dict((await _restore_at_once(run, [node for node in nodes if node not in in_ring])).by_node)
+    results = dict((await _restore_together(run, [node for node in nodes if node not in in_ring])).by_node)
     if in_ring:
-        current = await ask_ring(run)
-        asked = [view.name for view in current.nodes if view.answers and view.name in current.members]
+        current = await query_cluster(run)
+        members = [view.name for view in current.nodes if view.answers and view.name in current.members]
         if not plan.rolling_nodes:
-            back = await _reload_earlier(run, in_ring, asked)
-        elif await _keeps_later_version(run, asked):
-            back = await _restore_at_once(run, in_ring)
+            back = await _reload_earlier(run, in_ring, members)
+        elif await _keeps_later_version(run, members):
+            back = await _restore_together(run, in_ring)
         else:
-            back = await _restore_in_turn(run, in_ring)
+            back = await _restore_one_at_a_time(run, in_ring)
         results |= back.by_node
     return NodeResults(results)
 
 
 def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
-    """Returns the nodes whose daemon was touched after it was last brought back, by the entries of a run. Pure."""
+    """Return the nodes whose daemon was changed and has not been rolled back, according to the journal. Pure."""
     names: set[str] = set()
     for entry in entries:
         if entry.step == START and entry.node and entry.state is not ProgressState.SKIPPED:
@@ -506,14 +506,14 @@ def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
     return frozenset(names)
 
 
-async def _restore_at_once(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
+async def _restore_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     return await run.run_part_on_nodes(UNDO, list(map(run.plan.undoing, nodes)), service.change, limit=service.LIMIT)
 
 
-async def _restore_in_turn(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    """Restores one node after another. If one fails, the others are still restored."""
+async def _restore_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
+    """Roll back one node at a time. A failure on one node does not stop the others."""
     results: dict[str, str | CorotuiError] = {}
-    async for node, before in _in_turn(run, map(run.plan.undoing, nodes)):
+    async for node, before in _one_at_a_time(run, map(run.plan.undoing, nodes)):
         results |= (await run.run_part_on_nodes(UNDO, [node], partial(_restore_and_rejoin, run, before))).by_node
     return NodeResults(results)
 
@@ -521,9 +521,9 @@ async def _restore_in_turn(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRe
 async def _restore_and_rejoin(
     run: RolloutRun, current: Ring, node: NodePlan, shell: Shell, *, joined: Ring | None = None
 ) -> str:
-    """Restores a node of a running ring, and waits until it is back as it was in `joined`, by default `current`.
+    """Roll back one member, and wait until it has rejoined the cluster as in `joined`, which defaults to `current`.
 
-    Raises an error if the node would have to be stopped and the ring needs it, or if it does not come back.
+    Raises an error if the node has to stop while quorum depends on it, or if it does not rejoin.
     """
     if node.service_action is not ServiceAction.RESTART:
         return await service.change(node, shell)
@@ -532,60 +532,60 @@ async def _restore_and_rejoin(
     return await _restart_and_rejoin(run, joined or current, node, shell)
 
 
-async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], asked: Sequence[str]) -> NodeResults[str]:
-    """Reloads the earlier files by one of the nodes `asked`, and waits until each daemon holds their values.
+async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: Sequence[str]) -> NodeResults[str]:
+    """Reload the previous files from one of `members`, and wait until each daemon has applied them.
 
-    A daemon that has ended or is out of the ring restarts: it does not hear of the reload. That happens after a change
-    of the encryption that not all nodes took over.
+    A daemon that has exited or left the membership misses the reload, and is restarted instead. This happens after an
+    encryption change that only some nodes applied.
     """
 
     async def confirm(node: NodePlan, shell: Shell) -> str:
         state = await snapshot.take_snapshot(shell, key_path=run.plan.key_path)
-        if not state.running or node.name not in asked:
+        if not state.running or node.name not in members:
             return await service.change(node, shell)
         await wait_until_applied(run, node, shell, state.conf or b"")
         await service.set_boot(node, shell)
-        return "runs as before"
+        return "restored the previous configuration"
 
-    return await _reload(run, UNDO, asked, list(map(run.plan.undoing, nodes)), confirm)
+    return await _reload(run, UNDO, members, list(map(run.plan.undoing, nodes)), confirm)
 
 
-async def _keeps_later_version(run: RolloutRun, asked: Sequence[str]) -> bool:
-    """Whether a daemon still holds a higher config_version than its file has, even after a reload.
+async def _keeps_later_version(run: RolloutRun, members: Sequence[str]) -> bool:
+    """True if a daemon still has a higher config_version than its file after a reload.
 
-    Then a node that starts with the earlier file ends at once, with "Received config version (2) is different than my
+    In that case a node that starts with the previous file exits with "Received config version (2) is different than my
     config version (1)! Exiting" (exec/cmap.c, cmap_sync_activate, 3.1.7).
     """
-    await _reload_on_one(run, asked)
+    await _reload_on_one(run, members)
 
-    async def keeps(name: str) -> bool:
+    async def has_later_version(name: str) -> bool:
         state = await snapshot.take_snapshot(await run.shell(name), key_path=run.plan.key_path)
-        held = state.cmap.get("totem.config_version", "") if state.running else ""
-        return held.isdecimal() and int(held) > (config_version(parse(state.conf or b"")) or 0)
+        running_version = state.cmap.get("totem.config_version", "") if state.running else ""
+        return running_version.isdecimal() and int(running_version) > (config_version(parse(state.conf or b"")) or 0)
 
-    return any((await on_each(run.plan.names, keeps)).ok.values())
+    return any((await on_each(run.plan.names, has_later_version)).ok.values())
 
 
 async def prepare_packages(run: RolloutRun) -> NodeResults[str]:
-    """Keeps the present packages, fetches the new ones and rehearses both ways on all nodes; nothing is installed.
+    """Save the current packages, download the new ones, and dry-run the upgrade and its rollback on all nodes.
 
-    Raises nothing: a node where that fails has a WorkError.
+    Nothing is installed. Failures are returned as WorkError, not raised.
     """
     nodes = [node for node in run.plan.nodes if node.packages is not None]
 
     async def prepare(node: NodePlan, shell: Shell) -> str:
         assert node.packages is not None
         await node.packages.prepare(shell)
-        return f"corosync {node.packages.after} can be installed, and taken back"
+        return f"the upgrade to corosync {node.packages.after} and its rollback passed a dry run"
 
     return await run.run_on_nodes(TEST, nodes, prepare, limit=300.0) if nodes else NodeResults[str]()
 
 
-async def forget_packages(run: RolloutRun, names: Collection[str]) -> None:
-    """Removes the packages that were kept for an undo, on the named nodes that answer."""
+async def delete_saved_packages(run: RolloutRun, names: Collection[str]) -> None:
+    """Delete the packages that were saved for a rollback, on those of the nodes that are reachable."""
     swaps = {node.name: node.packages for node in run.plan.nodes if node.packages is not None and node.name in names}
 
-    async def forget(name: str) -> None:
+    async def clean_up(name: str) -> None:
         await swaps[name].forget_kept(await run.shell(name))
 
-    await on_each(swaps, forget)
+    await on_each(swaps, clean_up)

@@ -1,4 +1,4 @@
-"""The files of a rollout on all nodes: staged, tested by corosync itself, committed, compared, put back."""
+"""Stages, tests, commits, verifies and restores the files of a rollout on all nodes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
 from corotui.messages.start_reasons import causal_lines, is_taken_over
-from corotui.rollout.execute.proxmox import publish, publish_earlier
+from corotui.rollout.execute.proxmox import publish, publish_previous
 from corotui.rollout.execute.run import RolloutRun, read_sums
 from corotui.rollout.history.journal import COMMIT, STAGE, TEST
 from corotui.rollout.model import ABSENT, STARTS, KeyAction, NodePlan, ServiceAction
@@ -23,7 +23,7 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 _AGAIN = "corotui tests again"
-"""The line on stderr between the output of the first test and that of the second."""
+"""The stderr line that separates the output of the first test from that of the second."""
 
 _PREPARE_LINES = """\
 of_conf=${1%/*} of_key=
@@ -47,10 +47,11 @@ done
 PREPARE = RemoteScript(
     f"{file_scripts.PREAMBLE}{_PREPARE_LINES}exit 0\n", timeout=file_scripts.TIMEOUT, name="prepare", reuse_shell=True
 )
-"""`prepare ID CONF KEY in DIR …`: removes what other rollouts left beside the two files ("left PATH" for each), and
-creates the missing directories, upper ones first. A directory that has only the key is open to root alone.
+"""`prepare ID CONF KEY in DIR …` deletes files that other rollouts left next to CONF and KEY, and prints "left PATH"
+for each. It also creates the missing directories, parents first. A directory that holds only the key is accessible only
+to root.
 
-Run this only while holding the node's lock: then no other rollout runs that still needs these files."""
+Run this only while holding the node lock, which guarantees that no other rollout needs the deleted files."""
 
 _STAGE = RemoteScript(
     f"""{file_scripts.PREAMBLE}\
@@ -91,13 +92,13 @@ rm -f "$conf$test"
     name="stage",
     reuse_shell=True,
 )
-"""`stage ID CONF OWNER MODE NEW-KEY HOW PROGRAM SECONDS [CONF KEY in DIR …]`: writes its stdin, in base64, as the
-staged file of CONF, and has corosync test the staged file. With the optional arguments it first does what PREPARE does.
+"""`stage ID CONF OWNER MODE NEW-KEY HOW PROGRAM SECONDS [CONF KEY in DIR …]` decodes base64 from stdin into the staged
+file for CONF, and tests that file with corosync. With the optional arguments, it first runs PREPARE.
 
-OWNER "" writes nothing: CONF itself is tested. NEW-KEY is the staged key if there is one. HOW: "option" for `-c FILE`,
-"variable" for releases that take the file from the environment, "" for no test. The result is "test EXIT-CODE"; what
-corosync prints is on stderr. A test that fails runs again with logging to stderr: a configuration that logs elsewhere
-hides the reason."""
+If OWNER is "", nothing is written and CONF itself is tested. NEW-KEY is the staged key, if any. HOW is "option" for `-c
+FILE`, "variable" for releases that read the path from the environment, or "" to skip the test. The script prints "test
+EXIT-CODE", and corosync's output goes to stderr. A failed test is repeated with logging to stderr, because a
+configuration that logs elsewhere would hide the reason."""
 
 
 def _prepare_arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
@@ -106,17 +107,16 @@ def _prepare_arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
 
 
 def _report_leftovers(run: RolloutRun, node: NodePlan, output: str) -> None:
-    """Reports the files of earlier rollouts that a script removed."""
+    """Report the files from earlier rollouts that a script deleted."""
     if left := ", ".join(re.findall(r"(?m)^left (.*)", output)):
-        run.note(f"Removed what an interrupted rollout left there: {left}.", node.name)
+        run.note(f"Deleted files left by an interrupted rollout: {left}.", node.name)
 
 
 async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare: bool) -> str | RefusedError:
-    """Stages the configuration on a node if its plan says so, and has corosync test it, with the staged key if any.
+    """Stage the configuration on a node if necessary, and test it with corosync, using the staged key if any.
 
-    `prepare`: whether the same command first does what PREPARE does.
-    Returns a remark on the test, or the refusal with corosync's own messages. Raises what `Shell.run` raises, and
-    CommandError if the file could not be written.
+    If `prepare` is set, the same command first runs PREPARE. Returns a remark about the test, or a RefusedError with
+    corosync's messages. Raises CommandError if the file cannot be written, and the errors of `Shell.run`.
     """
     owner = node.conf_owner
     how = ""
@@ -144,32 +144,33 @@ async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare:
     _report_leftovers(run, node, result.text)
     code = re.search(r"^test ([0-9]{1,3})$", result.expect().text, re.MULTILINE)
     if code is None:
-        return f"corosync {node.version} has no test"
+        return f"corosync {node.version} cannot test a configuration"
     if code[1] == "0":
         return ""
     with_real_name = re.sub(rf"\.corotui-(new|test)-{run.file_id}", "", result.error_text)
-    said, _, logged = with_real_name.partition(f"{_AGAIN}\n")
-    lines = causal_lines(lines_of(said)) or causal_lines(lines_of(logged))
-    why = "; ".join(excerpt(line.strip(), 400) for line in lines) or "it gave no reason"
+    first_output, _, second_output = with_real_name.partition(f"{_AGAIN}\n")
+    lines = causal_lines(lines_of(first_output)) or causal_lines(lines_of(second_output))
+    why = "; ".join(excerpt(line.strip(), 400) for line in lines) or "no reason was given"
     return RefusedError(
-        f"corosync refuses the configuration there (`corosync -t` returned {code[1]}): {why}", node=node.name
+        f"corosync rejected the configuration (`corosync -t` returned {code[1]}): {why}", node=node.name
     )
 
 
 _TEST_LIMIT = 60
-"""Seconds. A test takes 0.02 s, but a dead resolver adds 10 s for each name in the nodelist (resolv.conf(5))."""
+"""In seconds. A test takes 0.02 s, but an unreachable DNS server adds 10 s per node name (resolv.conf(5))."""
 
 
 async def stage(run: RolloutRun) -> NodeResults[str]:
-    """Stages the files on all nodes that get any, the key first. Whatever fails here, no file in use has changed.
+    """Stage the key and the configuration on the nodes that get them. No file in use is changed.
 
-    A node tests its configuration in the same command: `run_config_test` judges the answer.
+    The same command tests the configuration. `run_config_test` reports the result.
     """
     plan = run.plan
     secret = b""
     tested = _tested_nodes(run)
     stages_key = any(node.gets_key for node in plan.nodes)
-    # A key needs its directory before it is staged. Without a key, one command prepares and stages: a round trip less.
+    # The key's directory must exist before the key is staged. Without a key, one command does both, saving a round
+    # trip.
     prepared_first = [node for node in plan.nodes if stages_key or node not in tested]
 
     async def prepare(node: NodePlan, shell: Shell) -> str:
@@ -186,7 +187,7 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
         secret = await file_scripts.fetch_key(shell, path)
         run.plan = replace(plan, key_sha256_after=file_scripts.sha256_of(secret))
         run.journal.update_plan(run.run_id, run.to_json())
-        return "the key"
+        return "read the authkey"
 
     async def stage_node(node: NodePlan, shell: Shell) -> str:
         if node.key_action is KeyAction.COPY:
@@ -205,50 +206,50 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
 
 
 def _tested_nodes(run: RolloutRun) -> list[NodePlan]:
-    """The nodes that get a file or start corosync."""
+    """Return the nodes that get a file or start corosync."""
     changed = run.changed_nodes
     return [node for node in run.plan.nodes if node in changed or node.service_action in STARTS]
 
 
 async def unstage(run: RolloutRun) -> None:
-    """Removes the staged files from every node that answers; the next rollout removes them from the others.
+    """Delete the staged files on all reachable nodes. The next rollout deletes them on the other nodes.
 
-    Before the commit, this also removes the directories that were made. After it, a daemon may need them.
+    Before the commit, this also removes newly created directories. After the commit, a daemon may need them.
     """
 
     async def unstage_node(node: NodePlan, shell: Shell) -> None:
-        made = () if run.commit_began else run.plan.made_paths(node)
-        await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, run.plan.key_path, "in", *made, timeout=15)
+        created = () if run.commit_began else run.plan.created_paths(node)
+        await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, run.plan.key_path, "in", *created, timeout=15)
 
     await run.run_on_nodes_quietly(run.plan.nodes, unstage_node)
 
 
 async def run_config_test(run: RolloutRun) -> NodeResults[str]:
-    """Judges what `corosync -t` said of the configuration on all nodes that get a file or start corosync.
+    """Report the result of `corosync -t` for each node that gets a file or starts corosync.
 
-    A node that refuses the configuration has a RefusedError with corosync's own messages.
+    The result for a node that rejected the configuration is a RefusedError with corosync's messages.
     """
 
-    async def judge(node: NodePlan, _: Shell) -> str:
+    async def report_result(node: NodePlan, _: Shell) -> str:
         test = run.tests[node.name]
         if isinstance(test, RefusedError):
             raise test
         return test
 
-    return await run.run_on_nodes(TEST, _tested_nodes(run), judge)
+    return await run.run_on_nodes(TEST, _tested_nodes(run), report_result)
 
 
 async def check_unchanged(run: RolloutRun) -> NodeResults[str]:
-    """Returns a RefusedError for each node where a file has changed since the plan was made."""
+    """Return a RefusedError for each node where a file has changed since the plan was made."""
 
     async def check(node: NodePlan, shell: Shell) -> str:
         now = await read_sums(shell, CONF_PATH, run.plan.key_path)
         for file in run.plan.files(node):
             if now.get(file.path, ABSENT) != file.before:
                 raise RefusedError(
-                    f"{file.path} was changed by somebody else since the plan was made",
+                    f"{file.path} was modified after the plan was made",
                     node=node.name,
-                    next_step="Look again with `corotui plan`, then apply again.",
+                    next_step="Run `corotui plan` to review the difference, then run `corotui apply` again.",
                 )
         return ""
 
@@ -256,7 +257,7 @@ async def check_unchanged(run: RolloutRun) -> NodeResults[str]:
 
 
 async def commit(run: RolloutRun) -> NodeResults[str]:
-    """Renames the staged files into place on all nodes that have any, then compares their checksums."""
+    """Rename the staged files into place on all nodes, then verify their checksums."""
     run.commit_began = True
     if run.plan.publisher:
         return await publish(run)
@@ -266,54 +267,54 @@ async def commit(run: RolloutRun) -> NodeResults[str]:
         sums = file_scripts.parse_sums(result.text)
         for file in run.plan.changed_files(node):
             if sums.get(file.path) != file.after:
-                raise WorkError(f"{file.path} is not what was written there", node=node.name, changed="")
-        return "the files are there"
+                raise WorkError(f"{file.path} has an unexpected checksum after the commit", node=node.name, changed="")
+        return "installed the files"
 
     return await run.run_on_nodes(COMMIT, run.changed_nodes, commit_node, limit=file_scripts.TIMEOUT)
 
 
 def _arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
-    """Returns the arguments of COMMIT and ROLL_BACK for a node."""
+    """Return the arguments of COMMIT and ROLL_BACK for a node."""
     targets = (part for file in run.plan.changed_files(node) for part in (file.path, file.before, file.after))
     return (run.file_id, run.lock.token, *targets)
 
 
 async def restore_files(run: RolloutRun) -> NodeResults[str]:
-    """Puts the earlier files back on all changed nodes, and removes staged files."""
+    """Restore the previous files on all changed nodes, and delete the staged files."""
     if run.plan.publisher:
-        return await publish_earlier(run)
+        return await publish_previous(run)
 
     async def restore_node(node: NodePlan, shell: Shell) -> str:
         file_scripts.expect_done(await file_scripts.ROLL_BACK.run(shell, *_arguments(run, node)))
         if node.missing_directories:
-            made = run.plan.made_paths(node)
-            await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, "in", *made, timeout=15)
+            created = run.plan.created_paths(node)
+            await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, "in", *created, timeout=15)
         return ""
 
     return await run.run_on_nodes_quietly(run.changed_nodes, restore_node)
 
 
 async def remove_previous_keys(run: RolloutRun) -> None:
-    """Removes the old keys that the commit kept. A node where that fails keeps its old key."""
+    """Delete the key backups that the commit created. Failures are ignored."""
     await run.run_on_nodes_quietly(
         [node for node in run.plan.nodes if node.gets_key],
         lambda _, shell: file_scripts.DROP_PREVIOUS.run(shell, run.file_id, run.plan.key_path, timeout=15),
     )
 
 
-async def untaken_reloads(run: RolloutRun) -> NodeResults[str]:
-    """Returns the errors of nodes whose daemon holds the new values of a reload and does not use all of them.
+async def unapplied_reloads(run: RolloutRun) -> NodeResults[str]:
+    """Return an error for each node whose daemon loaded the new values but failed to apply some of them.
 
-    corosync's transport and quorum services say that only in the log. Call this once the ring is confirmed: the last
-    messages of a change of encryption come after the daemon's map is written.
+    The transport and quorum services report this only in the log. Call this after the cluster is confirmed, because the
+    last messages about an encryption change are logged after the cmap is updated.
     """
     reloaded = [node for node in run.plan.nodes if node.service_action is ServiceAction.RELOAD]
     logs = (await run.run_on_nodes_quietly(reloaded, lambda _, shell: recent_log(run, shell))).ok
-    what = "corosync holds the new values and does not use all of them"
-    untaken = (name for name, log in logs.items() if not is_taken_over(log))
-    return NodeResults({name: WorkError(what, node=name, changed="") for name in untaken})
+    what = "corosync loaded the new configuration but did not apply all of it"
+    unapplied = (name for name, log in logs.items() if not is_taken_over(log))
+    return NodeResults({name: WorkError(what, node=name, changed="") for name in unapplied})
 
 
 async def recent_log(run: RolloutRun, shell: Shell) -> tuple[str, ...]:
-    """Returns what a node's daemon logged since the first daemon was told to start or reload."""
+    """Return a node's corosync log lines since the first start or reload of this run."""
     return await service.recent_log(shell, run.seconds_since_start, next(iter(run.plan.logfiles), ""))

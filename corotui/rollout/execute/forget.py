@@ -29,12 +29,12 @@ from corotui.ssh.fanout import Shells, on_each
 
 @dataclass(frozen=True, slots=True)
 class ForgetPlan:
-    """What closing an interrupted rollout leaves behind."""
+    """The state in which closing an interrupted rollout leaves the nodes."""
 
     title: str
-    """The rollout, for people."""
+    """The title of the rollout."""
     left: tuple[tuple[str, str], ...]
-    """(node, what is there), each node of the rollout."""
+    """A (node, description of its state) pair for each node of the rollout."""
     run_id: int = 0
     """The journal's ID of the interrupted change."""
     impact: Impact = NO_IMPACT
@@ -47,23 +47,23 @@ class ForgetPlan:
 
     @property
     def sentences(self) -> tuple[str, ...]:
-        """What is left on each node, one sentence a node."""
+        """One sentence per node that describes its state."""
         return tuple(f"{node}: {what}." for node, what in self.left)
 
 
-_UNKNOWN = "another version of corotui worked on it, so what is there is not known"
+_UNKNOWN = "the state is unknown, because another corotui version ran the rollout"
 
 
 _LEAVING = (
-    "it was to leave: corosync may be stopped and disabled there, its files renamed to names that end with "
+    "the node was being removed, so corosync may be stopped and disabled, and its files may have the suffix "
     f"{PARKED_SUFFIX}-…"
 )
 
 
 async def plan_forget(shells: Shells, directory: Directory) -> ForgetPlan:
-    """Return what `forget` would leave on each node. The plan has no title if no rollout was interrupted.
+    """Return the state in which `forget` would leave each node. The title is "" if no rollout was interrupted.
 
-    A node that does not answer is part of it, and so is each node where the plan cannot be read.
+    Unreachable nodes are included, as are the nodes of a plan that cannot be read.
     """
     with Journal(directory) as journal:
         record = journal.unfinished_run()
@@ -83,7 +83,7 @@ async def _preview(shells: Shells, record: RunRecord, journal: Journal) -> Forge
 
     results = await on_each(plan.names, describe)
     left = [
-        (name, found if isinstance(found, str) else f"it does not answer ({found.what}), so what is there is not known")
+        (name, found if isinstance(found, str) else f"the state is unknown, because the query failed ({found.what})")
         for name, found in results.by_node.items()
     ]
     left += [(name, _LEAVING) for name in plan.members.leaving_names]
@@ -98,10 +98,10 @@ async def forget(
     *,
     why: str = "",
 ) -> Outcome:
-    """Closes the interrupted rollout of this directory as forgotten: the journal keeps who, when, why and what is left.
+    """Close the interrupted rollout, and record the operator, time, reason and node states in the journal.
 
-    No node is changed: the next rollout removes the staged files. Raises LockedError if another corotui works on this
-    directory.
+    No node is changed. The next rollout deletes the staged files. Raises LockedError if another corotui holds the
+    directory lock.
     """
     with directory.lock("forgetting", report) as held, Journal(directory) as journal:
         record = journal.unfinished_run()
@@ -112,7 +112,7 @@ async def forget(
         journal.forget(record.id, held.holder.operator, why, found.left)
     return Outcome(
         RolloutStatus.FORGOTTEN,
-        f"{record.title} is closed as forgotten. The nodes stay as they are.",
+        f"{record.title} was closed without being finished or rolled back. The nodes were left as they are.",
         problems=dict(found.left),
         next_step=SEE_DIFFERENCES,
     )

@@ -1,7 +1,7 @@
-"""Replaces /etc/pve/corosync.conf on one node; pmxcfs then writes /etc/corosync/corosync.conf on every quorate one.
+"""Replaces /etc/pve/corosync.conf on one node. pmxcfs then copies it to /etc/corosync on every quorate node.
 
-By the sources of pve-cluster 9.1 (src/pmxcfs/dcdb.c, dcdb_sync_corosync_conf): a node takes the file when it is renamed
-or written, unless its own has a higher config_version; the node that wrote it reloads the ring a second later.
+A node copies the file when it is renamed or written, unless the local file has a higher config_version. The node that
+wrote the file reloads corosync one second later (pve-cluster 9.1, src/pmxcfs/dcdb.c, dcdb_sync_corosync_conf).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from corotui.rollout.execute.run import RolloutRun, read_sum
 from corotui.rollout.history.journal import COMMIT, UNDO
 from corotui.rollout.model import NodePlan
 from corotui.rollout.node.snapshot import take_snapshot
-from corotui.rollout.plan.refusals import PVE_CONF
+from corotui.rollout.plan.proxmox_refusals import PVE_CONF
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults, attempts
 from corotui.ssh.file_scripts import PREAMBLE
@@ -24,12 +24,13 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 COPY_LIMIT = 20.0
-"""Seconds until every node has its own copy: the ring delivers the file within 1 s, a loaded node writes it later."""
-_PAUSE = 0.3  # seconds between two looks at a copy
-_EXIT_READ_ONLY, _EXIT_LOCKED = 6, 7
+"""The timeout for every node to have its copy, in seconds. Delivery takes under 1 s, but a busy node is slower."""
+_PAUSE = 0.3  # seconds between polls
+_EXIT_READ_ONLY = 6
+_EXIT_LOCKED = 7
 
-# The lock is that of PVE::Cluster::cfs_lock_file: a folder. Setting its modification time to 0 asks pmxcfs to remove
-# the folder if it is older than 120 s.
+# The lock is the directory that PVE::Cluster::cfs_lock_file uses. Setting its modification time to 0 makes pmxcfs
+# remove it if it is older than 120 s.
 PUBLISH = RemoteScript(
     PREAMBLE
     + f"""\
@@ -41,7 +42,7 @@ now=$(sum_of "$pve") || exit
 mkdir -p "${{lock%/*}}" 2>/dev/null || exit {_EXIT_READ_ONLY}
 tries=0 refused=0
 until mkdir "$lock" 2>/dev/null; do
-  # No folder after a failed mkdir: there is no quorum. The first time, somebody may just have given the lock back.
+  # If mkdir fails and no directory exists, there is no quorum. Retry, in case the lock was just released.
   [ -d "$lock" ] || refused=$((refused + 1))
   [ $refused -lt 3 ] || exit {_EXIT_READ_ONLY}
   tries=$((tries + 1))
@@ -65,21 +66,21 @@ mv -f "$pve.new" "$pve"
     timeout=file_scripts.TIMEOUT + 15.0,
     name="publish",
 )
-"""`publish ID TOKEN SOURCE OWN BEFORE AFTER`: puts the file SOURCE in the place of /etc/pve/corosync.conf, which has
-the sha256 BEFORE, and keeps the earlier file beside OWN unless that is "". TOKEN is that of the node's lock.
+"""`publish ID TOKEN SOURCE OWN BEFORE AFTER` replaces /etc/pve/corosync.conf, which must have the sha256 BEFORE, with
+the file SOURCE. Unless OWN is "", the previous file is saved next to OWN. TOKEN is the node's lock token.
 
-A file that has the sha256 AFTER already stays as it is: when this runs a second time, SOURCE may be gone."""
+If the file already has the sha256 AFTER, the script does nothing, because SOURCE may be gone on a second run."""
 
 
 async def publish(run: RolloutRun) -> NodeResults[str]:
-    """Replaces the file, and waits until every node has its own copy. Staged files are removed there."""
+    """Replace the file, wait until every node has its copy, and delete the staged files."""
     publisher = run.plan.node(run.plan.publisher)
     before = publisher.conf_sha256_before
     after = run.plan.conf_sha256
 
     async def put_new_file(node: NodePlan, shell: Shell) -> str:
         await _publish(run, shell, before, after, keep_beside=CONF_PATH)
-        return f"{PVE_CONF} is the new one"
+        return f"replaced {PVE_CONF}"
 
     published = await run.run_part_on_nodes(COMMIT, [publisher], put_new_file, limit=file_scripts.TIMEOUT)
     if published.failed:
@@ -88,46 +89,47 @@ async def publish(run: RolloutRun) -> NodeResults[str]:
 
     async def wait_for_copy(node: NodePlan, shell: Shell) -> str:
         await _wait_for_copy(run, node, shell, after)
-        return "Proxmox VE brought the new file"
+        return "received the new file from Proxmox VE"
 
     return await run.run_on_nodes(COMMIT, run.changed_nodes, wait_for_copy, limit=COPY_LIMIT)
 
 
-async def publish_earlier(run: RolloutRun) -> NodeResults[str]:
-    """Brings the earlier configuration back to all nodes, with a config_version above the one that it replaces.
+async def publish_previous(run: RolloutRun) -> NodeResults[str]:
+    """Restore the previous configuration on all nodes, with a config_version above the current one.
 
-    Any node with quorum takes the file. A node whose corosync did not start has no quorum, so pmxcfs brings it nothing:
-    it gets the same bytes directly, as pvecm(1) has it done by hand. If no node takes the file, every changed node has
-    an error.
+    Any quorate node can publish the file. pmxcfs does not update a node whose corosync failed to start, so the file is
+    written there directly, as pvecm(1) advises. If no node accepts the file, every changed node gets an error.
     """
-    # The file that comes back is neither the earlier nor the new one, so `recover` has to know of the undo.
+    # The restored file matches neither checksum in the plan, so `recover` has to know that a rollback began.
     run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
     try:
         restored = await _earlier_file(run)
         digest = file_scripts.sha256_of(restored)
         await _publish_anywhere(run, restored, digest)
     except CorotuiError as error:
-        # No node has its earlier file back, so no daemon may restart: it would read the present file.
-        what = f"{PVE_CONF} could not be put back: {error.what}"
+        # No file was restored, so no daemon may restart: it would load the failed configuration.
+        what = f"Could not restore {PVE_CONF}: {error.what}"
         return NodeResults({node.name: WorkError(what, node=node.name, changed="") for node in run.changed_nodes})
 
-    async def bring_back(node: NodePlan, shell: Shell) -> str:
+    async def restore_node(node: NodePlan, shell: Shell) -> str:
         present = await read_sum(shell, CONF_PATH)
         is_running = (await take_snapshot(shell, key_path=run.plan.key_path)).running > 0
         if present != digest and not is_running:
             if present not in (run.plan.conf_sha256, node.conf_sha256_before):
-                raise WorkError(f"{CONF_PATH} was changed by somebody else; left as it is", node=node.name, changed="")
+                raise WorkError(
+                    f"{CONF_PATH} was modified outside this rollout, so it was not restored", node=node.name, changed=""
+                )
             staged = run.staged_path(CONF_PATH)
             await shell.put(staged, restored, mode=0o644)
             (await shell.run(command("mv", "-f", staged, CONF_PATH), privileged=True)).expect()
         await _wait_for_copy(run, node, shell, digest)
         return ""
 
-    return await run.run_on_nodes_quietly(run.changed_nodes, bring_back)
+    return await run.run_on_nodes_quietly(run.changed_nodes, restore_node)
 
 
 async def _publish_anywhere(run: RolloutRun, restored: bytes, digest: str) -> None:
-    """Replaces the file on the first node that takes it, the publisher before the others. Raises why none did."""
+    """Publish the file on the first node that accepts it, starting with the publisher. Raises the last error."""
     for name in dict.fromkeys((run.plan.publisher, *run.plan.names)):
         try:
             shell = await run.shell(name)
@@ -142,7 +144,7 @@ async def _publish_anywhere(run: RolloutRun, restored: bytes, digest: str) -> No
 
 
 async def _earlier_file(run: RolloutRun) -> bytes:
-    """Returns what /etc/pve/corosync.conf has to be again: the file itself if it was not replaced."""
+    """Return the content to restore to /etc/pve/corosync.conf, or its current content if it was never replaced."""
     publisher = run.plan.node(run.plan.publisher)
     before = publisher.conf_sha256_before
     shell = await run.shell(publisher.name)
@@ -150,7 +152,9 @@ async def _earlier_file(run: RolloutRun) -> bytes:
     path = f"{CONF_PATH}{file_scripts.PREVIOUS_SUFFIX}" if is_replaced else PVE_CONF
     earlier = (await shell.run(command("cat", path), privileged=True, limit=16 << 20)).expect().stdout
     if file_scripts.sha256_of(earlier) != before:
-        raise WorkError(f"the earlier {PVE_CONF} is not kept there any more", node=publisher.name, changed="")
+        raise WorkError(
+            f"The backup of the previous {PVE_CONF} is missing or was modified", node=publisher.name, changed=""
+        )
     if not is_replaced:
         return earlier
     number = (config_version(parse(run.plan.conf)) or 0) + 1
@@ -162,22 +166,22 @@ async def _publish(run: RolloutRun, shell: Shell, before: str, after: str, *, ke
     result = await PUBLISH.run(shell, run.file_id, run.lock.token, staged, keep_beside, before, after)
     if result.exit_code == _EXIT_READ_ONLY:
         raise WorkError(
-            "/etc/pve takes no change: the node has no quorum, or pve-cluster does not run", node=shell.node
+            "/etc/pve is read-only, because the node has no quorum or pve-cluster is not running", node=shell.node
         )
     if result.exit_code == _EXIT_LOCKED:
-        raise WorkError("another change of corosync.conf holds the lock in /etc/pve/priv/lock", node=shell.node)
+        raise WorkError("Another process holds the corosync.conf lock in /etc/pve/priv/lock", node=shell.node)
     file_scripts.expect_done(result)
 
 
 async def _wait_for_copy(run: RolloutRun, node: NodePlan, shell: Shell, digest: str) -> None:
-    """Raises WorkError if pmxcfs does not write the file on a node in time."""
+    """Wait until pmxcfs has written the file on a node. Raises WorkError on timeout."""
     async for _ in attempts(COPY_LIMIT, _PAUSE):
         if await read_sum(shell, CONF_PATH) == digest:
             await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, timeout=15)
             return
     raise WorkError(
-        f"Proxmox VE did not write {CONF_PATH} there within {COPY_LIMIT:g} s",
+        f"Proxmox VE did not write {CONF_PATH} within {COPY_LIMIT:g} s",
         node=node.name,
         changed="",
-        next_step="`systemctl status pve-cluster` there says why.",
+        next_step="Run `systemctl status pve-cluster` on the node for details.",
     )

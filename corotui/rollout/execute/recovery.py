@@ -22,10 +22,19 @@ from corotui.rollout.execute.run import (
     read_rolled_out,
     rollout_nodes,
 )
-from corotui.rollout.execute.transaction import UNCHANGED, roll_back_staging, run_from_commit, take_back, with_links_out
+from corotui.rollout.execute.transaction import (
+    RUN_DOCTOR,
+    RUN_STATUS,
+    UNCHANGED,
+    roll_back,
+    roll_back_staging,
+    run_from_commit,
+    with_links_out,
+)
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import (
     COMMIT,
+    SEE_DIFFERENCES,
     START,
     UNDO,
     Journal,
@@ -43,7 +52,7 @@ from corotui.rollout.model import (
     RolloutStatus,
 )
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
-from corotui.rollout.plan.members import describe_debts, with_departures
+from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
 from corotui.rollout.plan.recovery import (
     RecoveryAction,
     RecoveryPlan,
@@ -112,9 +121,9 @@ async def recover(
     with directory.lock("recovery", report) as held, Journal(directory) as journal:
         record = journal.unfinished_run()
         if record is None:
-            debts = describe_debts(MemberRegistry(directory).debts())
+            pending = describe_pending_changes(MemberRegistry(directory).debts())
             outcome = nothing_interrupted(directory)
-            return replace(outcome, next_step=f"{outcome.next_step} {debts}".strip())
+            return replace(outcome, next_step=f"{outcome.next_step} {pending}".strip())
         current = (record.id, _recovery_action(journal, record, undo=recovery.undo))
         raise_if_changed({"the journal": (recovery.run_id, recovery.action)}, {"the journal": current})
         generations = GenerationStore(directory, journal)
@@ -138,76 +147,75 @@ async def recover(
                 file_id=str(record.plan.get("file_id", "")),
                 commit_began=recovery.action is not RecoveryAction.CLEAN_UP,
             )
-            goes_back = recovery.action is RecoveryAction.ROLL_BACK
+            is_rollback = recovery.action is RecoveryAction.ROLL_BACK
             if run.commit_began:
-                await _raise_if_foreign(run, goes_back=goes_back)
+                await _raise_if_modified(run, is_rollback=is_rollback)
             journal.resume(record.id)
-            work = with_resources(run, _carry_out(run, record.title, goes_back=goes_back))
+            work = with_resources(run, _run_recovery(run, record.title, is_rollback=is_rollback))
             outcome = await run_to_safe_point(work, stop.request)
             state = journal.run_state(record.id)
             if state is RunState.UNDONE:
-                MemberRegistry(directory).cancel_debts(record.id)
-            outcome = with_departures(outcome, run.plan)
+                MemberRegistry(directory).cancel_pending_changes(record.id)
+            outcome = with_member_changes(outcome, run.plan)
             links_out = record.plan.get(_LINKS_OUT.get(state, ""))
             return with_links_out(outcome, links_out) if links_out else outcome
 
 
 _LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState.UNDONE: "links_back"}
-"""State of a run -> where its plan says which links are out on the nodes then."""
+"""For each final state of a run, the plan key that lists the links that are still removed."""
 
 
-async def _raise_if_foreign(run: RolloutRun, *, goes_back: bool) -> None:
-    """Raises RefusedError if a node holds a file of another change."""
-    if run.plan.publisher and goes_back:
-        return  # `publish_earlier` brings a file with another sha256, and refuses the files of others itself
+async def _raise_if_modified(run: RolloutRun, *, is_rollback: bool) -> None:
+    """Raise RefusedError if a file on a node is neither the previous nor the new version."""
+    if run.plan.publisher and is_rollback:
+        return  # `publish_previous` writes a file with a third checksum, and does its own check
     plan = run.plan
     snapshots = await take_snapshots(run.shells.for_nodes(plan.names), key_path=plan.key_path)
-    foreign = [
+    modified = [
         node
         for node in plan.nodes
         for file in plan.changed_files(node)
         if snapshots[node.name].sha256_of(file.path) not in (file.before, file.after)
     ]
-    if foreign:
+    if modified:
         found = "; ".join(f"{node.name}: {describe_files(plan, node, snapshots[node.name])}" for node in plan.nodes)
         raise RefusedError(
-            f"Somebody else changed nodes since this rollout was interrupted ({found})",
-            next_step="`corotui recover --forget` closes the journal and leaves all files as they are; then "
-            "`corotui plan` shows how the nodes differ, and `corotui apply` makes them the same.",
+            f"Files were modified after this rollout was interrupted ({found})",
+            next_step="Run `corotui recover --forget` to close the rollout without changing any files. "
+            f"{SEE_DIFFERENCES}",
         )
 
 
-async def _carry_out(run: RolloutRun, title: str, *, goes_back: bool) -> Outcome:
+async def _run_recovery(run: RolloutRun, title: str, *, is_rollback: bool) -> Outcome:
     if not run.commit_began:
-        run.note(f"{title} was interrupted before its commit. The staged files are removed.")
+        run.note(f"{title} was interrupted before its commit. Deleting the staged files.")
         await roll_back_staging(run, NodeResults())
-        return Outcome(RolloutStatus.UNDONE, f"It had changed nothing: the staged files are removed. {UNCHANGED}")
-    if not goes_back:
-        run.note(f"{title} was interrupted after its commit began. It is finished now.")
+        return Outcome(RolloutStatus.UNDONE, f"Deleted the staged files of the interrupted rollout. {UNCHANGED}")
+    if not is_rollback:
+        run.note(f"{title} was interrupted after its commit began. Finishing it now.")
         return await run_from_commit(run)
-    run.note(f"{title} is undone: files and daemons go back to what they were.")
-    undone, remaining = await take_back(run)
+    run.note(f"Rolling back the interrupted change ({title}).")
+    undone, remaining = await roll_back(run)
     for error in remaining.errors.values():
         error.changed = undone.what
-        error.next_step = (
-            "Fix that, then run `corotui recover --undo` again; if it cannot be, `corotui recover --forget`."
-        )
+        error.next_step = "Fix the problem, then run `corotui recover --undo` again. If it cannot be fixed, run `corotui recover --forget`."
     remaining.raise_all()
-    look = "`corotui status` shows the ring." if run.stop.requested else "`corotui doctor` looks for the cause."
-    return replace(undone, next_step=look if undone.problems else "")
+    if not undone.problems:
+        return undone
+    return replace(undone, next_step=RUN_STATUS if run.stop.requested else RUN_DOCTOR)
 
 
 def describe_files(plan: Plan, node: NodePlan, snapshot: NodeSnapshot) -> str:
-    """Returns in words whether each file that the rollout changes on a node is new, earlier or somebody else's."""
-    words = []
+    """Describe each file that the rollout writes on a node as new, previous or modified by someone else."""
+    states = []
     for file in plan.changed_files(node):
         path = file.path
         now = snapshot.sha256_of(path)
         if now == file.after:
-            words.append(f"{path} is the new one")
+            states.append(f"{path} is the new version")
         elif now == file.before:
-            words.append(f"there is no {path}, as before" if now == ABSENT else f"{path} is the earlier one")
+            states.append(f"{path} does not exist yet" if now == ABSENT else f"{path} is the previous version")
         else:
-            what = "was removed" if now == ABSENT else f"is of somebody else (sha256 {now[:12]})"
-            words.append(f"{path} {what}")
-    return ", ".join(words) or "it changes no file there"
+            what = "was removed" if now == ABSENT else f"was modified outside this rollout (sha256 {now[:12]})"
+            states.append(f"{path} {what}")
+    return ", ".join(states) or "the rollout changes no files on this node"

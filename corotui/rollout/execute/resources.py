@@ -1,8 +1,9 @@
-"""Pacemaker's maintenance mode around restarts of corosync: resources run on, and nobody watches them meanwhile.
+"""Sets Pacemaker's maintenance mode during corosync restarts, so that resources keep running unmanaged.
 
-Measured on three nodes (Pacemaker 2.1.5): without the mode a restart costs a resource 2.3 s and a move, 33 s where all
-nodes restart together; with the mode nothing, either way. The mode must not end while a node is missing: the node would
-be fenced. So the journal records that a rollout set the mode, and the mode ends only when every node is back.
+Without maintenance mode, a restart moves each resource and interrupts it for about 2.3 s, or 33 s if all nodes restart
+together (three nodes, Pacemaker 2.1.5). Maintenance mode must not end while a node is missing, because that node would
+be fenced. The journal therefore records that a rollout set the mode, and the mode ends only after every node has
+rejoined.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ from corotui.ssh.fanout import NodeResults, attempts, on_each
 from corotui.ssh.remote_script import RemoteScript
 
 BACK_LIMIT = 150.0
-"""Seconds until all nodes are back in Pacemaker: three that restart together take 34."""
-_CALM_LIMIT = 30.0
+"""The timeout for all nodes to rejoin Pacemaker, in seconds. Three nodes that restart together need 34 s."""
+_SETTLE_LIMIT = 30.0
 _PAUSE = 1.0
 
 
@@ -31,38 +32,38 @@ def _with_pacemaker(run: RolloutRun) -> list[str]:
     return [node.name for node in run.plan.nodes if node.pacemaker]
 
 
-async def detach_resources(run: RolloutRun) -> NodeResults[str]:
-    """Has Pacemaker leave all resources alone, if the plan says so. Returns an error if Pacemaker is busy with them."""
+async def start_maintenance(run: RolloutRun) -> NodeResults[str]:
+    """Set maintenance mode if the plan requires it. Return an error if Pacemaker is busy or does not respond."""
     if not run.plan.kept_resources or run.is_detached:
         return NodeResults()
-    state = await _ask_until(run, lambda now: now.can_detach)
+    state = await _poll_until(run, lambda now: now.can_detach)
     if state is None or not state.can_detach:
-        said = "does not answer" if state is None else f"is not calm ({state.summary})"
-        what = f"Pacemaker {said}, so that its resources could not run on"
+        problem = "is not responding" if state is None else f"is not in a stable state ({state.summary})"
+        what = f"Cannot set maintenance mode, because Pacemaker {problem}"
         return NodeResults({run.plan.names[0]: WorkError(what, changed="")})
     shell = run.shells.shell(state.asked)
-    run.report_step(RESOURCES, ProgressState.RUNNING, detail="Pacemaker leaves them alone")
+    run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
     (await shell.run(MAINTENANCE_ON, privileged=True, timeout=60)).expect()
-    await _ask_until(run, lambda now: not any(each.managed for each in now.services))
+    await _poll_until(run, lambda now: not any(resource.managed for resource in now.services))
     return NodeResults()
 
 
-async def forget_nodes(run: RolloutRun) -> None:
-    """Takes the nodes that left out of Pacemaker, which would list them as offline for ever.
+async def remove_from_pacemaker(run: RolloutRun) -> None:
+    """Delete removed nodes from Pacemaker, which would otherwise list them as offline permanently.
 
-    A node that is online there must not be forgotten: its Pacemaker could not stop any more. So the script waits until
-    the node is offline. A failure is only reported: the ring itself is as it should be.
+    Deleting a node that is still online would prevent its Pacemaker from stopping, so the script waits until the node
+    is offline. A failure is only reported, because the cluster itself is healthy.
     """
     names = (*run.plan.members.leaving_names, *run.plan.members.dead)
     staying = [name for name in _with_pacemaker(run) if name in run.shells.ok]
     if not names or not staying:
         return
-    result = await _FORGET.run(run.shells.shell(staying[0]), *names)
+    result = await _REMOVE_NODES.run(run.shells.shell(staying[0]), *names)
     if not result.ok:
-        run.note(f"Pacemaker still lists {joined(names)}. `corotui status` says how to take them out.", staying[0])
+        run.note(f"Pacemaker still lists {joined(names)}. Run `corotui status` for removal instructions.", staying[0])
 
 
-_FORGET = RemoteScript(
+_REMOVE_NODES = RemoteScript(
     """\
 for name; do
   tries=0
@@ -76,49 +77,49 @@ done
 """,
     timeout=120.0,
 )
-"""`forget NAME…`: removes nodes from Pacemaker once the ring no longer has them."""
+"""Takes node names, and deletes each node from Pacemaker once it has left the membership."""
 
 
 async def with_resources(run: RolloutRun, work: Awaitable[Outcome]) -> Outcome:
-    """Does the work, and has Pacemaker watch the resources again afterwards, however it ends.
+    """Await the work, then end maintenance mode regardless of the result.
 
-    Work that raises before its end is recorded stays open for `recover`.
+    If the work raises before its end is recorded, the run stays open for `recover`.
     """
     try:
         with run.journal.left_open_on_error(run.run_id):
             outcome = await work
     except (CorotuiError, ExceptionGroup):
-        await _attach(run)
+        await _end_maintenance(run)
         raise
-    problem = await _attach(run)
+    problem = await _end_maintenance(run)
     if not problem:
         return outcome
-    next_step = "`corotui recover` ends maintenance mode once all nodes are back."
+    next_step = "Run `corotui recover` to end maintenance mode after all nodes have rejoined."
     return replace(outcome, status=RolloutStatus.FAILED, what=f"{outcome.what} {problem}", next_step=next_step)
 
 
-async def _attach(run: RolloutRun) -> str:
-    """Ends maintenance mode once every node is back in Pacemaker. Returns why the mode does not end yet, or ""."""
+async def _end_maintenance(run: RolloutRun) -> str:
+    """End maintenance mode once every node has rejoined Pacemaker. Return the reason if it stays set, otherwise ""."""
     if not run.is_detached:
         return ""
     async for _ in attempts(BACK_LIMIT, _PAUSE):
         if not (missing := await _missing_nodes(run)):
             break
     else:
-        why = f"{joined(missing)} not back"
+        why = f"{joined(missing)} did not rejoin"
         run.report_step(RESOURCES, ProgressState.FAILED, detail=why)
-        return f"Pacemaker stays in maintenance mode ({why}): resources run on, and nobody watches them."
+        return f"Pacemaker is still in maintenance mode, because {why}. Resources keep running but are unmanaged."
     (await run.shells.shell(_with_pacemaker(run)[0]).run(MAINTENANCE_OFF, privileged=True, timeout=60)).expect()
-    run.report_step(RESOURCES, ProgressState.DONE, detail="watched again")
+    run.report_step(RESOURCES, ProgressState.DONE, detail="managed again")
     if run.ends_as is not None:
         run.end(run.ends_as)
     return ""
 
 
 async def _missing_nodes(run: RolloutRun) -> list[str]:
-    """Names the nodes that are not back, by every node's own word.
+    """Return the nodes that have not rejoined Pacemaker.
 
-    When a node is lost, the others call it online until they have noticed.
+    Every node is queried, because the others report a lost node as online until they detect the failure.
     """
     names = _with_pacemaker(run)
     answers = (await on_each(names, lambda name: ask_pacemaker(run.shells.shell(name)))).ok
@@ -127,15 +128,15 @@ async def _missing_nodes(run: RolloutRun) -> list[str]:
     return list(dict.fromkeys([*(name for name in names if name not in known), *offline]))
 
 
-async def _ask_until(run: RolloutRun, is_over: Callable[[Pacemaker], bool]) -> Pacemaker | None:
-    """Asks a node where Pacemaker runs again and again; returns the last answer, None for none."""
+async def _poll_until(run: RolloutRun, is_done: Callable[[Pacemaker], bool]) -> Pacemaker | None:
+    """Poll Pacemaker until `is_done` or a timeout. Return the last state, or None if no node responded."""
     last = None
-    async for _ in attempts(_CALM_LIMIT, _PAUSE):
+    async for _ in attempts(_SETTLE_LIMIT, _PAUSE):
         for name in _with_pacemaker(run):
             with suppress(CorotuiError):
                 last = await ask_pacemaker(run.shells.shell(name)) or last
                 if last is not None and last.standing is Standing.KNOWN:
                     break
-        if last is not None and is_over(last):
+        if last is not None and is_done(last):
             break
     return last

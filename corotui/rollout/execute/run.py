@@ -1,4 +1,4 @@
-"""A rollout in progress: runs each step on all nodes at once, journals and reports it, and can be loaded again."""
+"""A rollout in progress: runs each step on the nodes in parallel, and journals and reports the progress."""
 
 from __future__ import annotations
 
@@ -38,27 +38,23 @@ T = TypeVar("T")
 N = TypeVar("N", NodePlan, LeavingNode)
 
 _LOG_MARGIN = 0.5
-"""A log is read from this many seconds before its daemon's start: a node counts back from the moment at which it is
-asked, which is later than the moment at which corotui asks."""
+"""Extra seconds of log to read before a daemon's start, to allow for the delay until the node runs the query."""
 
 NodeOperation = Callable[[NodePlan, Shell], Awaitable[str]]
-"""What a step does on one node; returns a detail to show, or ""."""
+"""The work of a step on one node. Returns a detail to display, or ""."""
 Diagnose = Callable[[Shells], Awaitable[Sequence[Finding]]]
-"""Asks the doctor what is wrong with the ring, best first."""
+"""Runs the doctor and returns its findings, most likely cause first."""
 
 
 @dataclass
 class JournaledRun:
-    """Steps on nodes that are journaled and reported."""
+    """Runs steps on nodes, and journals and reports their progress."""
 
     shells: Shells
-    """Shells of all nodes."""
     journal: Journal
-    """The journal of the cluster directory."""
     run_id: int = 0
     """Id of the run in the journal."""
     report: EventSink = ignore_event
-    """Receives the events."""
 
     def report_step(
         self,
@@ -68,19 +64,19 @@ class JournaledRun:
         detail: str = "",
         limit: float | None = None,
     ) -> None:
-        """Journals and reports that a step changed its state: on nodes, or as a whole if none are given."""
+        """Journal and report a step's new state, for the given nodes or for the step as a whole."""
         self._on_step(step, state)
         self.journal.add_entries(self.run_id, step, state, nodes or ("",), detail)
         for name in nodes or (None,):
             self.report(StepChanged(step=step, state=state, node=name, detail=detail, limit=limit))
 
     def _on_step(self, step: str, state: ProgressState) -> None:
-        """Is called before a step is journaled."""
+        """Hook that is called before a step is journaled."""
 
     async def on_nodes(
         self, step: str, nodes: Collection[str], operation: Callable[[str], Awaitable[str]], limit: float | None = None
     ) -> NodeResults[str]:
-        """Runs a part of a step on these nodes at once. The operation returns a detail that is shown, or ""."""
+        """Run part of a step on these nodes in parallel. The operation returns a detail to display, or ""."""
         if nodes:
             self.report_step(step, ProgressState.RUNNING, tuple(nodes), limit=limit)
 
@@ -101,51 +97,50 @@ class RolloutRun(JournaledRun):
     """A rollout in progress."""
 
     plan: Plan
-    """The plan that is carried out."""
     generations: GenerationStore
     """Every configuration that was rolled out from the directory."""
     lock: ClusterLock
-    """The locks of all nodes, which this run holds."""
+    """The node locks that this run holds."""
     stop: StopRequest = field(default_factory=StopRequest)
-    """Asked at every safe point."""
+    """Checked at every safe point."""
     generation: int = 0
-    """The number under which the configuration is kept."""
+    """The generation number of the configuration."""
     new_generation: bool = False
-    """Whether that generation began with this run, so that it is removed when the run is undone."""
+    """True if this run created the generation, in which case a rollback deletes it."""
     file_id: str = field(default_factory=file_scripts.new_file_id)
-    """Part of the names of its staged files, which tells them from those of other rollouts."""
+    """The ID in the names of this run's staged files, which distinguishes them from those of other rollouts."""
     commit_began: bool = False
-    """Whether a file may have been replaced already: then a lost lock is taken again, else the run ends unchanged."""
+    """True once a file may have been replaced. From then on a lost lock is reacquired instead of ending the run."""
     diagnose: Diagnose | None = None
-    """Finds the reason of a failure before it is undone; None where only the nodes' logs are asked."""
+    """Finds the cause of a failure before the rollback. If None, only the nodes' logs are read."""
     ends_as: RunState | None = None
-    """How the run ended, None while it has not."""
+    """The final state of the run, or None while it is in progress."""
     keep_failed: bool = False
-    """Whether a change that fails after its commit stays as it is, instead of being undone."""
+    """True if a change that fails after its commit is left in place instead of being rolled back."""
     overrides: frozenset[Override] = frozenset()
     """The safety checks that were overridden for this change. The journal keeps them for `recover`."""
     tests: dict[str, str | RefusedError] = field(default_factory=dict)
-    """Node -> a remark on its corosync's test of the configuration, or why corosync refuses it."""
+    """The result of `corosync -t` on each node: a remark, or the error if corosync rejected the file."""
     has_outdated_pings: bool = False
-    """Whether a reload left a daemon with the pings of an earlier token, which the next reload puts right."""
+    """True if a reload left a daemon with ping timers for the previous token timeout. A second reload fixes them."""
     start_began: float = 0.0
-    """When the first start, restart or reload began, seconds of time.monotonic(); 0 while none did."""
+    """The time.monotonic() value of the first start, restart or reload, or 0 before that."""
 
     async def shell(self, name: str) -> Shell:
-        """Returns the connection to a node whose lock is held; raises its error if there is none.
+        """Return the connection to a locked node, or raise the node's connection error.
 
-        A lock that was lost before the commit raises WorkError. After it, the lock is taken again: raises LockedError
-        if another has it.
+        If the lock was lost before the commit, raises WorkError. After the commit, the lock is reacquired, which raises
+        LockedError if another process holds it.
         """
         shell = self.shells.shell(name)
         if not self.commit_began:
             self.lock.raise_if_lost(name)
         elif await self.lock.ensure(name):
-            self.note("The lock on the node was lost; it is taken again.", name)
+            self.note("The node lock was lost and has been reacquired.", name)
         return shell
 
     def staged_path(self, path: str) -> str:
-        """Returns the path of this run's staged file of a target."""
+        """Return the path at which this run stages the file `path`."""
         return file_scripts.staged_path(path, self.file_id)
 
     @property
@@ -154,7 +149,7 @@ class RolloutRun(JournaledRun):
         return tuple(node for node in self.plan.nodes if self.plan.changed_files(node))
 
     def to_json(self) -> dict[str, object]:
-        """Returns what the journal keeps of the run: all that another process needs to finish or undo it."""
+        """Return the journal record with everything that another process needs to finish or roll back the run."""
         return {
             **plan_to_json(self.plan),
             "generation": self.generation,
@@ -166,16 +161,13 @@ class RolloutRun(JournaledRun):
 
     @property
     def is_detached(self) -> bool:
-        """Whether Pacemaker leaves its resources alone because of this run.
-
-        The step RESOURCES runs from the moment when Pacemaker lets go of them until it watches them again.
-        """
+        """True while Pacemaker is in the maintenance mode that this run set."""
         return is_in_maintenance(self.journal.entries(self.run_id))
 
     def end(self, state: RunState) -> None:
-        """Ends the run. If it was undone, its generation is removed.
+        """End the run, and delete its generation if it was rolled back.
 
-        While Pacemaker does not watch its resources, the run stays open in the journal, so that `recover` finds it.
+        While maintenance mode is still set, the run stays open in the journal so that `recover` finds it.
         """
         self.ends_as = state
         self.journal.end(self.run_id, RunState.OPEN if self.is_detached else state)
@@ -183,21 +175,21 @@ class RolloutRun(JournaledRun):
             self.generations.remove(self.generation)
 
     def finished_nodes(self, step: str) -> frozenset[str]:
-        """Returns the nodes that a step is done with, by the journal: those of a run that was interrupted, too."""
+        """Return the nodes on which a step has completed, including in interrupted attempts."""
         return finished_nodes(self.journal.entries(self.run_id), step)
 
     @property
     def seconds_since_start(self) -> float:
-        """How long ago the first daemon was told to start or reload."""
+        """The time since the first start or reload, plus a margin for reading logs."""
         now = time.monotonic()
         return now - (self.start_began or now) + _LOG_MARGIN
 
     def note(self, text: str, node: str | None = None) -> None:
-        """Reports a sentence for the log."""
+        """Report a message for the activity log."""
         self.report(Note(text=text, node=node))
 
     def _on_step(self, step: str, state: ProgressState) -> None:
-        """Shows the step to others in the nodes' locks, and notes when daemons began to change."""
+        """Publish the step in the node locks, and record when the first daemon changes."""
         self.lock.show_step(step)
         if step == START and state is ProgressState.RUNNING:
             self.start_began = self.start_began or time.monotonic()
@@ -205,10 +197,10 @@ class RolloutRun(JournaledRun):
     async def run_on_nodes(
         self, step: str, nodes: Sequence[NodePlan], operation: NodeOperation, *, limit: float | None = None
     ) -> NodeResults[str]:
-        """Runs an operation on these nodes at once, reports and journals its progress on each.
+        """Run a whole step on these nodes in parallel, and report it as skipped on the other nodes.
 
-        The operation returns a detail that is shown, or "". The other nodes have nothing to do in this step. `limit`:
-        how long it may take, seconds; shown only.
+        The operation returns a detail to display, or "". `limit` is the timeout to display in seconds; it is not
+        enforced.
         """
         if skipped := [node.name for node in self.plan.nodes if node not in nodes]:
             self.report_step(step, ProgressState.SKIPPED, skipped)
@@ -224,7 +216,7 @@ class RolloutRun(JournaledRun):
         *,
         limit: float | None = None,
     ) -> NodeResults[str]:
-        """Does what `run_on_nodes` does for one part of a step: the step as a whole goes on."""
+        """Run part of a step on these nodes in parallel, without reporting the step as finished."""
         by_name = {node.name: node for node in nodes}
 
         async def on_node(name: str) -> str:
@@ -235,7 +227,7 @@ class RolloutRun(JournaledRun):
     async def run_on_nodes_quietly(
         self, nodes: Sequence[N], operation: Callable[[N, Shell], Awaitable[T]]
     ) -> NodeResults[T]:
-        """Runs an operation on these nodes at once, without a report."""
+        """Run an operation on these nodes in parallel, without reporting progress."""
         by_name = {node.name: node for node in nodes}
 
         async def on_node(name: str) -> T:
@@ -257,22 +249,22 @@ def finished_nodes(entries: Iterable[JournalEntry], step: str) -> frozenset[str]
 
 
 def steps_of(plan: Plan | None) -> tuple[str, ...]:
-    """Returns the steps of a rollout in their order. `plan`: None if it is not known."""
+    """Return the steps of a rollout in order. `plan` is None if it is unknown."""
     return (STAGE, TEST, COMMIT, LEAVE, START, RING) if plan is not None and plan.members.leaving else STEPS
 
 
 async def read_sum(shell: Shell, path: str) -> str:
-    """Returns the sha256 of a file on a node, ABSENT for none. Raises what `Shell.run` raises."""
+    """Return the sha256 of a file on a node, or ABSENT. Raises the errors of `Shell.run`."""
     return (await read_sums(shell, path)).get(path, ABSENT)
 
 
 async def read_sums(shell: Shell, *paths: str) -> dict[str, str]:
-    """Returns the sha256 of files on a node now, by path. Raises what `Shell.run` raises."""
+    """Return the sha256 of files on a node, by path. Raises the errors of `Shell.run`."""
     return file_scripts.parse_sums((await file_scripts.SUMS.run(shell, "", *paths)).expect().text)
 
 
 def rollout_nodes(journal: Journal) -> tuple[str, ...]:
-    """Returns the names of all nodes of the interrupted rollout, leaving nodes last; none if there is no rollout."""
+    """Return the nodes of the interrupted rollout, removed nodes last. Empty if no rollout was interrupted."""
     record = journal.unfinished_run()
     if record is None:
         return ()
@@ -281,12 +273,14 @@ def rollout_nodes(journal: Journal) -> tuple[str, ...]:
 
 
 def read_rolled_out(record: RunRecord, generations: GenerationStore) -> bytes:
-    """Returns the configuration of a run, b"" if its file is gone. Raises FileError if the file was changed since."""
+    """Return the configuration of a run, or b"" if its file is missing. Raises FileError if it was modified."""
     number = int(record.plan["generation"])
     try:
         conf = generations.read_conf(number)
     except CorotuiError:
-        return b""  # undoing needs no configuration, and finishing finds it staged on the nodes
+        return b""  # a rollback does not need the file, and finishing uses the copies staged on the nodes
     if file_scripts.sha256_of(conf) != record.plan["conf_sha256"]:
-        raise FileError(str(generations.path(number)), "was changed after it was rolled out; put it back")
+        raise FileError(
+            str(generations.path(number)), "was modified after it was rolled out; restore its original content"
+        )
     return conf

@@ -18,15 +18,15 @@ from corotui.ring.model import Ring
 from corotui.rollout.approval import Approved, all_overrides, verify
 from corotui.rollout.directory_files import raise_if_directory_changed
 from corotui.rollout.execute.daemons import (
-    ask_ring,
     confirm_ring,
-    forget_packages,
-    is_whole_elsewhere,
-    park_leaving_nodes,
+    delete_saved_packages,
+    is_complete_without_unreachable,
     prepare_packages,
     problems_by_node,
+    query_cluster,
+    remove_leaving_nodes,
     restore_daemons,
-    return_leaving_nodes,
+    restore_leaving_nodes,
     start_daemons,
     unfinished_nodes,
     wait_for_ring,
@@ -39,15 +39,15 @@ from corotui.rollout.execute.files import (
     restore_files,
     run_config_test,
     stage,
+    unapplied_reloads,
     unstage,
-    untaken_reloads,
 )
-from corotui.rollout.execute.resources import detach_resources, forget_nodes, with_resources
+from corotui.rollout.execute.resources import remove_from_pacemaker, start_maintenance, with_resources
 from corotui.rollout.execute.run import (
     Diagnose,
     RolloutRun,
 )
-from corotui.rollout.history.generations import AS_FOUND, LINKS_OUT, GenerationStore
+from corotui.rollout.history.generations import GenerationNote, GenerationStore
 from corotui.rollout.history.journal import (
     RING,
     START,
@@ -64,58 +64,67 @@ from corotui.rollout.model import (
     Plan,
     RolloutStatus,
     ServiceChange,
-    name_links,
+    format_links,
 )
 from corotui.rollout.node import service
-from corotui.rollout.plan.members import with_departures
+from corotui.rollout.plan.members import with_member_changes
 from corotui.rollout.plan.report import revert_sentence
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import lock_nodes
 
-RECOVER = "`corotui recover` tries again, `corotui recover --undo` goes back to the earlier files."
-"""What the operator can do about a rollout that is left open."""
+RECOVER = "Run `corotui recover` to try again, or `corotui recover --undo` to roll back."
+"""The advice for a rollout that is left open."""
+RUN_DOCTOR = "Run `corotui doctor` to find the cause."
+RUN_STATUS = "Run `corotui status` to check the cluster."
 
 
 async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcome:
-    """Ends a run in which a daemon did not start, stop or reload: the run is undone, or left open with `--keep`.
+    """End a run in which a daemon failed to start, stop or reload. It is rolled back, or left open with `--keep`.
 
-    A run without new files is not undone: nodes that are done stay so.
+    A run that writes no files is not rolled back: completed nodes stay as they are.
     """
     errors = results.errors
     change = run.plan.service_change
     names = ", ".join(errors)
     logs = await _failure_logs(run, errors)
+    problems = {name: error.what for name, error in errors.items()}
+    for name, lines in logs.items():
+        if lines:
+            problems[name] += f". Log: {' | '.join(lines)}"
     failed = Outcome(
         RolloutStatus.FAILED,
-        f"corosync does not run on the new files on {names}.",
-        problems={
-            name: f"{error.what}. Its log: {' | '.join(logs[name])}" if logs.get(name) else error.what
-            for name, error in errors.items()
-        },
+        f"corosync failed to apply the new configuration on {names}.",
+        problems=problems,
         generation=run.generation,
     )
     if change is not None:
         run.end(RunState.FAILED)
-        # A node that does not run keeps its earlier packages: they may be needed by hand.
-        await forget_packages(run, [view.name for view in (await ask_ring(run)).nodes if view.running])
+        # Keep the saved packages on nodes where corosync is down. The operator may need to install them manually.
+        ring = await query_cluster(run)
+        await delete_saved_packages(run, [view.name for view in ring.nodes if view.running])
         done = ", ".join(name for name in change.nodes if name in run.finished_nodes(START)) or "none"
-        what = f"{change.title} ended at {names}. Done before: {done}."
-        return replace(failed, what=what, next_step="`corotui doctor` looks for the cause.")
-    failed = await _explained(run, failed)
+        what = f"{change.title} failed on {names}. Completed nodes: {done}."
+        return replace(failed, what=what, next_step=RUN_DOCTOR)
+    failed = await _with_diagnosis(run, failed)
     if not run.keep_failed:
-        return await _undo(run, failed)
+        return await _roll_back_failure(run, failed)
     run.end(RunState.OPEN)
-    return replace(failed, what=f"{failed.what} They are on all nodes.", next_step=RECOVER)
+    return replace(failed, what=f"{failed.what} The new files were left on all nodes.", next_step=RECOVER)
 
 
 async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
-    """Waits for the ring, whose state decides how the run ends. `lost`: errors of nodes that were not told to start."""
+    """Wait for the cluster to form, and end the run according to its state.
+
+    `lost` has the errors of nodes whose connection failed during the start step.
+    """
     ring = await confirm_ring(run, run.plan.expected_ring)
     names = run.plan.names
     if ring.healthy and not lost.failed:
-        untaken = await untaken_reloads(run)
-        return await (end_failed_start(run, untaken) if untaken.failed else _end_healthy(run, ring))
+        unapplied = await unapplied_reloads(run)
+        if unapplied.failed:
+            return await end_failed_start(run, unapplied)
+        return await _end_healthy(run, ring)
     if lost.failed or any(not view.reachable for view in ring.nodes):
         return await _end_with_lost_nodes(run, ring, lost)
     problems = problems_by_node(ring, names)
@@ -123,61 +132,61 @@ async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
         run.end(RunState.FAILED)
         return Outcome(
             RolloutStatus.INTERRUPTED,
-            "Stopped while the ring formed. Files and daemons are in place on all nodes.",
+            "Stopped waiting for the cluster to form. The change has been applied on all nodes.",
             ring=ring,
             generation=run.generation,
-            next_step="`corotui status` shows the ring.",
+            next_step=RUN_STATUS,
         )
-    is_one_ring = ring.quorate and len(ring.members) == len(names)
+    has_formed = ring.quorate and len(ring.members) == len(names)
     logs = await _failure_logs(run, problems)
+    if has_formed:
+        what = "The cluster is quorate with all nodes, but is not healthy."
+    else:
+        what = f"The nodes did not form one quorate cluster within {run.plan.ring_limit:.0f} s."
     failed = Outcome(
         RolloutStatus.FAILED,
-        "One quorate ring, and not all of it is well."
-        if is_one_ring
-        else f"No ring of all {len(names)} nodes formed within {run.plan.ring_limit:.0f} s.",
+        what,
         ring=ring,
         problems=problems,
         recent_logs=logs,
         generation=run.generation,
-        next_step=f"`corotui doctor` looks for the cause{_name_restore(run)}.",
+        next_step=f"{RUN_DOCTOR}{_restore_advice(run)}",
     )
-    failed = await _explained(run, failed)
-    # A ring of all nodes with quorum does its work: taking it down again would do more harm than a link that is down.
-    if is_one_ring or run.keep_failed:
+    failed = await _with_diagnosis(run, failed)
+    # A complete, quorate cluster is providing service. Rolling it back would do more harm than a link that is down.
+    if has_formed or run.keep_failed:
         run.end(RunState.FAILED)
         return failed
-    return await _undo(run, failed)
+    return await _roll_back_failure(run, failed)
 
 
-async def _explained(run: RolloutRun, failed: Outcome) -> Outcome:
-    """Returns the outcome with the doctor's reasons, if there are any.
-
-    The doctor looks before an undo, which takes the cause away.
-    """
+async def _with_diagnosis(run: RolloutRun, failed: Outcome) -> Outcome:
+    """Add the doctor's findings to the outcome. Call this before the rollback, which removes the cause."""
     if run.diagnose is None:
         return failed
-    run.note(f"{failed.what} The doctor looks for the reason.")
+    run.note(f"{failed.what} Running the doctor to find the cause.")
     try:
         findings = await run.diagnose(run.shells)
     except (CorotuiError, ExceptionGroup):
         return failed
-    reasons = [each.what for each in findings if each.severity is Severity.ERROR and each.code not in TRANSIENT_CODES]
+    errors = [finding for finding in findings if finding.severity is Severity.ERROR]
+    reasons = [finding.what for finding in errors if finding.code not in TRANSIENT_CODES]
     return replace(failed, what=" ".join((failed.what, *reasons[:3])))
 
 
-def _name_restore(run: RolloutRun) -> str:
-    """Names `restore` if this rollout gave the ring another file. Otherwise `restore` would undo an earlier change."""
+def _restore_advice(run: RolloutRun) -> str:
+    """Suggest `restore` only if this rollout replaced a member's file. Otherwise it would revert an earlier change."""
     is_replaced = any(node.was_in_ring and node.gets_conf for node in run.plan.nodes)
-    return "; `corotui restore` goes back to the earlier configuration" if is_replaced else ""
+    return " Run `corotui restore` to revert to the previous configuration." if is_replaced else ""
 
 
 async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
-    """Ends a run whose ring is as it should be."""
+    """End a run whose cluster is healthy."""
     count = len(run.plan.nodes)
     await remove_previous_keys(run)
-    await forget_nodes(run)
+    await remove_from_pacemaker(run)
     run.end(RunState.DONE)
-    what = f"One ring of {count} nodes, quorate." if count > 1 else "A ring of one node, quorate."
+    what = f"The cluster is quorate with {format_count(count, 'node')}."
     return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, overrun=await _outage_overrun(run))
 
 
@@ -197,88 +206,97 @@ async def _outage_overrun(run: RolloutRun) -> str:
 
 
 async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[str]) -> Outcome:
-    """Ends a run some of whose nodes cannot be asked any more.
+    """End a run in which some nodes have become unreachable.
 
-    It is done if the others see the whole ring, and none of the lost nodes still has to start.
+    The run is done if the other nodes see a complete cluster and no unreachable node still has to start.
     """
     names = run.plan.names
-    silent: dict[str, str] = {view.name: view.error for view in ring.nodes if not view.reachable}
-    silent |= {name: error.what for name, error in lost.errors.items()}
-    asked = ", ".join(name for name in names if name not in silent)
-    notes = {name: f"could not be asked: {why or 'it does not answer'}" for name, why in silent.items()}
+    unreachable: dict[str, str] = {view.name: view.error for view in ring.nodes if not view.reachable}
+    unreachable |= {name: error.what for name, error in lost.errors.items()}
+    reachable = [name for name in names if name not in unreachable]
+    notes = {name: f"could not be queried ({why or 'no response'})" for name, why in unreachable.items()}
     unstarted = [name for name in lost.errors if run.plan.node(name).service_action in STARTS]
-    is_done = (ring.healthy or is_whole_elsewhere(ring, names)) and not unstarted
+    is_done = (ring.healthy or is_complete_without_unreachable(ring, names)) and not unstarted
     if is_done:
         await remove_previous_keys(run)
     run.end(RunState.DONE if is_done else RunState.OPEN)
-    seen = f"{len(ring.members)} of {len(names)} nodes are in the ring{'' if ring.quorate else ', without quorum'}"
+    what = f"The new files are on all nodes, but {', '.join(unreachable)} could not be queried."
+    if reachable:
+        quorum = "" if ring.quorate else ", without quorum"
+        what += f" According to {', '.join(reachable)}, {len(ring.members)} of {len(names)} nodes are members{quorum}."
+    if is_done:
+        next_step = "Run `corotui status` when all nodes are reachable."
+    else:
+        next_step = (
+            "When all nodes are reachable, run `corotui recover` to finish or `corotui recover --undo` to roll back. "
+            "If a node is permanently lost, run `corotui recover --forget`."
+        )
     return Outcome(
         RolloutStatus.DONE if is_done else RolloutStatus.FAILED,
-        f"The new files are on all nodes. {seen}, as seen by {asked or 'no node'}; "
-        f"{', '.join(silent)} could not be asked.",
+        what,
         ring=ring,
         problems={**problems_by_node(ring, names), **notes},
         generation=run.generation,
-        next_step="`corotui status` shows the ring once all nodes answer."
-        if is_done
-        else "`corotui recover` finishes it once all nodes answer, `corotui recover --undo` goes back; "
-        "`corotui recover --forget` if a node never answers again.",
+        next_step=next_step,
     )
 
 
-async def _undo(run: RolloutRun, failed: Outcome) -> Outcome:
-    """Undoes a change that failed, and says what came of both."""
-    run.note(f"{failed.what} It is undone.")
-    run.stop = StopRequest()  # a stop that was requested ends the change, not the wait for the earlier ring
-    undone, remaining = await take_back(run)
+async def _roll_back_failure(run: RolloutRun, failed: Outcome) -> Outcome:
+    """Roll back a failed change, and return an outcome that describes the failure and the rollback."""
+    run.note(f"{failed.what} Rolling back.")
+    run.stop = StopRequest()  # an earlier stop request must not cut the rollback short
+    undone, remaining = await roll_back(run)
     if remaining.failed:
         return replace(
             failed,
             what=f"{failed.what} {undone.what}",
             ring=undone.ring,
-            next_step="`corotui recover --undo` tries again; `corotui doctor` looks for the cause.",
+            next_step=f"Run `corotui recover --undo` to retry the rollback. {RUN_DOCTOR}",
         )
+    is_apply = not run.plan.title
+    if is_apply and not undone.problems:
+        next_step = "To investigate the failure on the nodes, run `corotui apply --keep`, which skips the rollback."
+    else:
+        next_step = RUN_DOCTOR
     return replace(
         undone,
-        what=f"{failed.what} It is undone: {undone.what[:1].lower()}{undone.what[1:]}",
+        what=f"{failed.what} The change was rolled back. {undone.what}",
         problems={**undone.problems, **failed.problems},
         recent_logs=failed.recent_logs,
-        next_step="`corotui doctor` looks for the cause."
-        if undone.problems or run.plan.title  # another verb than `apply`
-        else "`corotui apply --keep` leaves a change in place although it fails, to look for the cause there.",
+        next_step=next_step,
     )
 
 
-async def take_back(run: RolloutRun) -> tuple[Outcome, NodeResults[str]]:
-    """Puts files and daemons back, and waits for the earlier ring, as far as its nodes are back.
+async def roll_back(run: RolloutRun) -> tuple[Outcome, NodeResults[str]]:
+    """Roll back files and daemons, and wait for the restored nodes to form a cluster.
 
-    Returns the outcome, and the errors of nodes that could not be brought back.
+    Returns the outcome and the errors of nodes that could not be restored.
     """
     remaining = await roll_back_commit(run)
-    said = describe_rollback(remaining)
+    result_text = describe_rollback(remaining)
     before = (
         *(node.name for node in run.plan.nodes if node.was_in_ring),
         *(node.name for node in run.plan.members.leaving if node.was_running),
     )
-    back = tuple(name for name in before if name not in remaining.errors)
-    if not back:
-        return Outcome(RolloutStatus.UNDONE, said), remaining
-    expected = ExpectedRing(back, run.plan.node_names, absent=run.plan.members.absent)
+    restored = tuple(name for name in before if name not in remaining.errors)
+    if not restored:
+        return Outcome(RolloutStatus.UNDONE, result_text), remaining
+    expected = ExpectedRing(restored, run.plan.node_names, absent=run.plan.members.absent)
     ring = await confirm_ring(run, expected, is_part=remaining.failed)
-    said = f"{said} {_describe_earlier_ring(ring, len(before))}"
-    return Outcome(RolloutStatus.UNDONE, said, ring=ring, problems=problems_by_node(ring, before)), remaining
+    result_text = f"{result_text} {_describe_restored_cluster(ring, len(before))}"
+    return Outcome(RolloutStatus.UNDONE, result_text, ring=ring, problems=problems_by_node(ring, before)), remaining
 
 
 UNCHANGED = "No node was changed."
 
 
-AS_BEFORE = "All nodes are as they were before."
+ALL_RESTORED = "All nodes were restored to their previous state."
 
 
 async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> None:
-    """Removes staged files and kept packages, ends the run, and raises the errors in `failures`, if any."""
+    """Delete staged files and saved packages, end the run, and raise the errors in `failures`, if any."""
     await unstage(run)
-    await forget_packages(run, run.plan.names)
+    await delete_saved_packages(run, run.plan.names)
     run.end(RunState.UNDONE)
     for error in failures.errors.values():
         error.changed = UNCHANGED
@@ -286,38 +304,38 @@ async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> None
 
 
 async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:
-    """Rolls back all nodes. If some cannot be, returns their errors, and the run stays open for `recover`."""
+    """Roll back all nodes. If that fails on any node, return the errors and leave the run open for `recover`."""
     run.report_step(UNDO, ProgressState.RUNNING)
     files = await restore_files(run)
     daemons = await restore_daemons(run, without=files.errors)
-    left = await return_leaving_nodes(run)
+    left = await restore_leaving_nodes(run)
     remaining = NodeResults[str]({**left.errors, **daemons.errors, **files.errors})
     run.report_step(UNDO, ProgressState.FAILED if remaining.failed else ProgressState.DONE)
     if not remaining.failed:
-        await forget_packages(run, run.plan.names)
+        await delete_saved_packages(run, run.plan.names)
     run.end(RunState.OPEN if remaining.failed else RunState.UNDONE)
     return remaining
 
 
 def describe_rollback(remaining: NodeResults[str]) -> str:
-    """Returns what came of a rollback, as a sentence. `remaining`: errors of the nodes that it did not bring back."""
+    """Describe the result of a rollback. `remaining` has the errors of nodes that could not be restored."""
     nodes = "; ".join(f"{name} ({error.what})" for name, error in remaining.errors.items())
-    return f"The other nodes are as they were before; not brought back: {nodes}." if nodes else AS_BEFORE
+    return f"The rollback failed on {nodes}. Any other nodes were restored." if nodes else ALL_RESTORED
 
 
-def _describe_earlier_ring(ring: Ring, before: int) -> str:
-    """Returns what came of a ring of `before` nodes after an undo, as a sentence."""
+def _describe_restored_cluster(ring: Ring, before: int) -> str:
+    """Describe the cluster after a rollback. `before` is the number of members that it had before the change."""
     now = len(ring.members)
-    is_whole = ring.quorate and set(ring.members) >= {view.name for view in ring.nodes}
-    if is_whole and now < before:
-        return f"The ring has {now} of {before} nodes, quorate."
-    if ring.healthy or is_whole:
-        return f"The ring is back: {format_count(now, 'node')}, quorate."
-    return "The ring is not back yet."
+    is_complete = ring.quorate and set(ring.members) >= {view.name for view in ring.nodes}
+    if is_complete and now < before:
+        return f"The cluster is quorate with {now} of {before} nodes."
+    if ring.healthy or is_complete:
+        return f"The cluster is quorate with {format_count(now, 'node')}."
+    return "The cluster has not recovered yet."
 
 
 async def _failure_logs(run: RolloutRun, names: Iterable[str]) -> dict[str, tuple[str, ...]]:
-    """Asks those of the nodes that are connected why corosync failed there: the lines of their logs that say so."""
+    """Return the log lines that explain the corosync failure on each of these nodes that is connected."""
     connected = run.shells.ok
 
     async def read(name: str) -> tuple[str, ...]:
@@ -327,36 +345,38 @@ async def _failure_logs(run: RolloutRun, names: Iterable[str]) -> dict[str, tupl
 
 
 async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
-    """Ends a run without new files: waits until every node of the ring sees it as the plan says."""
+    """End a start, stop, restart or upgrade: wait until every member reports the planned cluster state."""
     present = change.present
-    is_whole = len(present) == len(run.plan.nodes)
+    is_complete = len(present) == len(run.plan.nodes)
     problems: dict[str, str] = {}
     if change.quorate:
         others = tuple(set(run.plan.node_names.values()) - {*present})
-        expected = run.plan.expected_ring if is_whole else ExpectedRing(present, run.plan.node_names, absent=others)
-        ring = await confirm_ring(run, expected, is_part=not is_whole)
+        expected = run.plan.expected_ring if is_complete else ExpectedRing(present, run.plan.node_names, absent=others)
+        ring = await confirm_ring(run, expected, is_part=not is_complete)
         problems = problems_by_node(ring, present)
     else:
-        ring = await ask_ring(run)
+        ring = await query_cluster(run)
         run.report_step(RING, ProgressState.DONE)
     if change.verb == "stop":
         # systemd's Restart=, Pacemaker or another operator can start corosync again.
-        views = (await ask_ring(run)).nodes if change.quorate else ring.nodes
-        problems |= {view.name: "runs corosync again" for view in views if view.running and view.name in change.nodes}
-    await forget_packages(run, present)
+        views = (await query_cluster(run)).nodes if change.quorate else ring.nodes
+        problems |= {
+            view.name: "is running corosync again" for view in views if view.running and view.name in change.nodes
+        }
+    await delete_saved_packages(run, present)
     run.end(RunState.FAILED if problems else RunState.DONE)
     count = format_count(len(present), "node")
-    quorum = "quorate" if ring.quorate else "without quorum"
+    quorum = "is quorate" if ring.quorate else "no quorum"
     if problems:
         return Outcome(
             RolloutStatus.FAILED,
-            f"{change.title}: all commands ran, but the cluster is not in the planned state.",
+            f"{change.title} completed, but the cluster is not in the planned state.",
             ring=replace(ring, healthy=False),
             problems=problems,
-            next_step="`corotui doctor` looks for the cause.",
+            next_step=RUN_DOCTOR,
         )
-    seen = f"One ring of {count}, {quorum}, by every node's own view." if present else "No node runs corosync."
-    return Outcome(RolloutStatus.DONE, f"{change.title}: done. {seen}", ring=ring if is_whole else None)
+    state = f"The cluster has {count} and {quorum}." if present else "corosync is stopped on all nodes."
+    return Outcome(RolloutStatus.DONE, f"{change.title} completed. {state}", ring=ring if is_complete else None)
 
 
 async def apply(
@@ -390,7 +410,8 @@ async def apply(
         if interrupted is not None:
             raise RefusedError(
                 f"An earlier rollout ({interrupted.title}) was interrupted.",
-                next_step="`corotui recover` finishes or undoes it; `corotui recover --forget` if it does neither.",
+                next_step="Run `corotui recover` to finish it or roll it back. If both fail, run `corotui recover "
+                "--forget`.",
             )
         raise_if_directory_changed(directory, plan.directory_files)
         if plan.changes_nothing:
@@ -404,15 +425,19 @@ async def apply(
             generations = GenerationStore(directory, journal)
             current = plan.current_conf
             if current is not None and sha256_of(current) not in generations.digests():
-                generations.add(current, AS_FOUND)
+                generations.add(current, GenerationNote.AS_FOUND)
             registry = MemberRegistry(directory)
 
             async def roll_out(part: Plan, part_title: str) -> Outcome:
-                """Carries out one rollout: the whole plan, or one of the two that move links."""
-                # A plan with a title, such as a restart, has no new file: the ring's file may be a generation already.
+                """Run one rollout: the whole plan, or one half of a link change."""
+                # A plan with a title, such as a restart, has no new file, and the running file may already be stored.
                 kept = generations.digests().get(part.conf_sha256) if part.title else None
-                note = LINKS_OUT if part.link_move else part_title
-                number, is_new = (kept, False) if kept else generations.add(part.conf, note)
+                note = GenerationNote.LINKS_OUT if part.link_move else part_title
+                if kept:
+                    number = kept
+                    is_new = False
+                else:
+                    number, is_new = generations.add(part.conf, note)
                 run = RolloutRun(
                     shells=shells,
                     journal=journal,
@@ -420,7 +445,7 @@ async def apply(
                     plan=part,
                     generations=generations,
                     lock=lock,
-                    # Once links are out, a stop would leave them out. So they are added again first.
+                    # Ignore stop requests until the removed links have been added again.
                     stop=StopRequest() if part.links_back else stop,
                     generation=number,
                     new_generation=is_new,
@@ -434,13 +459,14 @@ async def apply(
                     return await with_resources(run, run_transaction(run))
                 finally:
                     if journal.run_state(run.run_id) is RunState.UNDONE:
-                        registry.cancel_debts(run.run_id)
+                        registry.cancel_pending_changes(run.run_id)
 
             if plan.link_move is None:
                 work = roll_out(plan, plan.title or title or f"Rollout to {format_count(len(plan.nodes), 'node')}")
             else:
                 work = move_links(plan, plan.link_move, roll_out, generations, journal, registry)
-            return _with_revert(with_departures(await run_to_safe_point(work, stop.request), plan), plan)
+            outcome = await run_to_safe_point(work, stop.request)
+            return _with_revert(with_member_changes(outcome, plan), plan)
 
 
 def raise_if_not_installed(plan: Plan) -> None:
@@ -460,25 +486,25 @@ def _with_revert(outcome: Outcome, plan: Plan) -> Outcome:
 
 
 async def _confirm_unchanged(plan: Plan, shells: Shells, report: EventSink, stop: StopRequest) -> Outcome:
-    """Waits for the ring although nothing changes: its daemons may have been started only just now."""
+    """Wait for the cluster although nothing changes, because its daemons may have started only moments ago."""
     ring = await wait_for_ring(plan.expected_ring, shells, report, stop, plan.ring_limit)
     nothing = Outcome(RolloutStatus.NOTHING, "Nothing to change.", ring=ring)
     if ring.healthy:
         return nothing
     return replace(
         nothing,
-        what="Nothing to change on the nodes, and the ring is not as it should be.",
+        what="Nothing to change on the nodes, but the cluster is not healthy.",
         problems=problems_by_node(ring, plan.expected_ring.nodes),
-        next_step="`corotui doctor` looks for the cause.",
+        next_step=RUN_DOCTOR,
     )
 
 
 async def run_transaction(run: RolloutRun) -> Outcome:
-    """Runs all steps: stage, test, commit, start, ring.
+    """Run all steps: stage, test, commit, start and ring.
 
-    Raises the error that ended it if nothing stays changed; an Outcome describes everything else.
+    Raises the error that ended the run if no change remains. Every other result is returned as an Outcome.
     """
-    for step in (stage, run_config_test, prepare_packages, check_unchanged, detach_resources):
+    for step in (stage, run_config_test, prepare_packages, check_unchanged, start_maintenance):
         results = await step(run)
         if results.failed or run.stop.requested:
             await roll_back_staging(run, results)
@@ -487,15 +513,15 @@ async def run_transaction(run: RolloutRun) -> Outcome:
 
 
 async def run_from_commit(run: RolloutRun) -> Outcome:
-    """Runs the steps commit, leave, start and ring.
+    """Run the commit, leave, start and ring steps.
 
-    Each of them can be repeated, so this also finishes a run that was interrupted after its commit began.
+    Each step is idempotent, so this also finishes a run that was interrupted after its commit began.
     """
     if run.plan.link_move is not None:
-        run.stop = StopRequest()  # once links are out, a stop would leave them out
+        run.stop = StopRequest()  # stopping now would leave the links removed
     results = await commit(run)
     if not results.failed:
-        results = await park_leaving_nodes(run)
+        results = await remove_leaving_nodes(run)
     if results.failed:
         await _end_failed_commit(run, results)
     results = await start_daemons(run)
@@ -503,13 +529,15 @@ async def run_from_commit(run: RolloutRun) -> Outcome:
         run.end(RunState.OPEN)
         return Outcome(
             RolloutStatus.INTERRUPTED,
-            f"Stopped between two nodes: {', '.join(left)} still to come.",
+            f"Stopped before changing corosync on {', '.join(left)}.",
             generation=run.generation,
-            next_step="`corotui recover` goes on, `corotui recover --undo` goes back.",
+            next_step="Run `corotui recover` to continue, or `corotui recover --undo` to roll back.",
         )
-    # A lost connection is no failed start: the ring shows whether the node started. Only a rolling restart, or a change
-    # of services alone, ends at a node that is lost.
-    lost = NodeResults[str]({n: e for n, e in results.errors.items() if isinstance(e, NodeUnreachableError)})
+    # A lost connection does not mean that the start failed: the cluster state shows whether the node started. Only a
+    # rolling restart or a plan without files has to end at an unreachable node.
+    lost = NodeResults[str](
+        {name: error for name, error in results.errors.items() if isinstance(error, NodeUnreachableError)}
+    )
     change = run.plan.service_change
     some_failed = len(lost.errors) < len(results.errors)
     ends_at_lost_node = lost.failed and (change or run.plan.rolling_nodes)
@@ -521,26 +549,26 @@ async def run_from_commit(run: RolloutRun) -> Outcome:
 
 
 async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> None:
-    """Puts the earlier files back, and raises the errors in `failures`.
+    """Restore the previous files, and raise the errors in `failures`.
 
-    If an earlier attempt got as far as the daemons, these may run on the new files, so the new files stay.
+    If an earlier attempt reached the start step, daemons may be running the new files, so the files stay in place.
     """
     if run.journal.step_began(run.run_id, START):
         run.end(RunState.OPEN)
         for error in failures.errors.values():
-            error.changed = "Files and daemons stay as the interrupted rollout left them."
+            error.changed = "Files and daemons are still as the interrupted rollout left them."
             error.next_step = RECOVER
     else:
         remaining = await roll_back_commit(run)
         for error in failures.errors.values():
             error.changed = describe_rollback(remaining)
             if remaining.failed:
-                error.next_step = "`corotui recover --undo` tries again once all nodes answer."
+                error.next_step = "When all nodes are reachable, run `corotui recover --undo` to retry the rollback."
     failures.raise_all()
 
 
 RollOut = Callable[[Plan, str], Awaitable[Outcome]]
-"""Rolls a plan out under a title; raises what `run_transaction` raises."""
+"""Rolls out a plan under a title. Raises the errors of `run_transaction`."""
 
 
 async def move_links(
@@ -551,38 +579,41 @@ async def move_links(
     journal: Journal,
     registry: MemberRegistry,
 ) -> Outcome:
-    """Takes the links out, then adds them with their new values. Where the second part fails, the first is taken back,
-    unless the second stays open for `recover`.
+    """Remove the links, then add them again with their new settings.
 
-    Raises what `roll_out` raises, with what is changed then.
+    If the second rollout fails, the first is reverted, unless the second stays open for `recover`. Raises the errors of
+    `roll_out`, updated with the resulting state.
     """
     between = sha256_of(move.conf)
-    # The second rollout enables services at boot. It is made for the files that the first one leaves.
+    # The second rollout enables services at boot. It expects the files that the first rollout writes.
     nodes = [replace(node, conf_action=ConfAction.WRITE) for node in plan.nodes]
     first_nodes = tuple(replace(node, enable=False) for node in nodes)
     final_nodes = tuple(replace(node, conf_sha256_before=between, missing_directories=()) for node in nodes)
     without = replace(plan, conf=move.conf, conf_sha256=between, nodes=first_nodes)
     final = replace(plan, nodes=final_nodes, link_move=None, links_back=move.links)
-    first = await roll_out(without, f"Rollout without {move.subject}, which gets new values")
+    first = await roll_out(without, f"Temporary removal of {move.subject}")
     (first_run,) = journal.runs(1)
 
-    def forget(*outcomes: Outcome) -> None:
-        """Removes the generations of files that were only on the way to another one."""
-        for each in outcomes:
-            if each.generation is not None:
-                generations.remove(each.generation)
+    def remove_generations(*outcomes: Outcome) -> None:
+        """Delete the generations of intermediate files."""
+        for outcome in outcomes:
+            if outcome.generation is not None:
+                generations.remove(outcome.generation)
 
-    async def go_back() -> str:
-        """Adds the links as they were. Returns what the nodes have afterwards, for people."""
+    async def restore_links() -> str:
+        """Add the links again with their previous settings, and return a description of the resulting state."""
         if plan.current_conf is not None:
             earlier = replace(final, conf=plan.current_conf, conf_sha256=sha256_of(plan.current_conf))
             with suppress(CorotuiError, ExceptionGroup):
-                back = await roll_out(earlier, "Back to the links before")
-                if back.status is RolloutStatus.DONE:
-                    forget(back, first)
-                    registry.cancel_debts(first_run.id)
-                    return AS_BEFORE
-        return "The links are out on all nodes, and the others carry the ring; `corotui apply` adds them again."
+                restored = await roll_out(earlier, "Rollback of the link change")
+                if restored.status is RolloutStatus.DONE:
+                    remove_generations(restored, first)
+                    registry.cancel_pending_changes(first_run.id)
+                    return ALL_RESTORED
+        return (
+            "The links are still removed on all nodes, and the cluster is using the remaining links. Run `corotui "
+            "apply` to add them again."
+        )
 
     if first.status is not RolloutStatus.DONE:
         stays_out = journal.run_state(first_run.id) is RunState.FAILED  # the files without the links stay in place
@@ -591,24 +622,25 @@ async def move_links(
         outcome = await roll_out(final, f"Rollout to {format_count(len(plan.nodes), 'node')}")
     except (CorotuiError, ExceptionGroup) as error:
         if journal.unfinished_run() is None:
-            said = await go_back()
-            for each in known_errors(error):
-                each.changed = said
+            result_text = await restore_links()
+            for known in known_errors(error):
+                known.changed = result_text
         raise
     if outcome.status is RolloutStatus.DONE:
-        forget(first)
+        remove_generations(first)
         return outcome
     if outcome.status in (RolloutStatus.UNDONE, RolloutStatus.INTERRUPTED) and journal.unfinished_run() is None:
-        return replace(outcome, what=f"{move.subject.capitalize()} could not be added again. {await go_back()}")
+        result_text = await restore_links()
+        return replace(outcome, what=f"{move.subject.capitalize()} could not be added again. {result_text}")
     return outcome
 
 
 def with_links_out(outcome: Outcome, links: Sequence[int]) -> Outcome:
-    """Returns the outcome with a sentence on the links that are still out, since no second rollout has added them."""
+    """Add to the outcome that these links are still removed, because the second rollout did not add them."""
     is_one = len(links) == 1
-    subject = name_links(links).capitalize()
+    subject = format_links(links).capitalize()
     return replace(
         outcome,
-        what=f"{outcome.what} {subject} {'is' if is_one else 'are'} still out on all nodes.",
-        next_step=f"{outcome.next_step} `corotui apply` adds {'it' if is_one else 'them'} again.".lstrip(),
+        what=f"{outcome.what} {subject} {'is' if is_one else 'are'} still removed on all nodes.",
+        next_step=f"{outcome.next_step} Run `corotui apply` to add {'it' if is_one else 'them'} again.".lstrip(),
     )

@@ -1,4 +1,4 @@
-"""The journal of changes in state.db. Each step is written before and after it is done, so an interruption shows."""
+"""The journal of changes in state.db. Each step is recorded before and after it runs, to detect interruptions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from corotui.rollout.model import Outcome, RolloutStatus
 
 
 class RunSubject(StrEnum):
-    """What a run changes. A change of the quorum device includes rollouts, which are runs of their own."""
+    """What a run changes. The rollouts within a quorum device change are recorded as separate runs."""
 
     ROLLOUT = "rollout"
     """Files and daemons of the nodes."""
@@ -30,18 +30,18 @@ class RunSubject(StrEnum):
 
 
 class RunState(StrEnum):
-    """How a run is, or how it ended."""
+    """The state of a run."""
 
     RUNNING = "running"
-    """In progress; interrupted if nobody holds the directory's lock."""
+    """In progress, or interrupted if no process holds the directory lock."""
     DONE = "done"
     UNDONE = "undone"
     FAILED = "failed"
-    """Files and daemons are in place, the ring is not as it should be."""
+    """Files and daemons are in place, but the cluster is not healthy."""
     FORGOTTEN = "forgotten"
-    """It was closed without being finished or undone; the journal says who did that, and what is left."""
+    """Closed without being finished or rolled back. The journal records the operator and the state of the nodes."""
     OPEN = "open"
-    """It ended between two safe points and waits for `recover`."""
+    """Ended before completion, and waiting for `recover`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,44 +49,39 @@ class RunRecord:
     """A run in the journal."""
 
     id: int
-    """Number of the run."""
     title: str
-    """What it does, for people."""
     began: float
     """Unix seconds."""
     ended: float | None
-    """Unix seconds, None while it is in progress."""
+    """Unix seconds, or None while the run is in progress."""
     state: RunState
-    """Whether it is in progress, and how it ended."""
     pid: int
-    """The process that runs it, or ran it last."""
+    """The process that last worked on the run."""
     plan: Mapping[str, Any]  # Any: JSON
-    """What is needed to finish or undo it: of a rollout what `RolloutRun.to_json` returned. {} where another version of
-    corotui planned it, in a format that this one does not know."""
+    """The data needed to finish or roll back the run, such as the result of `RolloutRun.to_json`. Empty if another
+    corotui version stored it in an unknown format."""
 
     @property
     def operator(self) -> str:
-        """Who began it, as user@host; "" where the plan does not say."""
+        """The operator who started the run as user@host, or "" if not recorded."""
         return str(self.plan.get("operator", ""))
 
     @property
     def is_unfinished(self) -> bool:
-        """Whether it is in progress, or interrupted."""
+        """True if the run is in progress or was interrupted."""
         return self.state in (RunState.RUNNING, RunState.OPEN)
 
 
 @dataclass(frozen=True, slots=True)
 class JournalEntry:
-    """A step that changed its state."""
+    """A state change of one step."""
 
     id: int
-    """Number of the entry."""
     step: str
-    """Name of the step, one of STEPS, LEAVE or UNDO."""
+    """The step name: one of STEPS, LEAVE, RESOURCES or UNDO."""
     node: str
-    """The node, "" for the step as a whole."""
+    """The node, or "" for the step as a whole."""
     state: ProgressState
-    """The new state of the step."""
     detail: str
     """What is being waited for, or what went wrong."""
     at: float
@@ -94,11 +89,10 @@ class JournalEntry:
 
 
 PLAN_FORMAT: Final = 1
-"""The format of the plans in the journal. Plans that name no format have this one.
+"""The format version of stored plans, and the default for plans that specify none.
 
-The first versions of corotui do not look at the format, and would misread a second one. So a second format needs one
-more script in `STATE_TABLES` as well: then these versions refuse the whole file.
-"""
+The first corotui releases ignore this value and would misread a new format. A new format therefore also needs a new
+script in `STATE_TABLES`, which makes those releases refuse the whole file."""
 
 
 _SELECT_RUN = "SELECT id, title, began, ended, state, pid, plan FROM run"
@@ -110,7 +104,7 @@ class Journal:
     def __init__(self, directory: Directory, subject: RunSubject = RunSubject.ROLLOUT) -> None:
         self.database: StateDatabase = directory.open_database()
         self._subject = subject
-        self._has_open_run = False  # whether a run was begun or resumed here, and its end is not recorded
+        self._has_open_run = False  # True between starting or resuming a run and recording its end
 
     def __enter__(self) -> Journal:
         return self
@@ -123,7 +117,7 @@ class Journal:
             _point_to_recover(error)
 
     def begin(self, title: str, plan: Mapping[str, object]) -> int:
-        """Begins a run and returns its id."""
+        """Record the start of a run and return its ID."""
         with self.database:
             cursor = self.database.execute(
                 "INSERT INTO run (title, began, state, pid, plan, subject) VALUES (?, ?, ?, ?, ?, ?)",
@@ -134,28 +128,26 @@ class Journal:
         return cursor.lastrowid
 
     def resume(self, run_id: int) -> None:
-        """Records that this process continues a run."""
+        """Record that this process continues a run."""
         self._has_open_run = True
         self._update(run_id, state=RunState.RUNNING, pid=os.getpid(), ended=None)
 
     def update_plan(self, run_id: int, plan: Mapping[str, object]) -> None:
-        """Replaces the plan of a run."""
         self._update(run_id, plan=_saved(plan))
 
     def end(self, run_id: int, state: RunState) -> None:
-        """Ends a run."""
         self._update(run_id, state=state, ended=time.time())
         self._has_open_run = state is RunState.OPEN
 
     def _update(self, run_id: int, **columns: object) -> None:
         names = ", ".join(f"{name} = ?" for name in columns)
-        statement = f"UPDATE run SET {names} WHERE id = ?"  # noqa: S608  # the names are this file's own keywords
+        statement = f"UPDATE run SET {names} WHERE id = ?"  # noqa: S608  # column names are constants from this file
         with self.database:
             self.database.execute(statement, (*columns.values(), run_id))
 
     @contextmanager
     def left_open_on_error(self, run_id: int) -> Iterator[None]:
-        """Leaves a run open for `recover` if an exception leaves the block before its end is recorded."""
+        """Mark the run as OPEN for `recover` if the block raises before the end of the run is recorded."""
         try:
             yield
         except BaseException:
@@ -166,9 +158,9 @@ class Journal:
             raise
 
     def forget(self, run_id: int, operator: str, why: str, left: Iterable[tuple[str, str]] = ()) -> None:
-        """Closes a run that is neither finished nor undone, and keeps who did that and why.
+        """Close a run without finishing it or rolling it back, and record the operator and the reason.
 
-        `left`: (node, what was found there), as far as the nodes answered.
+        `left` describes the state of each node as (node, description) pairs.
         """
         with self.database:
             self.database.execute(
@@ -177,10 +169,10 @@ class Journal:
         self.end(run_id, RunState.FORGOTTEN)
 
     def add_entries(self, run_id: int, step: str, state: ProgressState, nodes: Iterable[str], detail: str = "") -> None:
-        """Adds entries for several nodes in one transaction.
+        """Add entries for several nodes in one transaction.
 
-        The entry that a step begins is on the disk before the step is done. The entry that it ended may get there only
-        with the next beginning: `recover` asks the nodes themselves how far they are.
+        The start of a step is flushed to disk before the step runs. Its end may be flushed only with the next start,
+        which is safe because `recover` queries the nodes for their actual state.
         """
         now = time.time()
         has_ended = state in (ProgressState.DONE, ProgressState.SKIPPED)
@@ -191,11 +183,11 @@ class Journal:
             )
 
     def last_run(self) -> RunRecord | None:
-        """Returns the newest run, None if there was none."""
+        """Return the newest run, or None if there is none."""
         return next(iter(self.runs(1)), None)
 
     def runs(self, most: int) -> tuple[RunRecord, ...]:
-        """Returns the newest runs, newest first."""
+        """Return the newest runs, newest first."""
         rows = self.database.execute(f"{_SELECT_RUN} WHERE subject = ? ORDER BY id DESC LIMIT ?", (self._subject, most))
         return tuple(map(_run_from_row, rows))
 
@@ -204,24 +196,26 @@ class Journal:
         return _run_from_row(self.database.execute(f"{_SELECT_RUN} WHERE id = ?", (run_id,)).fetchone())
 
     def run_state(self, run_id: int) -> RunState:
-        """Returns the state of a run."""
         (state,) = self.database.execute("SELECT state FROM run WHERE id = ?", (run_id,)).fetchone()
         return RunState(state)
 
     def unfinished_run(self) -> RunRecord | None:
-        """Returns the newest run if it is unfinished. The directory's lock shows whether it is still in progress."""
+        """Return the newest run if it is unfinished. Use `is_in_progress` to tell whether it was interrupted."""
         run = self.last_run()
         return run if run is not None and run.is_unfinished else None
 
     def entries(self, run_id: int, after: int = 0) -> tuple[JournalEntry, ...]:
-        """Returns the entries of a run in order, only those with an id above `after`."""
+        """Return the entries of a run in order, starting after the entry ID `after`."""
         rows = self.database.execute(
             "SELECT id, step, node, state, detail, at FROM step WHERE run = ? AND id > ? ORDER BY id", (run_id, after)
         )
-        return tuple(JournalEntry(r[0], r[1], r[2], ProgressState(r[3]), r[4], r[5]) for r in rows)
+        return tuple(
+            JournalEntry(number, step, node, ProgressState(state), detail, at)
+            for number, step, node, state, detail, at in rows
+        )
 
     def step_began(self, run_id: int, step: str) -> bool:
-        """Whether a step began anywhere in the run."""
+        """True if the run has started this step on any node."""
         return any(entry.step == step for entry in self.entries(run_id))
 
 
@@ -246,7 +240,7 @@ def _saved(plan: Mapping[str, object]) -> Mapping[str, object]:
 
 
 def _plan_from_text(text: str) -> Mapping[str, Any]:  # Any: JSON
-    """Returns a saved plan; {} for a plan of another format, whose keys may mean something else."""
+    """Parse a stored plan. Return {} for an unknown format, whose keys may have other meanings."""
     try:
         plan = json.loads(text)
         return plan if plan.pop("format", PLAN_FORMAT) == PLAN_FORMAT else {}
@@ -255,16 +249,18 @@ def _plan_from_text(text: str) -> Mapping[str, Any]:  # Any: JSON
 
 
 STAGE, TEST, COMMIT, START, RING = STEPS = ("stage", "test", "commit", "start", "ring")
-"""The steps of a rollout in their order, as journal and events name them."""
+"""The steps of a rollout, in order. The names are stored in the journal and appear in events."""
 LEAVE = "leave"
-"""The step between commit and start in which nodes leave, in a rollout by which any do."""
+"""The step between commit and start that stops removed nodes."""
 RESOURCES = "resources"
-"""The step that lasts as long as Pacemaker leaves its resources alone (maintenance mode)."""
+"""The step that lasts while Pacemaker is in maintenance mode."""
 UNDO = "undo"
-"""The step that puts files and daemons back after a failed start, reload or ring, or with `recover --undo`."""
+"""The step that rolls back files and daemons after a failure, or for `recover --undo`."""
 
 
-SEE_DIFFERENCES = "`corotui plan` shows how the nodes differ from the directory; `corotui apply` makes them the same."
+SEE_DIFFERENCES = (
+    "Run `corotui plan` to see how the nodes differ from the directory, and `corotui apply` to update them."
+)
 
 
 def is_in_progress(run: RunRecord, directory: Directory) -> bool:
@@ -291,26 +287,30 @@ def interrupted_rollout(directory: Directory) -> str:
 
 
 def describe_interrupted(directory: Directory) -> str:
-    """Returns who left which rollout open, since when and at which step, as sentences; "" if none is open."""
+    """Return a message about the interrupted rollout with its start time, operator and last step, or "" if none."""
     title = interrupted_rollout(directory)
     if not title:
         return ""
     with Journal(directory) as journal:
         (record,) = journal.runs(1)
         steps = [STAGE, *(entry.step for entry in journal.entries(record.id))]
-    how = "undoes" if UNDO in steps else "finishes or undoes"
-    where = "its undo is not finished" if UNDO in steps else f"it ended in the step {steps[-1]}"
+    if UNDO in steps:
+        progress = "Its rollback is incomplete."
+        action = "complete the rollback"
+    else:
+        progress = f"It was interrupted in the {steps[-1]} step."
+        action = "finish it or roll it back"
     by = f" by {record.operator}" if record.operator else ""
     return (
-        f"{title} is open since {format_moment(record.began)}{by}; {where}. "
-        f"`corotui recover` {how} it; until then nothing else can be applied."
+        f"{title}, started at {format_moment(record.began)}{by}, is unfinished. {progress} "
+        f"Run `corotui recover` to {action}. No other change can be applied until then."
     )
 
 
 def describe_lost_journal(directory: Directory) -> str:
-    """Returns why it is not known whether a rollout was interrupted, and what to do; "" if it is known.
+    """Return a warning if the journal was lost, so that an interrupted rollout cannot be detected, otherwise "".
 
-    It is not known if a damaged state.db was set aside, as opening the journal does, and no rollout was recorded since.
+    This is the case if a damaged state.db was set aside and no rollout has been recorded since.
     """
     damaged = newest_set_aside(directory.state_dir)
     if damaged is None:
@@ -319,11 +319,11 @@ def describe_lost_journal(directory: Directory) -> str:
         if journal.last_run() is not None:
             return ""
     return (
-        f"Whether a rollout was interrupted is not known: the journal was damaged, and is kept as {damaged} (date and "
-        f"time). {SEE_DIFFERENCES}"
+        "corotui cannot tell whether a rollout was interrupted, because the journal was damaged. The damaged file "
+        f"was saved as {damaged}. {SEE_DIFFERENCES}"
     )
 
 
 def nothing_interrupted(directory: Directory) -> Outcome:
-    """Returns the outcome of a recovery where the journal knows of no interrupted rollout."""
+    """Return the outcome of a recovery when the journal has no interrupted rollout."""
     return Outcome(RolloutStatus.NOTHING, describe_lost_journal(directory) or "No rollout was interrupted.")

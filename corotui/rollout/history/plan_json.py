@@ -1,7 +1,7 @@
-"""A plan as the journal of a rollout keeps it, in JSON, and back: another process goes on with it.
+"""Converts plans to and from the JSON in the journal, so that another process can resume a rollout.
 
-A field that a plan gets needs a default, as earlier journals do not have it, and a row in `_READ` unless its value is
-the same in JSON.
+A new plan field needs a default, because older journals lack it. It also needs an entry in `_PARSERS`, unless JSON
+represents its value directly.
 """
 
 from __future__ import annotations
@@ -31,15 +31,14 @@ _KEYS = {
     "service_action": "start",
     "was_in_ring": "was_ring",
 }
-"""Field of a plan -> its key in the journal, where they differ. The first releases gave the keys: they never change."""
-_NOT_KEPT = (
+"""The journal key of each field whose name differs. Released versions wrote these keys, so they never change."""
+_NOT_STORED = (
     *("conf", "current_conf", "version_raise", "link_move", "summary", "changes", "report", "warnings"),
     *("failed_checks", "impact", "request", "options", "directory_files"),
-    *("needs_install", "conf_owner", "diff", "goes_back"),
+    *("needs_install", "conf_owner", "diff", "is_rollback"),
 )
-"""Fields of a plan that the journal does not keep: only the question to the operator needs them, or they are kept
-elsewhere."""
-_READ: Mapping[str, Callable[[Any], object]] = {
+"""The fields that the journal omits, because they are needed only for approval or are stored elsewhere."""
+_PARSERS: Mapping[str, Callable[[Any], object]] = {
     "conf_action": ConfAction,
     "key_action": KeyAction,
     "kept_resources": tuple,
@@ -48,7 +47,7 @@ _READ: Mapping[str, Callable[[Any], object]] = {
     "members": changes_from_json,
     "missing_directories": tuple,
     "node_names": lambda names: {int(number): name for number, name in names.items()},
-    "nodes": lambda nodes: tuple(_read(NodePlan, node) for node in nodes),
+    "nodes": lambda nodes: tuple(_decode(NodePlan, node) for node in nodes),
     "order": StartOrder,
     "packages": lambda packages: packages and PackageSwap.from_json(packages),
     "service_action": ServiceAction,
@@ -57,49 +56,49 @@ _READ: Mapping[str, Callable[[Any], object]] = {
     ),
     "service_manager": ServiceManager,
 }
-"""Field of a plan -> what makes its value from JSON, for values that JSON has in another form."""
+"""The parser for each field whose JSON representation differs from its value."""
 
 
-def _kept(value: Any) -> Any:  # Any: JSON
+def _encode(value: Any) -> Any:  # Any: JSON
     match value:
         case Plan() | NodePlan():
-            kept = (each.name for each in fields(value) if each.name not in _NOT_KEPT)
-            return {_KEYS.get(name, name): _kept(getattr(value, name)) for name in kept}
+            stored = (field.name for field in fields(value) if field.name not in _NOT_STORED)
+            return {_KEYS.get(name, name): _encode(getattr(value, name)) for name in stored}
         case MemberChanges() | PackageSwap():
             return value.to_json()
         case ServiceChange():
             return asdict(value)
         case tuple():
-            return list(map(_kept, value))
+            return list(map(_encode, value))
     return value
 
 
-def _read(kind: type[K], saved: Mapping[str, Any], **more: Any) -> K:  # Any: JSON
-    for name in (each.name for each in fields(kind) if each.name not in _NOT_KEPT):
+def _decode(kind: type[K], saved: Mapping[str, Any], **values: Any) -> K:  # Any: JSON
+    for name in (field.name for field in fields(kind) if field.name not in _NOT_STORED):
         if (key := _KEYS.get(name, name)) in saved:
-            more[name] = _READ[name](saved[key]) if name in _READ else saved[key]
-    return kind(**more)
+            values[name] = _PARSERS[name](saved[key]) if name in _PARSERS else saved[key]
+    return kind(**values)
 
 
 def plan_to_json(plan: Plan) -> dict[str, Any]:  # Any: JSON
-    """Returns what the journal keeps of a plan. `links_out` is for `recover`, `logfile` for earlier releases."""
+    """Return the plan as stored in the journal. `recover` reads `links_out`; earlier releases read `logfile`."""
     links_out = list(plan.link_move.links) if plan.link_move else []
-    return {**_kept(plan), "links_out": links_out, "logfile": next(iter(plan.logfiles), "")}
+    return {**_encode(plan), "links_out": links_out, "logfile": next(iter(plan.logfiles), "")}
 
 
-def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON that `plan_to_json` made
-    """Returns a plan from the journal, without the fields in _NOT_KEPT.
+def plan_from_json(saved: Mapping[str, Any], conf: bytes) -> Plan:  # Any: JSON from `plan_to_json`
+    """Parse a plan from the journal. Fields in _NOT_STORED get their defaults.
 
-    Raises RefusedError for a plan that cannot be read.
+    Raises RefusedError if the plan cannot be read.
     """
     try:
         # The first releases wrote a single log file.
         # They also had no `may_lose_quorum`, and guarded quorum only if `keeps_quorum` was set.
         older = {"logfiles": list(filter(None, [saved.get("logfile")])), "may_lose_quorum": True}
-        return _read(Plan, {**older, **saved}, conf=conf)
+        return _decode(Plan, {**older, **saved}, conf=conf)
     except (KeyError, ValueError, TypeError, AttributeError) as error:
         raise RefusedError(
-            "Another version of corotui planned the interrupted rollout, and this one cannot read its plan",
-            next_step="Run `corotui recover` of that version, or `corotui recover --forget`, which closes the rollout "
-            "and leaves the nodes as they are.",
+            "Cannot read the plan of the interrupted rollout, because another corotui version wrote it",
+            next_step="Run `corotui recover` with that version, or run `corotui recover --forget` to close the "
+            "rollout without changing the nodes.",
         ) from error

@@ -1,4 +1,4 @@
-"""Decides whether the file that corosync.conf names as its key can safely be read or replaced as an authkey. Pure."""
+"""Decides whether the configured key file can safely be read or replaced as an authkey. Pure."""
 
 from __future__ import annotations
 
@@ -33,29 +33,27 @@ _FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,1
 
 @dataclass(frozen=True, slots=True)
 class KeyFile:
-    """The file at the path of the key. Where that is a link: the link itself, but with the size of its target."""
+    """The attributes of the key file. For a symbolic link, those of the link, but with the size of its target."""
 
     size: int = 0
-    """Bytes."""
+    """The size in bytes."""
     mode: int = stat.S_IFREG | 0o400
-    """Type and mode bits, as st_mode has them."""
+    """The file type and permission bits, as in st_mode."""
     uid: int = 0
-    """Number of the owner."""
     gid: int = 0
-    """Number of the group."""
     mtime: int = 0
-    """When its content changed last, in Unix seconds."""
+    """The last change of the content, in Unix seconds."""
     ctime: int = 0
-    """When its content, its name or its mode changed last, in Unix seconds. Unlike `mtime`, no tool can set it back."""
+    """The last change of the content, name or mode, in Unix seconds. Unlike `mtime`, it cannot be set back."""
 
     @property
     def is_regular(self) -> bool:
-        """Whether it is a file, not a link, a device, a pipe or a directory."""
+        """True for a regular file, as opposed to a link, device, pipe or directory."""
         return stat.S_ISREG(self.mode)
 
     @property
     def has_key_size(self) -> bool:
-        """Whether corosync could read it as a key."""
+        """True if the file has a type and size that corosync accepts for a key."""
         return (self.is_regular or stat.S_ISLNK(self.mode)) and MIN_KEY_SIZE <= self.size <= MAX_KEY_SIZE
 
 
@@ -106,7 +104,7 @@ def parse_open_directory(text: str) -> str:
 
 
 def parse_key_file(text: str) -> KeyFile | None:
-    """Parses what the snapshot's script prints of the key; None if there is no such file. Never raises."""
+    """Parse the key section of the snapshot script. Return None if the file does not exist. Never raises."""
     found = _FILE.fullmatch(text.strip())
     if found is None:
         return None

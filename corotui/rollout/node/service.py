@@ -1,4 +1,4 @@
-"""Stops, starts, reloads and enables corosync on one node, Pacemaker with it, and reads what corosync logged since."""
+"""Stops, starts, reloads and enables corosync and Pacemaker on one node, and reads the recent corosync log."""
 
 from __future__ import annotations
 
@@ -22,31 +22,33 @@ from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, 
 from corotui.ssh.shell import Shell
 
 STOP_LIMIT = 1800.0
-"""Seconds for a stop: pacemaker.service itself waits 30 minutes for the resources to move or to stop."""
+"""The timeout for stopping Pacemaker, in seconds. pacemaker.service waits 30 minutes for resources to stop."""
 START_LIMIT = 120.0
-"""Seconds until the node is back in Pacemaker."""
+"""The timeout for a node to rejoin Pacemaker, in seconds."""
 
 _WAS_ENABLED = f"{CONF_DIR}/pacemaker.corotui-was-enabled"
-_IS_PARKED = f'[ -e {_WAS_ENABLED} ] && [ "$(systemctl is-enabled pacemaker)" = disabled ]'
-PARK_PACEMAKER = f"""\
+_DISABLED_BY_COROTUI = f'[ -e {_WAS_ENABLED} ] && [ "$(systemctl is-enabled pacemaker)" = disabled ]'
+DISABLE_PACEMAKER = f"""\
 if [ "$(systemctl is-enabled pacemaker 2>/dev/null)" = enabled ]; then
   touch {_WAS_ENABLED} && systemctl disable pacemaker >&2 || exit 1
 fi
 """
-"""Lines of a script that keep Pacemaker from starting at boot on a node that leaves: it would start corosync. A file
-on the node remembers that, as the node may be added again from another directory."""
-UNPARK_PACEMAKER = f"if {_IS_PARKED}; then systemctl enable pacemaker >&2 || exit 1; fi; rm -f {_WAS_ENABLED}; "
-"""Commands that undo PARK_PACEMAKER; others follow them."""
+"""Shell code that disables Pacemaker at boot on a removed node, because Pacemaker would start corosync. A marker file
+on the node records this, since the node may be added again from another directory."""
+REENABLE_PACEMAKER = (
+    f"if {_DISABLED_BY_COROTUI}; then systemctl enable pacemaker >&2 || exit 1; fi; rm -f {_WAS_ENABLED}; "
+)
+"""Shell code that reverts DISABLE_PACEMAKER. Further commands can be appended."""
 
 PACEMAKER_SECTIONS = f"""\
-if {_IS_PARKED}; then section pacemaker-parked true; fi
+if {_DISABLED_BY_COROTUI}; then section pacemaker-parked true; fi
 {STATUS}\
 if [ -n "$pacemaker_pids" ]; then
   section pacemaker-name limit 5 crm_node -n
   section pacemaker-status pacemaker_status
 fi
 """
-"""The sections of a framed script that `parse_pacemaker` reads, after `service` and `processes`."""
+"""The script sections that `parse_pacemaker` reads in addition to `service` and `processes`."""
 
 _STOP_PACEMAKER = RemoteScript(
     """\
@@ -55,14 +57,14 @@ if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacem
 """,
     timeout=STOP_LIMIT,
 )
-"""Stops the service, which moves its resources away or stops them in their order; 0 only if no daemon runs then."""
+"""Stops Pacemaker, which first moves or stops its resources. Exits with 0 only if the daemon has stopped."""
 
 IS_BACK = (
     "timeout 10 crm_mon -1 -n 2>/dev/null | "
     'grep -Eq "Node $(timeout 5 crm_node -n)( \\(.*\\))?: (online|standby|maintenance)"'
 )
-"""A command that returns 0 while Pacemaker has its own node as a member. Standby counts: an operator may have put the
-node in standby before the work."""
+"""A command that exits with 0 if the local node is a Pacemaker member. Standby counts, because an operator may have put
+the node in standby beforehand."""
 
 _START_PACEMAKER = RemoteScript(
     f"""\
@@ -77,79 +79,77 @@ exit 2
 """,
     timeout=START_LIMIT + 60,
 )
-"""`start SECONDS`: starts the service and waits until Pacemaker has the node back. Exit code 2: it has not."""
+"""`start SECONDS` starts Pacemaker and waits until the node has rejoined. Exits with 2 on timeout."""
 
 
 @dataclass(frozen=True, slots=True)
 class PacemakerState:
-    """Pacemaker on one node."""
+    """The state of Pacemaker on one node."""
 
     running: bool = False
-    """Whether its daemon runs."""
     follows: bool = False
-    """Whether Pacemaker has run there before and has to run where corosync does."""
+    """True if Pacemaker has run on the node before, so it has to be started together with corosync."""
     resources: tuple[str, ...] = ()
-    """Names of the resources that Pacemaker runs on this node, without fence devices."""
+    """The resources that Pacemaker runs on this node, excluding fence devices."""
     manages: bool = True
-    """Whether Pacemaker moves and stops these resources; False in maintenance mode."""
+    """True if Pacemaker manages these resources. False in maintenance mode."""
     seconds: float = 0.0
-    """How long the slowest of them took to stop and to start last; 0 if Pacemaker does not know."""
+    """The duration of the slowest resource's last stop and start, or 0 if unknown."""
     can_detach: bool = False
-    """Whether these resources can run on in maintenance mode while corosync restarts."""
+    """True if the resources can keep running in maintenance mode while corosync restarts."""
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
-    """Parses the answer of a node. Never raises: what is not understood counts as absent."""
+    """Parse the Pacemaker sections of a script. Never raises: invalid output is treated as missing."""
     text = partial(text_of, sections)
     own = text("pacemaker-name").strip()
     status = parse_status(text("pacemaker-status"), time.time())
-    here = [each for each in status.services if own in each.nodes] if status else []
+    local = [resource for resource in status.services if own in resource.nodes] if status else []
     return PacemakerState(
         running=bool(daemons.processes(text("processes"), "pacemakerd")),
         follows=daemons.pacemaker_follows(text("service")) or "pacemaker-parked" in sections,
-        resources=tuple(each.name for each in here),
-        seconds=max((each.seconds for each in here), default=0.0),
-        manages=not here or any(each.managed for each in here),
+        resources=tuple(resource.name for resource in local),
+        seconds=max((resource.seconds for resource in local), default=0.0),
+        manages=not local or any(resource.managed for resource in local),
         can_detach=status is not None and status.can_detach,
     )
 
 
 async def stop_pacemaker(shell: Shell) -> None:
-    """Stops Pacemaker; its resources move or stop first. Raises WorkError if it still runs then."""
+    """Stop Pacemaker, which first moves or stops its resources. Raises WorkError if it keeps running."""
     if not (await _STOP_PACEMAKER.run(shell)).ok:
-        raise WorkError(
-            "Pacemaker still runs after its stop", node=shell.node, changed="corosync there was not touched."
-        )
+        raise WorkError("Pacemaker did not stop", node=shell.node, changed="corosync on the node was not changed.")
 
 
 async def start_pacemaker(manager: ServiceManager, shell: Shell) -> None:
-    """Starts Pacemaker and waits until it has the node back, be it in standby. Raises WorkError if it does not."""
+    """Start Pacemaker and wait until the node has rejoined, possibly in standby. Raises WorkError on failure."""
     result = await _START_PACEMAKER.run(shell, str(int(START_LIMIT)))
     if not result.ok:
-        line = manager.command("start", "pacemaker")
-        silent = f"does not have the node back after {START_LIMIT:g} s"
-        why = f"did not start (`{line}`)" if result.exit_code == 1 else silent
-        raise WorkError(f"Pacemaker {why}", node=shell.node, changed="corosync runs there.")
+        if result.exit_code == 1:
+            what = f"Pacemaker did not start (`{manager.command('start', 'pacemaker')}`)"
+        else:
+            what = f"The node did not rejoin Pacemaker within {START_LIMIT:g} s"
+        raise WorkError(what, node=shell.node, changed="corosync is running on the node.")
 
 
 LIMIT = 120.0
-"""Seconds for a start or a restart; systemd itself gives up after 90."""
+"""The timeout for a start or restart, in seconds. systemd's own timeout is 90 s."""
 RELOAD_LIMIT = 20.0
-"""Seconds for a reload, and until all daemons hold the new values."""
+"""The timeout for a reload and for all daemons to apply the new values, in seconds."""
 RELOAD = "corosync-cfgtool -R"
-"""Makes all daemons of a ring read their configuration again. It may run on any one node."""
+"""The command that reloads the configuration on all members. It can run on any one of them."""
 _TRY_AGAIN = "CS_ERR_TRY_AGAIN"
-_TRY_AGAIN_CODE = 6  # which corosync-cfgtool returned before 3.1.9
-# After a node has left, corosync answers nothing until the quorum device has voted anew, for at most
-# quorum.device.sync_timeout: 30 s unless the file says otherwise (exec/votequorum.c, 3.1.7).
+_TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3.1.9
+# After a node leaves, corosync does not respond until the quorum device has voted again. That takes at most
+# quorum.device.sync_timeout, which defaults to 30 s (exec/votequorum.c, 3.1.7).
 _BUSY_LIMIT = 40.0
-# corosync-qdevice stops with corosync, whose unit it requires, and a start of corosync alone leaves it stopped (systemd
-# 252). If the device fails to start, corosync runs all the same, and the ring reports that the vote is missing.
+# corosync-qdevice requires corosync.service and stops with it, but does not start with it (systemd 252). If the device
+# fails to start, corosync keeps running and the cluster check reports the missing vote.
 START_DEVICE = "! systemctl -q is-enabled corosync-qdevice 2>/dev/null || systemctl start corosync-qdevice"
-"""Starts the quorum device's service after corosync's, where systemd would start it at boot."""
+"""The command that starts corosync-qdevice if it is enabled at boot."""
 
-# A corosync that was started by hand is unknown to its service, holds the lock and the ports, and ends by a signal.
-# The init script of 1.4 returns 1 even when it stopped the daemon. So the list of processes says whether a stop worked.
+# A manually started corosync is unknown to the service manager but holds the lock and the ports, so it gets a signal.
+# The 1.4 init script returns 1 even on success, so the process list determines whether the stop worked.
 _STOP = RemoteScript(
     """\
 shift
@@ -165,17 +165,17 @@ done
     timeout=LIMIT + 30,
     name="stop",
 )
-"""`stop COMMAND`: stops the service by COMMAND, and a corosync that runs without it; 0 only if none runs then."""
+"""`stop COMMAND` runs COMMAND and terminates any remaining corosync. Exits with 0 only if none is left."""
 
 _STOPPING = re.compile(r"^([0-9]+\.[0-9]+) .*: Stopping corosync", re.MULTILINE)
 _QUORATE = re.compile(r"^([0-9]+\.[0-9]+) .*This node is within the primary component", re.MULTILINE)
 
 
 async def change(node: NodePlan, shell: Shell) -> str:
-    """Stops, starts or restarts corosync as planned, with Pacemaker stopped before it and started after it.
+    """Stop, start or restart corosync as planned. Pacemaker is stopped before corosync and started after it.
 
-    Where the node gets other packages, nothing runs while its files change. Returns the state of corosync afterwards,
-    for people. Raises WorkError if corosync does not start or stop, and what `Shell.run` raises.
+    Packages are replaced while both are stopped. Returns a description of the result. Raises WorkError if corosync does
+    not start or stop, and the errors of `Shell.run`.
     """
     action = node.service_action
     manager = node.service_manager
@@ -187,21 +187,24 @@ async def change(node: NodePlan, shell: Shell) -> str:
     elif action is ServiceAction.RESTART and node.pacemaker:
         await stop_pacemaker(shell)
     if node.packages is not None:
-        await (node.packages.bring_back(shell) if node.goes_back else node.packages.install(shell))
+        if node.is_rollback:
+            await node.packages.bring_back(shell)
+        else:
+            await node.packages.install(shell)
     await set_boot(node, shell)
     if action not in STARTS:
-        return "corosync is stopped" if action is ServiceAction.STOP else ""
-    await _forget_failures(node, shell)
+        return "stopped corosync" if action is ServiceAction.STOP else ""
+    await _reset_failed(node, shell)
     line = manager.command("start" if action is ServiceAction.START else "restart")
     result = await shell.run(line, privileged=True, timeout=LIMIT)
     if not result.ok:
-        # systemctl's own message only says how to find the log; `recent_log` reads it.
+        # systemctl only prints a pointer to the log, which `recent_log` reads instead.
         raise WorkError(f"corosync did not start (`{line}` returned {result.exit_code})", node=shell.node, changed="")
     if manager is ServiceManager.SYSTEMD:
         await shell.run(START_DEVICE, privileged=True, timeout=60)
     if node.pacemaker:
         await start_pacemaker(manager, shell)
-    return "corosync runs"
+    return "started corosync"
 
 
 async def _stop(node: NodePlan, shell: Shell) -> None:
@@ -209,33 +212,33 @@ async def _stop(node: NodePlan, shell: Shell) -> None:
         await stop_pacemaker(shell)
     line = node.service_manager.command("stop")
     if not (await _STOP.run(shell, line)).ok:
-        raise WorkError(f"corosync still runs after `{line}`", node=node.name, changed="")
-    await _forget_failures(node, shell)
+        raise WorkError(f"corosync is still running after `{line}`", node=node.name, changed="")
+    await _reset_failed(node, shell)
 
 
-async def _forget_failures(node: NodePlan, shell: Shell) -> None:
-    """Clears the unit's "failed" state, so that it can be started again and looks as it did before a failed start."""
+async def _reset_failed(node: NodePlan, shell: Shell) -> None:
+    """Clear the unit's "failed" state, so that it can start again and a failed start leaves no trace."""
     if reset := node.service_manager.reset_failed_command:
         await shell.run(f"! systemctl -q is-failed corosync || {reset}", privileged=True, timeout=30)
 
 
 async def set_boot(node: NodePlan, shell: Shell) -> None:
-    """Enables or disables the start of corosync at boot, if the plan changes that.
+    """Enable or disable corosync at boot, if the plan requires it.
 
-    A node that is added again also gets back the start of Pacemaker.
+    Pacemaker is also enabled again if it was disabled when the node was removed.
     """
     if node.enable:
         manager = node.service_manager
-        first = UNPARK_PACEMAKER if manager is ServiceManager.SYSTEMD else ""
-        line = manager.disable_command if node.goes_back else first + manager.enable_command
+        first = REENABLE_PACEMAKER if manager is ServiceManager.SYSTEMD else ""
+        line = manager.disable_command if node.is_rollback else first + manager.enable_command
         (await shell.run(line, privileged=True, timeout=60)).expect()
 
 
 async def reload(shell: Shell) -> None:
-    """Has the ring of this node read its configuration again.
+    """Reload the configuration on all members of this node's partition.
 
-    A daemon that is busy is asked again for _BUSY_LIMIT seconds. Raises WorkError if it refuses, CommandError if root
-    runs no corosync there, and what `Shell.run` raises.
+    A busy daemon is retried for _BUSY_LIMIT seconds. Raises WorkError if corosync rejects the file, CommandError if no
+    root-owned corosync is running, and the errors of `Shell.run`.
     """
     async for _ in attempts(_BUSY_LIMIT, 0.5):
         result = await WHILE_RUNNING.run(shell, RELOAD, timeout=RELOAD_LIMIT)
@@ -244,15 +247,15 @@ async def reload(shell: Shell) -> None:
         if not is_busy:
             break
     if reason:
-        what = "is busy and did not read" if is_busy else "refuses"
-        raise WorkError(f"corosync {what} its new configuration ({reason})", node=shell.node, changed="")
+        what = "is busy and did not load" if is_busy else "rejected"
+        raise WorkError(f"corosync {what} the new configuration ({reason})", node=shell.node, changed="")
     result.expect()
 
 
 async def seconds_without_quorum(shell: Shell, seconds: float) -> float | None:
-    """Returns how long a node that was restarted in the last `seconds` had no quorum, by its own log.
+    """Return how long a node that restarted in the last `seconds` was without quorum, according to its log.
 
-    None if the log does not say: it is not systemd's journal, or corosync does not log to it.
+    Returns None if the systemd journal does not have the necessary messages.
     """
     try:
         text = (await RECENT_LOG.run(shell, str(round(seconds * 1000)), "short-unix")).text
@@ -264,31 +267,31 @@ async def seconds_without_quorum(shell: Shell, seconds: float) -> float | None:
     return lost if lost > 0 else None
 
 
-# The script gets an age, not a time of day: the node's clock may differ from this machine's. A log file may have lines
-# without a time, so it is read from the last start or reload on.
+# The script takes an age rather than a timestamp, because the node's clock may differ from this machine's. A log file
+# may have no timestamps, so it is read from the last start or reload.
 _RECENT_LOG = RemoteScript(
     """\
 shift
-said=$(recent_log "$1" cat | tail -n 1000)
-printf '%s\\n' "$said"
-case $said in *'['*) exit 0 ;; esac
+log=$(recent_log "$1" cat | tail -n 1000)
+printf '%s\\n' "$log"
+case $log in *'['*) exit 0 ;; esac
 [ ! -f "$2" ] || tail -c 262144 "$2" | awk '
-  /Cluster Engine.*start|Config reload requested/ { said = "" }
-  { said = said $0 "\\n" }
-  END { printf "%s", said }'
+  /Cluster Engine.*start|Config reload requested/ { lines = "" }
+  { lines = lines $0 "\\n" }
+  END { printf "%s", lines }'
 exit 0
 """,
     name="recent-log",
     reuse_shell=True,
 )
-"""`recent-log MS FILE`: prints what corosync logged to the system in the last MS milliseconds. If that is nothing, it
-prints what corosync logged to FILE since its last start or reload."""
+"""`recent-log MS FILE` prints corosync's system log messages from the last MS milliseconds. If there are none, it
+prints the lines of FILE since the last start or reload."""
 
 
 async def recent_log(shell: Shell, seconds: float, logfile: str = "") -> tuple[str, ...]:
-    """Returns what a node's daemon logged in the last `seconds`, also to `logfile`, oldest first.
+    """Return corosync's log lines from the last `seconds`, oldest first, falling back to `logfile`.
 
-    Raises what `Shell.run` raises.
+    Raises the errors of `Shell.run`.
     """
     text = (await _RECENT_LOG.run(shell, str(round(seconds * 1000)), logfile)).text
     return tuple(filter(None, (excerpt(line, 300).strip() for line in lines_of(text))))

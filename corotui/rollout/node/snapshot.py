@@ -1,4 +1,4 @@
-"""A snapshot of a node before or during a rollout: its files, its key, and the corosync that runs there."""
+"""Takes a snapshot of a node's configuration files, authkey and running daemons."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SCRIPT = FramedScript(
     + """\
 conf=$1 key=$2
 shift 2
-# Directories that do not exist, upper ones first.
+# Directories that do not exist, parents first.
 missing() {
   for path; do
     list=
@@ -42,7 +42,7 @@ $list"
     printf '%s' "$list"
   done
 }
-# The file at the path of the key, with the size of what it leads to where it is a link.
+# The attributes of the key file. For a symbolic link, the size is that of its target.
 key_file() {
   [ -e "$key" ] || [ -L "$key" ] || return 0
   stat -c "file $(stat -L -c %s "$key" || echo 0) %f %u %g %Y %Z" "$key"
@@ -58,7 +58,7 @@ key_directories() {
     d=${d:-/}
   done
 }
-# Whether a quorum device votes is in no map.
+# The cmap does not show whether a quorum device is voting.
 quorum() { ! grep -q '^[[:space:]]*device' "$conf" || ask corosync-quorumtool -s -i; }
 section sums say_sums "$conf" "$conf$previous" "$key" "$key$previous"
 section missing missing "$@"
@@ -73,7 +73,7 @@ section quorum quorum
 """
     + PACEMAKER_SECTIONS,
     name="snapshot",
-    limit=4 << 20,  # 1 MiB of corosync.conf, and the map
+    limit=4 << 20,  # 1 MiB of corosync.conf, and the cmap
     reuse_shell=True,
 )
 
@@ -83,11 +83,10 @@ class NodeSnapshot:
     """The state of one node."""
 
     node: str
-    """Name of the node."""
     sums: Mapping[str, str] = field(default_factory=dict)
-    """Path -> sha256 or ABSENT, of the target files and of the previous ones beside them."""
+    """The sha256 (or ABSENT) of corosync.conf, the authkey and their backups, by path."""
     key: KeyFile | None = None
-    """What is at the path of the key, None if nothing is."""
+    """The attributes of the key file, or None if it does not exist."""
     key_open_directory: str = ""
     """A directory above the key that users other than root can write to, or "" if there is none."""
     conf: bytes | None = None
@@ -95,55 +94,54 @@ class NodeSnapshot:
     conf_owner: FileOwner | None = None
     """Mode and owner of corosync.conf, None if there is none."""
     conf_mtime: int | None = None
-    """When corosync.conf was changed last, by the node's clock in Unix seconds; None if the node did not say."""
+    """The modification time of corosync.conf in Unix seconds by the node's clock, or None if unknown."""
     service_manager: ServiceManager = ServiceManager.UNKNOWN
-    """What manages services on the node."""
     service: Service = field(default_factory=Service)
-    """State of the corosync service."""
     running: int = 0
-    """How many corosync daemons run there."""
+    """The number of running corosync processes."""
     started: int | None = None
     """When the daemon started, in Unix seconds; None if no daemon runs, or if the time is unknown."""
     pacemaker: PacemakerState = field(default_factory=PacemakerState)
-    """Pacemaker there, and what it runs."""
     cmap: Mapping[str, str] = field(default_factory=dict)
-    """What the running daemon holds. For 1.4 its object database, in which the keys of equal sections overwrite each
+    """The running daemon's cmap. For 1.4, its object database, in which sections with the same name overwrite each
     other."""
     device_votes: int = 0
-    """Votes of a quorum device that the running daemon counts, 0 while none are cast."""
+    """The quorum device votes that the daemon currently counts."""
     missing_directories: tuple[str, ...] = ()
-    """The requested directories that do not exist, with the missing directories above them, upper ones first."""
+    """The requested directories that do not exist, including missing parents, parents first."""
     seconds: float = 0.0
-    """How long the node took to answer, in seconds."""
+    """The node's response time in seconds."""
 
     def sha256_of(self, path: str) -> str:
-        """Returns the sha256 of a file, ABSENT if there is none or it was not asked for."""
+        """Return the sha256 of a file, or ABSENT if it does not exist or was not requested."""
         return self.sums.get(path, ABSENT)
 
     def has_key(self, path: str) -> bool:
-        """Whether corosync could read the file at the path of the key as one."""
+        """True if `path` is a readable file that corosync would accept as a key."""
         return self.key is not None and self.key.has_key_size and self.sha256_of(path) not in (ABSENT, "unreadable")
 
     @property
     def may_use_other_key(self) -> bool:
-        """Whether the key was put there after the daemon started: then the daemon may still use an earlier key."""
+        """True if the key file changed after the daemon started, so the daemon may still use the previous key."""
         return self.key is not None and self.started is not None and self.key.ctime > self.started
 
 
 async def take_snapshot(shell: Shell, *, key_path: str, directories: tuple[str, ...] = ()) -> NodeSnapshot:
-    """Returns the snapshot of one node. `directories` are checked for existence.
+    """Return the snapshot of one node. `directories` are checked for existence.
 
-    Raises what `Shell.run` raises, and WorkError if the node's sh did not run the script, or a tool in it hangs: with
-    only some of the answers nothing can be planned.
+    Raises the errors of `Shell.run`, and WorkError if the script did not run or one of its commands timed out. A plan
+    cannot be made from a partial snapshot.
     """
     began = time.monotonic()
     sections = await SCRIPT.run(shell, "", CONF_PATH, key_path, *directories)
     seconds = time.monotonic() - began
-    _require_whole(shell.node, sections)
+    _require_complete(shell.node, sections)
     snapshot = parse_snapshot(shell.node, sections)
     _, excess = bounded_conf(snapshot.conf or b"")
     if excess:
-        raise WorkError(f"{excess[0]}.", node=shell.node, next_step=f"Move {CONF_PATH} out of the way on that node.")
+        raise WorkError(
+            f"{excess[0]}.", node=shell.node, next_step=f"Move {CONF_PATH} to another location on the node."
+        )
     return replace(snapshot, seconds=seconds)
 
 
@@ -153,9 +151,9 @@ async def take_snapshots(
     key_path: str,
     directories: tuple[str, ...] = (),
 ) -> dict[str, NodeSnapshot]:
-    """Returns the snapshots of all nodes, taken at once.
+    """Return the snapshots of all nodes, taken in parallel.
 
-    Raises the error of a node that has no connection or cannot be asked; an ExceptionGroup of several.
+    Raises the error of a node that cannot be queried, or an ExceptionGroup of several.
     """
 
     async def take(shell: Shell) -> NodeSnapshot:
@@ -166,21 +164,23 @@ async def take_snapshots(
     return results.ok
 
 
-_NEEDED = ("sums", "missing", "key", "conf", "conf-stat", "service", "processes")
-"""The sections without which nothing can be planned."""
+_REQUIRED_SECTIONS = ("sums", "missing", "key", "conf", "conf-stat", "service", "processes")
+"""The script sections that every plan needs."""
 
 
-def _require_whole(node: str, sections: Mapping[str, OutputSection]) -> None:
-    """Raises WorkError unless all sections in _NEEDED are whole."""
-    missing = [name for name in _NEEDED if not sections.get(name, MISSING_SECTION).is_whole]
+def _require_complete(node: str, sections: Mapping[str, OutputSection]) -> None:
+    """Raise WorkError if a required section is missing or incomplete."""
+    missing = [name for name in _REQUIRED_SECTIONS if not sections.get(name, MISSING_SECTION).is_whole]
     if missing:
-        hung, cut = describe_limits({name: each for name, each in sections.items() if name in _NEEDED})
-        why = "; ".join((*hung, *cut)) or f"the answer to `{missing[0]}` is missing"
-        raise WorkError(f"{why}.", node=node, next_step="Log in there and see what keeps it.")
+        hung, cut = describe_limits({name: section for name, section in sections.items() if name in _REQUIRED_SECTIONS})
+        why = "; ".join((*hung, *cut)) or f"The output of the `{missing[0]}` check is missing"
+        raise WorkError(
+            f"{why}.", node=node, next_step="Log in to the node and check why the command does not complete."
+        )
 
 
 def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnapshot:
-    """Parses the sections of the script. Never raises: what is not understood counts as absent."""
+    """Parse the sections of the snapshot script. Never raises: invalid output is treated as missing."""
     text = partial(text_of, sections)
     owner, _, mtime = text("conf-stat").rpartition(" ")
     quorum = tools.parse_quorum(text("quorum"))
@@ -205,6 +205,6 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
 
 
 def _parse_time(text: str) -> int | None:
-    """Returns the Unix seconds of a file's time; None for a senseless time, such as one after the year 4000."""
+    """Parse a file time in Unix seconds. Return None for an implausible value, such as one after the year 4000."""
     seconds = tools.parse_int(text)
     return seconds if seconds is not None and 0 < seconds < 1 << 36 else None

@@ -18,52 +18,57 @@ from corotui.rollout.plan.inputs import (
 )
 
 _CONFIG_VERSION = "totem.config_version"
-_KNOWN_SINCE = Version(2, 1)
-"""The first release that knows config_version."""
+_SUPPORTED_SINCE = Version(2, 1)
+"""The first release that supports config_version."""
 
 
 def with_raised_version(inputs: PlanInputs, rollouts: int = 1) -> tuple[PlanInputs, VersionRaise | None]:
-    """Returns the inputs with a config_version in the file that is above all others, and what was changed in the file.
+    """Return the inputs with a config_version above all values in use, and a description of the increase.
 
-    `rollouts`: how many files are rolled out one after another; the given one is the last.
+    `rollouts` is the number of consecutive rollouts, of which the given file is the last.
 
-    A node that joins a ring of another number exits: "Received config version (9) is different than my config version
-    (2)! Exiting" (exec/cmap.c, 3.1.7). A number that is 0 or missing is never compared. The file keeps its number if
-    every running daemon has this very configuration, if no daemon and no other file has a number, and if the file
-    cannot be edited: corosync refuses such a file in any case.
+    A node that joins a cluster with another config_version exits: "Received config version (9) is different than my
+    config version (2)! Exiting" (exec/cmap.c, 3.1.7). A value that is 0 or missing is never compared. The value is left
+    unchanged if every running daemon already has this configuration, if no daemon or other file sets a value, or if the
+    file cannot be edited (corosync rejects such a file anyway).
     """
     own = config_version(parse(inputs.conf)) or 0
-    held, where = max(_held_versions(inputs), default=(0, ""), key=lambda each: each[0])
-    # A file of the same number with other content is a hand edit that no daemon has read; it is only replaced.
+    highest, where = max(_versions_in_use(inputs), default=(0, ""), key=lambda version: version[0])
+    # A file with the same value but other content is a manual edit that no daemon has loaded. Replacing it is enough.
     differences = map(inputs.running_diff, inputs.in_ring)
-    is_in_force = own >= held and all(each is not None and not each.changes for each in differences)
-    if inputs.target_release < _KNOWN_SINCE or is_in_force:
+    is_active = own >= highest and all(difference is not None and not difference.changes for difference in differences)
+    if inputs.target_release < _SUPPORTED_SINCE or is_active:
         return inputs, None
-    new = held + rollouts
-    if own >= new or held == 0:
+    new = highest + rollouts
+    if own >= new or highest == 0:
         return inputs, None
     try:
         raised = edit.set_option(parse(inputs.conf), _CONFIG_VERSION, str(new)).document
     except UsageError:
         return inputs, None
     given_sha256 = inputs.conf_sha256
-    return replace(inputs, conf=raised.data, given_sha256=given_sha256), VersionRaise(own, new, f"{where} {held}")
+    return replace(inputs, conf=raised.data, given_sha256=given_sha256), VersionRaise(own, new, f"{where} {highest}")
 
 
-def _held_versions(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
-    """The numbers that daemons and files have, each with who has it. The file that is rolled out does not count."""
+def _versions_in_use(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
+    """Yield the config_version of each daemon and file, with a phrase for its location. Skips the file to roll out."""
     for name in inputs.in_ring:
-        yield parse_int(inputs.snapshots[name].cmap.get(_CONFIG_VERSION)) or 0, f"corosync on {name} runs with"
+        yield (
+            parse_int(inputs.snapshots[name].cmap.get(_CONFIG_VERSION)) or 0,
+            f"corosync on {name} is running with version",
+        )
     for name in inputs.names:
         if (conf := inputs.ring_file(name)) and conf != inputs.conf:
-            yield config_version(parse(conf)) or 0, f"corosync.conf on {name} has"
+            yield config_version(parse(conf)) or 0, f"corosync.conf on {name} has version"
 
 
 def conf_without_links(conf: bytes, links: Collection[int]) -> bytes:
-    """Returns the file that is rolled out before `conf`: without these links, and with a config_version one below.
+    """Return the intermediate file that precedes `conf`: without these links, and with config_version one lower.
 
-    Raises UsageError for a file that cannot be edited.
+    Raises UsageError if the file cannot be edited.
     """
     document = edit.remove_links(parse(conf), links).document
     own = config_version(document) or 0
-    return edit.set_option(document, _CONFIG_VERSION, str(own - 1)).document.data if own > 1 else document.data
+    if own > 1:
+        document = edit.set_option(document, _CONFIG_VERSION, str(own - 1)).document
+    return document.data

@@ -38,20 +38,17 @@ async def plan_key_rotation(
     facts: Mapping[str, NodeFacts],
     options: PlanOptions = DEFAULT_OPTIONS,
 ) -> Plan:
-    """Asks the nodes and returns the plan that gives all of them a new key. Changes nothing.
+    """Query the nodes and return the plan that installs a new authkey on all of them. Changes nothing.
 
-    Every node has to answer: one with the old key would never get into the ring again. Raises as `take_situation` does.
+    Every node must be reachable, because a node with the old key cannot rejoin. Raises the errors of `take_situation`.
 
-    All daemons are stopped and started with the new key, although corosync 3.1 reads the key again on a reload
-    (exec/totemconfig.c, totem_reread_crypto_config, 3.1.7) and changes over in phases: load, activate, clear the old
-    one (exec/cfg.c, message_handler_req_exec_cfg_reconfig_crypto). A node goes to the next phase when its own message
-    comes back to it, not when all nodes are there. One that loads the key last then sends with a key that the others
-    have cleared already. Measured on three practice nodes (corosync 3.1.7, libknet 1.25, token 1 s) with the key
-    replaced on all nodes first, then one `corosync-cfgtool -R`: in 9 of 103 rotations one node left the ring, mostly
-    the one before the sender in the ring's order; the two others kept quorum each time. Three of the nine were left
-    alone and were back 5.7 to 6.6 s after the reload. A node that leaves is fenced where Pacemaker runs, and two of
-    five that leave together take quorum with them, so no plan can say that quorum is kept. A rolling restart is no way
-    either: nodes with different keys do not hear each other.
+    The plan restarts all daemons simultaneously. A rolling restart is impossible, because nodes with different keys
+    cannot communicate. A reload is unsafe, although corosync 3.1 rereads the key (exec/totemconfig.c,
+    totem_reread_crypto_config, 3.1.7) and switches in three phases: load, activate, and clear the old key (exec/cfg.c,
+    message_handler_req_exec_cfg_reconfig_crypto). Each node advances when it receives its own message, without waiting
+    for the others. The last node to load the key can therefore send with a key that the others have already cleared,
+    and drop out of the membership (9 of 103 reloads on three nodes with corosync 3.1.7, libknet 1.25 and a 1 s token).
+    Pacemaker fences such a node, and several of them can cost quorum.
     """
     situation = await take_situation(shells, cluster, conf, facts, options=options)
     inputs = replace(situation.inputs, renews_key=True)
@@ -69,12 +66,12 @@ def _refuse_rotation(inputs: PlanInputs) -> Iterator[Refusal]:
     if not inputs.target_summary.needs_key:
         yield Refusal(
             "no-key",
-            "This ring is not encrypted, so no key is in use.",
-            next_step="Set crypto_cipher and crypto_hash in corosync.conf, then `corotui apply` makes a key.",
+            "The cluster is not encrypted, so it has no key to rotate.",
+            next_step="Set crypto_cipher and crypto_hash in corosync.conf, then run `corotui apply` to create a key.",
         )
     elif inputs.current_conf is None and any(snapshot.running for snapshot in inputs.snapshots.values()):
         yield Refusal(
             "conf-differs",
-            "The nodes run on different corosync.conf files.",
-            next_step="`corotui plan` shows how they differ; `corotui apply` makes them the same.",
+            "The nodes have different corosync.conf files.",
+            next_step="Run `corotui plan` to see the differences and `corotui apply` to synchronize the files.",
         )

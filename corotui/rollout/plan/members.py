@@ -1,4 +1,4 @@
-"""Which nodes leave, which are dead, and which a rollout goes on without. Pure."""
+"""Plans the removal of former and dead members, and rollouts that skip nodes. Pure."""
 
 from __future__ import annotations
 
@@ -27,31 +27,30 @@ from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import resource_impacts
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.refusals import absent_warnings, belongs_to_cluster
+from corotui.rollout.plan.proxmox_refusals import absent_warnings
+from corotui.rollout.plan.refusals import belongs_to_cluster
 from corotui.rollout.plan.report import quorum_risk
 from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
 from corotui.ssh.fanout import NodeResults
 
 
 @dataclass(frozen=True)  # no slots: cached properties
-class MemberJudgement:
-    """What becomes of former, dead and absent nodes, which the plan does not configure."""
+class MemberPlanner:
+    """Plans for former, dead and skipped nodes, which the rollout does not configure."""
 
     inputs: PlanInputs
-    """What the plan is made from."""
     request: MemberRequest
-    """What the cluster directory says of these nodes."""
     former: NodeResults[NodeSnapshot]
-    """Snapshots of the former members, or why there is none."""
+    """The snapshot or the error of each former member."""
 
     @cached_property
     def changes(self) -> MemberChanges:
-        """The nodes that leave or are left out by this rollout."""
+        """The nodes that this rollout removes or skips."""
         leaving = tuple(filter(None, map(self._leaving, self._former)))
         names = {node.name for node in leaving}
-        asked = [record.node.name for record in self._former if record.node.name in self.former.ok]
+        queried = [record.node.name for record in self._former if record.node.name in self.former.ok]
         dead = tuple(record.node.name for record in self.request.dead if self._entry(record))
-        gone = tuple(name for name in asked if name not in names)
+        gone = tuple(name for name in queried if name not in names)
         return MemberChanges(leaving, dead, self.request.absent, gone)
 
     def complete(self, plan: Plan) -> Plan:
@@ -82,7 +81,7 @@ class MemberJudgement:
             members=changes,
             impact=impact,
             summary=(
-                *leaving_sentences(changes.leaving, now, self._left, self._after),
+                *leaving_sentences(changes.leaving, now, self._remaining, self._after),
                 *(_pacemaker_sentence(node) for node in changes.leaving if pacemaker[node.name].follows),
                 *dead_sentences(changes.dead, now),
                 *absent_sentences(changes.absent, self._after, self.inputs),
@@ -90,14 +89,14 @@ class MemberJudgement:
             ),
             report=report,
             failed_checks=(
-                *self._unreached(),
-                *self._unlisted_members(),
-                *self._wrongly_left_out(),
-                *self._absent_quorum(),
+                *self._refuse_unreachable(),
+                *self._refuse_unlisted_members(),
+                *self._refuse_active_members(),
+                *self._refuse_skipping_without_quorum(),
                 *plan.failed_checks,
             ),
             warnings=(
-                *debt_warnings(self.request.debts, plan, changes.absent),
+                *pending_change_warnings(self.request.pending_changes, plan, changes.absent),
                 *name_warnings(self.inputs, changes.absent),
                 *absent_warnings(self.inputs, changes.absent),
                 *plan.warnings,
@@ -106,29 +105,29 @@ class MemberJudgement:
 
     @cached_property
     def _votes(self) -> Votes | None:
-        """The votes of the ring that runs, None if there is no ring or it counts no votes."""
+        """The votes of the running cluster, or None if it is not running or does not count votes."""
         return running_votes(self.inputs)
 
     @cached_property
     def _stopping(self) -> tuple[str, ...]:
-        """The nodes that leave and run, by the names that the ring has for them."""
+        """The running nodes to remove, by their labels in the running nodelist."""
         running = {node.name for node in self.changes.leaving if node.was_running}
         entries = [self._entry(record) for record in self._former if record.node.name in running]
         return tuple(entry.label for entry in entries if entry)
 
     @cached_property
-    def _left(self) -> Votes | None:
-        """The votes that the other nodes have once the leaving nodes are stopped."""
+    def _remaining(self) -> Votes | None:
+        """The votes that remain after the removed nodes stop."""
         return None if self._votes is None else self._votes.after(self._stopping)
 
     @cached_property
     def _after(self) -> Votes | None:
-        """The votes of all nodes that the rollout changes, by the new file."""
+        """The votes of all configured nodes according to the new file."""
         return votes_in_file(self.inputs, self.inputs.names)
 
     @cached_property
     def _former(self) -> tuple[MemberRecord, ...]:
-        """The former members that the new file does not name either."""
+        """The former members that are also missing from the new file."""
         names = self.inputs.target_summary.node_names
         return tuple(
             record
@@ -138,15 +137,16 @@ class MemberJudgement:
 
     @cached_property
     def _running(self) -> dict[int, ConfNode]:
-        """Number -> node of all nodes in the nodelist with which the ring runs."""
+        """The entries of the running nodelist, by node ID."""
         return {node.nodeid: node for node in self.inputs.running_nodes if node.nodeid is not None}
 
     @cached_property
     def _removed(self) -> dict[int, ConfNode]:
-        """Number -> node of the running nodelist, for nodes that the new file does not have under any number."""
-        target, inputs = conf_nodes(parse(self.inputs.conf)), self.inputs
+        """The entries of the running nodelist that the new file does not have under any node ID."""
+        inputs = self.inputs
+        target = conf_nodes(parse(inputs.conf))
         if not target or not all(belongs_to_cluster(inputs, name) for name in inputs.main_ring):
-            return {}  # another cluster's ring: `_foreign` in refusals.py asks whether to take it over
+            return {}  # another cluster is running, which refusals.py reports as "running-cluster"
         return {
             number: node
             for number, node in self._running.items()
@@ -154,15 +154,16 @@ class MemberJudgement:
         }
 
     def _entry(self, record: MemberRecord) -> ConfNode | None:
-        """The entry of a node in the running nodelist, None if the new file has the node as well."""
+        """Return a node's entry in the running nodelist, or None unless the new file removes that entry."""
         found = (
             node for node in self._removed.values() if record.nodeid == node.nodeid or record.node.name == node.label
         )
         return next(found, None)
 
     def _leaving(self, record: MemberRecord) -> LeavingNode | None:
-        """How a former member leaves; None if it did not answer, or has no corosync of this cluster any more."""
-        snapshot, entry = self.former.ok.get(record.node.name), self._entry(record)
+        """Return the removal of a former member, or None if it is unreachable or no longer belongs to this cluster."""
+        snapshot = self.former.ok.get(record.node.name)
+        entry = self._entry(record)
         if snapshot is None:
             return None
         has_left = not snapshot.running and not snapshot.conf
@@ -182,31 +183,31 @@ class MemberJudgement:
         )
 
     def _is_ours(self, snapshot: NodeSnapshot) -> bool:
-        """Whether the configuration of a former member is one of this cluster; True if it has none."""
+        """True if a former member has this cluster's configuration, or no configuration."""
         if snapshot.conf is None or snapshot.sha256_of(CONF_PATH) in self.inputs.known_digests:
             return True
         own = summary.summarise(snapshot.conf, self.inputs.target_release)
         return own.cluster_name == self.inputs.target_summary.cluster_name and not own.is_package_sample
 
-    def _unreached(self) -> Iterator[Refusal]:
+    def _refuse_unreachable(self) -> Iterator[Refusal]:
         for record in self._former:
             name = record.node.name
             if name in self.former.ok or (record.state is MemberState.LISTED and not self._entry(record)):
-                continue  # the node was asked, or no ring has it in its nodelist
+                continue  # the node responded, or is not in the running nodelist
             error = self.former.errors.get(name)
+            reason = error.what.rstrip(".") if error else "it was not contacted"
             yield Refusal(
-                "leaving-unreached",
-                f"It is to leave the cluster and cannot be stopped first: "
-                f"{error.what.rstrip('.') if error else 'it was not asked'}.",
+                "leaving-only_in_conf",
+                f"corosync must be stopped before the node is removed, but the node is unreachable ({reason}).",
                 node=name,
-                next_step=f"Switch it on; or, if it is dead for ever, say `corotui member remove {name} --dead` "
-                "(in the console: X on Nodes).",
+                next_step=f"Power the node on. If it is permanently dead, run `corotui member remove {name} --dead` "
+                "(in the console, press X on the Nodes screen).",
             )
 
-    def _unlisted_members(self) -> Iterator[Refusal]:
-        """Refuses to drop members of the ring that the new file does not name, and that are not known to leave.
+    def _refuse_unlisted_members(self) -> Iterator[Refusal]:
+        """Refuse a file that omits a running member whose removal was not requested.
 
-        They are nodes of cluster.toml, or nodes that neither file names any more: nobody knows how to reach those.
+        Such a member is either still in cluster.toml, or in neither file. In the second case corotui cannot reach it.
         """
         known = [self._entry(record) for record in (*self.request.former, *self.request.dead)]
         own = {tools.local_node_id(self.inputs.snapshots[name].cmap): name for name in self.inputs.main_ring}
@@ -214,45 +215,45 @@ class MemberJudgement:
             if name := own.get(number):
                 yield Refusal(
                     "leaving-half",
-                    "It runs as a member of the ring, and the new corosync.conf does not name it.",
+                    "The node is a running member, but the new corosync.conf does not list it.",
                     node=name,
-                    next_step=f"`corotui member remove {name}` takes it out of the ring, cluster.toml and "
-                    "corosync.conf (in the console: x on Nodes). If the corosync.conf of this directory does not name "
-                    "it any more, put it back there first.",
+                    next_step=f"Run `corotui member remove {name}` to remove it from the cluster, cluster.toml and "
+                    "corosync.conf (in the console, press x on the Nodes screen). If you already deleted it from the "
+                    "local corosync.conf, restore its entry first.",
                 )
             elif number in self.inputs.member_ids and node not in known:
                 yield Refusal(
                     "leaving-unknown",
-                    f"{node.label} is a member of the ring and in neither file any more, and how to reach it is not "
-                    "known: it would run on with the old configuration.",
-                    next_step=f"Put it back into both files, then say `corotui member remove {node.label}`: it is "
-                    "stopped first.",
+                    f"{node.label} is a running member, but it is in neither cluster.toml nor corosync.conf, so "
+                    "corotui cannot reach it. It would keep running with the old configuration.",
+                    next_step=f"Add it to both files again, then run `corotui member remove {node.label}`, which "
+                    "stops it first.",
                 )
 
-    def _wrongly_left_out(self) -> Iterator[Refusal]:
-        """Refuses to go on without nodes that are said to be dead or absent, and are members of the ring."""
+    def _refuse_active_members(self) -> Iterator[Refusal]:
+        """Refuse to treat a node as dead or to skip it while it is a running member."""
         for record in self.request.dead:
             if (entry := self._entry(record)) and entry.nodeid in self.inputs.member_ids:
                 yield Refusal(
                     "dead-runs",
-                    "It is not dead: the others count it as a member of the ring now.",
+                    "The node is not dead. The other nodes currently see it as a member.",
                     node=record.node.name,
-                    next_step=f"`corotui member remove {record.node.name}` without --dead stops it first.",
+                    next_step=f"Run `corotui member remove {record.node.name}` without --dead to stop it first.",
                 )
         joined = [node for number, node in self._running.items() if number in self.inputs.member_ids]
         for absent in conf_nodes(parse(self.inputs.conf)):
             if absent.label in self.request.absent and any(node.is_same_machine(absent) for node in joined):
                 yield Refusal(
                     "absent-runs",
-                    "It is a member of the ring now, so a reload reaches it, too, and finds its old file.",
+                    "The node is a running member, so a reload would also reach it and load its old corosync.conf.",
                     node=absent.label,
-                    next_step="Leave out --without; or stop its corosync first.",
+                    next_step="Omit --without, or stop corosync on the node first.",
                 )
 
     def _quorum_impact(self, rollout: QuorumImpact) -> QuorumImpact:
         """Return the effect on quorum of removing the nodes and then running a rollout with the effect `rollout`."""
         now = self._votes
-        left = self._left
+        left = self._remaining
         if now is None or left is None or not (self.changes.leaving or self.changes.dead):
             return rollout
         if not now.has_quorum:
@@ -266,134 +267,135 @@ class MemberJudgement:
             return QuorumImpact(QuorumEffect.KEPT, left.count)
         return rollout
 
-    def _absent_quorum(self) -> Iterator[Refusal]:
+    def _refuse_skipping_without_quorum(self) -> Iterator[Refusal]:
         after = self._after
         if self._votes is not None and self.changes.absent and after is not None and not after.has_quorum:
             yield Refusal(
                 "absent-quorum",
-                f"Without {format_list(self.changes.absent)} the others have {after} votes, and quorum needs "
-                f"{after.needed}.",
-                next_step="Bring more nodes back first; if they are dead for ever, `corotui member remove "
-                f"{' '.join(self.changes.absent)} --dead` removes them.",
+                f"Without {format_list(self.changes.absent)}, the remaining nodes have {after} votes, but quorum "
+                f"requires {after.needed}.",
+                next_step="Bring more nodes online first. If they are permanently dead, run `corotui member remove "
+                f"{' '.join(self.changes.absent)} --dead`.",
             )
 
 
-DEAD_WARNING = (
-    "must never start corosync again with its old configuration and key: where several such nodes come back together "
-    "they can have quorum on their own. Before it is switched on again, take its disk out or keep it off the network; "
-    "then `systemctl disable corosync` there and move /etc/corosync away"
-)
-"""What must not happen if a dead node comes back: the rest of a sentence that begins with its name."""
+def _dead_warning(name: str) -> str:
+    return (
+        f"{name} must never start corosync with its old configuration and key, because several removed nodes could "
+        "form a second quorate cluster. Before powering it on, remove its disk or disconnect it from the network. "
+        "Then run `systemctl disable corosync` on it and rename /etc/corosync."
+    )
 
 
 def leaving_sentences(
-    leaving: Sequence[LeavingNode], now: Votes | None, left: Votes | None, after: Votes | None
+    leaving: Sequence[LeavingNode], now: Votes | None, remaining: Votes | None, after: Votes | None
 ) -> Iterator[str]:
-    """Says how nodes leave, with the commands, and what stays on them.
-
-    Then come the votes `now`, those that are `left` once these nodes are stopped, and those `after` the change.
-    """
+    """Yield the plan's sentences for removing nodes, followed by the vote counts before, during and after."""
     for node in leaving:
-        stop, is_systemd = node.service_manager.command("stop"), node.service_manager is ServiceManager.SYSTEMD
-        disable = f"`{node.service_manager.disable_command}`" if is_systemd else "it does not start at boot any more"
+        manager = node.service_manager
+        disable = f" (`{manager.disable_command}`)" if manager is ServiceManager.SYSTEMD else ""
         yield (
-            f"{node.name} leaves the cluster first: `{stop}`, {disable}. Its corosync.conf and key stay there under "
-            f"names that end with {PARKED_SUFFIX}-…, the key readable for nobody. The others apply their new "
-            "configuration only after that."
+            f"Remove {node.name} from the cluster before reconfiguring the other nodes. Stop corosync "
+            f"(`{manager.command('stop')}`) and disable it at boot{disable}. Rename the node's corosync.conf and "
+            f"authkey with the suffix {PARKED_SUFFIX}-…, and make the authkey unreadable."
         )
-    if leaving and now is not None and left is not None:
-        kept = "is kept" if left.present >= left.needed else "is lost meanwhile"
-        then = f", then {after} ({after.needed} needed)" if after is not None else ""
-        yield (
-            f"Quorum {kept}: {now} votes now, {left} while the others still count "
-            f"{format_list([node.name for node in leaving])} ({now.needed} needed){then}."
-        )
+    if not leaving or now is None or remaining is None:
+        return
+    effect = "kept" if remaining.present >= remaining.needed else "lost temporarily"
+    names = format_list([node.name for node in leaving])
+    final = f", then {after} ({after.needed} required)" if after is not None else ""
+    yield (
+        f"Quorum will be {effect}: {now} votes now, {remaining} after stopping {names} ({now.needed} required){final}."
+    )
 
 
 def _pacemaker_sentence(node: LeavingNode) -> str:
     if node.service_manager is ServiceManager.SYSTEMD:
-        return f"Pacemaker does not start at boot on {node.name} any more, until the node is added again."
-    return f"Pacemaker starts at boot on {node.name}: disable it there afterwards."
+        return f"Disable Pacemaker at boot on {node.name} until the node is added again."
+    return f"Pacemaker will still start at boot on {node.name}. You must disable it manually afterwards."
 
 
 def dead_sentences(dead: Sequence[str], votes: Votes | None) -> Iterator[str]:
-    """Says that dead nodes are removed without being asked, and what must not happen if they come back."""
+    """Yield the plan's sentences for removing dead nodes, including the precautions in case they return."""
     for name in dead:
-        yield f"{name} is removed without being asked. It {DEAD_WARNING}."
+        yield f"Remove {name} from the cluster without contacting it. {_dead_warning(name)}"
     if dead and votes is not None:
-        waits = "; there is none, as they wait for all nodes" if votes.waits else ""
-        yield f"Quorum before: {votes} votes ({votes.needed} needed{waits})."
+        waits = "; no quorum because of wait_for_all" if votes.waits else ""
+        yield f"The cluster currently has {votes} votes ({votes.needed} required{waits})."
 
 
 def absent_sentences(absent: Sequence[str], votes: Votes | None, inputs: PlanInputs) -> Iterator[str]:
-    """Says which nodes the change goes on without, and what happens if they come back with their old file."""
+    """Yield the plan's sentences for skipped nodes, including what happens if they start with the old file."""
     if not absent:
         return
     names = format_list(absent)
-    kept = f" They keep quorum: {votes} votes ({votes.needed} needed)." if votes else ""
-    owes = "owes" if len(absent) == 1 else "owe"
-    yield f"The others change without {names}, which {owes} the change from then on.{kept}"
+    kept = f" The other nodes will keep quorum with {votes} votes ({votes.needed} required)." if votes else ""
+    yield f"Skip {names} and record the change as pending.{kept}"
     new = config_version(parse(inputs.conf))
     old = config_version(parse(inputs.current_conf)) if inputs.current_conf is not None else None
     if new and old is not None and new > old:
         yield (
-            f"If its corosync starts before `corotui apply` has brought it up to date, it ends by itself: its "
-            f"config_version {old} is below {new}."
+            "If a skipped node starts before `corotui apply` has updated it, its corosync will exit, because its "
+            f"config_version {old} is lower than {new}."
         )
     else:
         yield (
-            "Nothing keeps it from joining with its old file before `corotui apply` has brought it up to date: that "
-            "takes a totem.config_version above the one that runs."
+            "A skipped node can join with its old corosync.conf before `corotui apply` has updated it. To prevent "
+            "this, set totem.config_version higher than the running value."
         )
 
 
-def debt_warnings(debts: Sequence[Debt], plan: Plan, absent: Sequence[str]) -> Iterator[str]:
-    """Says which nodes miss a change that went on without them, and whether this rollout brings it to them."""
-    for debt in debts:
-        if debt.node in absent:
-            yield f"{debt.node} misses generation {debt.generation} already, and this change as well."
-        elif any(node.name == debt.node and not node.is_noop for node in plan.nodes):
+def pending_change_warnings(pending: Sequence[Debt], plan: Plan, absent: Sequence[str]) -> Iterator[str]:
+    """Yield a warning for each node with a pending change that this rollout updates or skips again."""
+    for change in pending:
+        if change.node in absent:
+            yield f"{change.node} has not received generation {change.generation}, and will also miss this change."
+        elif any(node.name == change.node and not node.is_noop for node in plan.nodes):
             yield (
-                f"{debt.node} misses generation {debt.generation}, which went on without it; this brings it up to date "
-                "before its corosync starts."
+                f"{change.node} has not received generation {change.generation}. This rollout will update it before "
+                "corosync starts."
             )
 
 
 def name_warnings(inputs: PlanInputs, absent: Sequence[str] = ()) -> Iterator[str]:
-    """Warns if cluster.toml and the nodelist name different nodes.
+    """Yield a warning if cluster.toml and the nodelist have different nodes.
 
-    `absent`: nodes of cluster.toml that the plan goes on without.
+    `absent` lists the nodes in cluster.toml that the plan skips.
     """
     if not inputs.target_summary.node_names:
         return
     names = [*inputs.names, *absent]
-    unreached = [name for name in inputs.target_summary.node_names.values() if name and name not in names]
-    unnamed = [name for name in names if name not in inputs.target_summary.node_names.values()]
-    if unreached:
-        yield f"{', '.join(unreached)} is in corosync.conf and not in cluster.toml; it is not touched."
-    if unnamed:
-        yield f"{', '.join(unnamed)} is in cluster.toml and not in corosync.conf's nodelist."
+    only_in_conf = [name for name in inputs.target_summary.node_names.values() if name and name not in names]
+    only_in_toml = [name for name in names if name not in inputs.target_summary.node_names.values()]
+    if only_in_conf:
+        yield (
+            f"corosync.conf lists {', '.join(only_in_conf)}, but cluster.toml does not. Only nodes in cluster.toml "
+            "will be changed."
+        )
+    if only_in_toml:
+        yield f"cluster.toml lists {', '.join(only_in_toml)}, but the nodelist in corosync.conf does not."
 
 
-def describe_debts(debts: Sequence[Debt]) -> str:
-    """Returns which nodes miss a change and what brings it to them, as a sentence; "" for none."""
-    if not debts:
+def describe_pending_changes(pending: Sequence[Debt]) -> str:
+    """Return a message that lists the pending changes and how to apply them, or "" if there are none."""
+    if not pending:
         return ""
-    names = format_list([f"{debt.node} (generation {debt.generation})" for debt in debts])
-    return f"A change went on without {names}; `corotui apply` brings it there once it answers."
+    names = format_list([f"{change.node} (generation {change.generation})" for change in pending])
+    return f"A change is pending for {names}. Run `corotui apply` when all nodes are reachable."
 
 
-def with_departures(outcome: Outcome, plan: Plan) -> Outcome:
-    """Returns the outcome with what became of nodes that left, and of nodes that the rollout went on without."""
+def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
+    """Add the removed and skipped nodes to a successful outcome."""
     if outcome.status is not RolloutStatus.DONE:
         return outcome
-    members, parts = plan.members, [outcome.what]
+    members = plan.members
+    parts = [outcome.what]
     if members.leaving:
-        parts.append(
-            f"{format_list(members.leaving_names)} left: corosync is stopped and disabled there, its files are parked."
-        )
-    parts += [f"{name} {DEAD_WARNING}." for name in members.dead]
+        parts.append(f"Stopped and disabled corosync on {format_list(members.leaving_names)}, and renamed its files.")
+    parts += [_dead_warning(name) for name in members.dead]
     if members.absent:
-        owes = "owes" if len(members.absent) == 1 else "owe"
-        parts.append(f"{format_list(members.absent)} {owes} this change: `corotui apply` once it answers again.")
+        parts.append(
+            f"The change is pending for {format_list(members.absent)}. Run `corotui apply` when all nodes are "
+            "reachable."
+        )
     return replace(outcome, what=" ".join(parts))

@@ -39,16 +39,11 @@ from corotui.rollout.plan.inputs import (
     choose_service_actions,
     is_unmanaged,
 )
-from corotui.rollout.plan.members import MemberJudgement
-from corotui.rollout.plan.refusals import (
-    ELSEWHERE,
-    choose_publisher,
-    find_absent_addresses,
-    find_key_refusals,
-    find_link_refusals,
-    find_refusals,
-    removed_links,
-)
+from corotui.rollout.plan.key_refusals import find_key_refusals
+from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
+from corotui.rollout.plan.members import MemberPlanner
+from corotui.rollout.plan.proxmox_refusals import choose_publisher
+from corotui.rollout.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.rollout.plan.report import (
     DIRECTORY,
     describe_needs,
@@ -85,7 +80,7 @@ async def plan_rollout(
     former = await on_nodes(former_shells, lambda shell: take_snapshot(shell, key_path=target.key_path))
 
     inputs = PlanInputs(cluster, conf, facts, snapshots, known_digests, options)
-    if MemberJudgement(inputs, members, former).changes.leaving:
+    if MemberPlanner(inputs, members, former).changes.leaving:
         # In maintenance mode, a removed node would keep its resources.
         inputs = replace(inputs, options=replace(options, move_resources=True))
     plan = make_plan(inputs)
@@ -96,7 +91,7 @@ async def plan_rollout(
         plan = make_plan(replace(inputs, ring=ring))
         if removed:
             plan = replace(plan, failed_checks=(*plan.failed_checks, *find_link_refusals(inputs, ring, removed)))
-    plan = MemberJudgement(replace(inputs, conf=plan.conf), members, former).complete(plan)
+    plan = MemberPlanner(replace(inputs, conf=plan.conf), members, former).complete(plan)
     return replace(plan, options=options)
 
 
@@ -214,15 +209,14 @@ def _warnings(inputs: PlanInputs, nodes: tuple[NodePlan, ...]) -> Iterator[str]:
             continue
         if present.cluster_name and present.cluster_name != inputs.target_summary.cluster_name:
             yield (
-                f"{node.name} holds a configuration of the cluster {present.cluster_name}, which does not run; it is "
-                "kept beside the new one as corosync.conf.corotui-previous."
+                f"{node.name} has an inactive configuration for cluster {present.cluster_name}. It will be saved as "
+                "corosync.conf.corotui-previous."
             )
     refused = any(find_absent_addresses(inputs, nodes))
     for diagnostic in inputs.diagnostics:
         if refused and diagnostic.code == ELSEWHERE:
-            continue  # a refusal says it
-        # "wrong": corosync accepts it and does something else than the author meant
-        if diagnostic.severity is Severity.WARNING or (
-            diagnostic.severity is Severity.ERROR and diagnostic.stage == "wrong"
-        ):
+            continue  # already reported as a refusal
+        # Stage "wrong" means that corosync accepts the setting but does not behave as the author intended.
+        is_misleading = diagnostic.severity is Severity.ERROR and diagnostic.stage == "wrong"
+        if diagnostic.severity is Severity.WARNING or is_misleading:
             yield f"corosync.conf:{diagnostic.line}: {diagnostic.message}"

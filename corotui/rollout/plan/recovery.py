@@ -91,7 +91,7 @@ def rollback_impact(
     """Return the impact of rolling back the services of the `touched` nodes."""
     # A reload is reverted by another reload, which stops nothing.
     nodes = [
-        plan.undoing(node)
+        plan.rollback_plan(node)
         for node in plan.nodes
         if node.name in touched and node.service_action is not ServiceAction.RELOAD
     ]

@@ -32,13 +32,18 @@ from corotui.rollout.model import (
 from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
-from corotui.rollout.plan.refusals import PVE_CONF, by_name
+from corotui.rollout.plan.proxmox_refusals import PVE_CONF
+from corotui.rollout.plan.refusals import by_name
 
 DIRECTORY = "this directory"
-"""Stands in the place of a node for a step on the operator's machine."""
+"""Placeholder for the node name in a step that runs on the operator's machine."""
 
 
 _NO_RISK = "none"
+_PUBLISH = f"mv {PVE_CONF}.new {PVE_CONF}"
+_RESTART = "Restart corosync"
+_CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON, _PUBLISH})
+"""Commands that run on one node but affect the whole cluster. Their sentences omit the node."""
 
 
 def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
@@ -98,9 +103,9 @@ def _link_move_steps(plan: Plan, move: LinkMove) -> Iterator[PlanStep]:
     command = f"write {CONF_PATH}"
     undo = "restore the previous file"
     yield PlanStep(f"Test and write corosync.conf without {move.subject}", written, command, _NO_RISK, undo)
-    yield _reload_step(plan, f"Remove {move.subject} from the cluster with a reload")
+    yield _reload_step(plan, f"Remove {move.subject} by reloading corosync on all members")
     yield PlanStep(f"Test and write corosync.conf with the new {move.subject}", written, command, _NO_RISK, undo)
-    yield _reload_step(plan, f"Add {move.subject} to the cluster again with a reload")
+    yield _reload_step(plan, f"Add {move.subject} again by reloading corosync on all members")
 
 
 def _file_steps(plan: Plan) -> Iterator[PlanStep]:
@@ -109,16 +114,16 @@ def _file_steps(plan: Plan) -> Iterator[PlanStep]:
         yield PlanStep("Test corosync.conf", tested, "corosync -t", _NO_RISK, "remove the staged files")
     if plan.publisher:
         yield PlanStep(
-            f"Replace {PVE_CONF}, which Proxmox VE copies to all nodes,",
+            f"Replace {PVE_CONF} and wait for Proxmox VE to copy it to all nodes",
             (plan.publisher,),
-            f"mv {PVE_CONF}.new {PVE_CONF}",
+            _PUBLISH,
             _NO_RISK,
             "publish the previous content with a higher config_version",
         )
     else:
         written = _nodes_with(plan, ConfAction.WRITE)
         yield PlanStep("Write corosync.conf", written, f"write {CONF_PATH}", _NO_RISK, "restore the previous file")
-    yield _reload_step(plan, "Apply the configuration to the whole cluster with a reload")
+    yield _reload_step(plan, "Reload corosync on all members")
 
 
 def _service_steps(plan: Plan) -> Iterator[PlanStep]:
@@ -126,7 +131,7 @@ def _service_steps(plan: Plan) -> Iterator[PlanStep]:
     risk = quorum_risk(plan.impact.quorum)
     if plan.kept_resources:
         yield PlanStep(
-            "Put the whole cluster in maintenance mode until all nodes are back, with a command",
+            "Put the whole cluster in maintenance mode until all nodes have rejoined",
             tuple(node.name for node in plan.nodes if node.pacemaker)[:1],
             MAINTENANCE_ON,
             "a resource that fails in maintenance mode is not recovered",
@@ -144,14 +149,14 @@ def _service_steps(plan: Plan) -> Iterator[PlanStep]:
     yield PlanStep("Enable corosync at boot", enabled, manager.enable_command, _NO_RISK, manager.disable_command)
 
 
-_RESTART = "Restart corosync"
-
-
 def step_sentences(steps: Iterable[PlanStep]) -> Iterator[str]:
     """Yield one sentence per step. Consecutive steps that differ only in their nodes share a sentence."""
     for what, same in groupby(steps, key=lambda step: step.what):
         group = list(same)
         nodes = [name for step in group for name in step.nodes]
+        if group[0].command in _CLUSTER_WIDE:
+            yield f"{what}."
+            continue
         order = ""
         if len(group) > 1:
             order = ", one at a time"
@@ -161,7 +166,7 @@ def step_sentences(steps: Iterable[PlanStep]) -> Iterator[str]:
 
 
 def revert_sentence(conf: bytes, previous: bytes) -> str:
-    """Return a sentence with the commands that take a cluster from `conf` back to the previous file.
+    """Return a sentence with the commands that revert the cluster from `conf` to `previous`.
 
     `restore` does not change members: it refuses a file that omits a running node.
     """
@@ -181,11 +186,11 @@ def _only_in(nodes: Sequence[ConfNode], others: Sequence[ConfNode]) -> list[str]
     return [node.label for node in nodes if not any(node.is_same_machine(other) for other in others)]
 
 
-_MAX_SENTENCE = 2000  # characters; a hostile node may hold 20,000 settings
+_MAX_SENTENCE = 2000  # characters; a misbehaving node can report 20,000 settings
 
 
 def describe_settings(changes: Sequence[SettingChange]) -> Iterator[str]:
-    """Says which settings change for the running ring: a sentence each for the first eight, one for all others."""
+    """Yield one sentence for each of the first eight changed settings, and one more for all others."""
     for change in changes[:8]:
         yield excerpt(change.sentence, 200)
     if rest := [change.sentence for change in changes[8:]]:
@@ -193,84 +198,92 @@ def describe_settings(changes: Sequence[SettingChange]) -> Iterator[str]:
 
 
 def describe_needs(service_actions: ServiceActions) -> tuple[str, ...]:
-    """Returns what it takes to apply each change of a setting, such as a reload, one sentence each."""
+    """Return one sentence per changed setting that states how the change is applied, such as by a reload."""
     sentences = []
     for change in service_actions.changes:
-        takes, why = APPLY_METHODS[change.apply_method], change.why
+        method = APPLY_METHODS[change.apply_method]
+        reason = change.why
         if change.moved_link is not None and change.moved_link in service_actions.moved_links:
-            takes, why = f"two reloads, with link {change.moved_link} taken out between them", ""
-        what = f"{change.phrase}: {takes}" if change.is_presence else f"{change.what} takes {takes}"
-        sentences.append(excerpt(f"{what}.{f' {why}' if why else ''}", 300))
+            method = f"two reloads, which remove link {change.moved_link} and add it again"
+            reason = ""
+        subject = f"This change ({change.phrase})" if change.is_presence else f"Changing {change.what}"
+        sentences.append(excerpt(f"{subject} requires {method}. {reason}".rstrip(), 300))
     return tuple(sentences)
 
 
 def find_drift(inputs: PlanInputs) -> tuple[str, ...]:
-    """Returns what differs from what was rolled out, as sentences: hand edits, files that their daemons have not read,
-    a divided ring, different releases of one series. Members that the file does not name are judged by
-    `plan/members.py`."""
-    different = f"The nodes have different releases of corosync, so nothing is reloaded: {by_name(inputs.versions)}."
-    is_one_series = len(inputs.series) == 1  # several are refused
-    found = (
-        *([different] if len(inputs.versions) > 1 and is_one_series else []),
-        *_hand_edits(inputs),
-        *_unread(inputs),
-        *_views(inputs),
-    )
+    """Return sentences that describe mixed releases, manual edits, unloaded files and partitions.
+
+    Members that are missing from the file are handled in `plan/members.py`.
+    """
+    found = (*_mixed_releases(inputs), *_manual_edits(inputs), *_unloaded_files(inputs), *_partitions(inputs))
     return tuple(excerpt(sentence, 300) for sentence in found)
 
 
-def _hand_edits(inputs: PlanInputs) -> Iterator[str]:
-    """Files that did not come from this directory. They are told only where a file from it is known to compare with."""
-    reference, own = _rolled_out(inputs), (inputs.conf_sha256, inputs.given_sha256, *inputs.known_digests)
+def _mixed_releases(inputs: PlanInputs) -> Iterator[str]:
+    """Report different releases of one major version. Different major versions are refused instead."""
+    if len(inputs.versions) > 1 and len(inputs.series) == 1:
+        yield (
+            f"A reload is not possible, because the nodes run different corosync releases ({by_name(inputs.versions)})."
+        )
+
+
+def _manual_edits(inputs: PlanInputs) -> Iterator[str]:
+    """Report files that did not come from this directory, if there is a rolled-out file to compare them with."""
+    reference = _reference_conf(inputs)
+    known = (inputs.conf_sha256, inputs.given_sha256, *inputs.known_digests)
     for name in inputs.names:
-        snapshot, conf = inputs.snapshots[name], inputs.ring_file(name)
+        snapshot = inputs.snapshots[name]
+        conf = inputs.ring_file(name)
         digest = snapshot.sha256_of(CONF_PATH)
         if digest == ABSENT and name in inputs.in_ring:
-            yield f"{name} has no corosync.conf, and its corosync runs."
-        elif conf is not None and reference is not None and digest not in own:
+            yield f"corosync is running on {name}, but the node has no corosync.conf."
+        elif conf is not None and reference is not None and digest not in known:
             mtime = snapshot.conf_mtime
             when = time.strftime(" at %Y-%m-%d %H:%M:%S UTC", time.gmtime(mtime)) if mtime else ""
             changes = diff_documents(parse(reference), parse(conf), release=inputs.target_release)
-            yield f"corosync.conf on {name} was edited by hand{when}: {describe_difference(changes)}."
+            yield f"corosync.conf on {name} was edited manually{when}: {describe_difference(changes)}."
 
 
-def _rolled_out(inputs: PlanInputs) -> bytes | None:
-    """A file from this directory that a node still has, else the file to roll out; None before the first rollout."""
-    known = inputs.known_digests
-    there = (each.conf for each in inputs.snapshots.values() if each.conf and each.sha256_of(CONF_PATH) in known)
-    return next(there, inputs.conf if known else None)
+def _reference_conf(inputs: PlanInputs) -> bytes | None:
+    """Return a rolled-out file that a node still has, or else the file to roll out. None before the first rollout."""
+    for snapshot in inputs.snapshots.values():
+        if snapshot.conf and snapshot.sha256_of(CONF_PATH) in inputs.known_digests:
+            return snapshot.conf
+    return inputs.conf if inputs.known_digests else None
 
 
-def _unread(inputs: PlanInputs) -> Iterator[str]:
-    """Daemons that run on other values than those of their files."""
+def _unloaded_files(inputs: PlanInputs) -> Iterator[str]:
+    """Report daemons that are running with values that differ from their corosync.conf."""
     for name in inputs.in_ring:
         snapshot = inputs.snapshots[name]
         changes = running_diff(None, snapshot.cmap, snapshot.conf, inputs.target_release) if snapshot.conf else None
         if changes is not None and changes.changes:
-            yield f"corosync on {name} has not read its file: {describe_difference(changes)}."
+            yield f"corosync on {name} has not loaded its current corosync.conf: {describe_difference(changes)}."
 
 
-def _views(inputs: PlanInputs) -> Iterator[str]:
-    """Which nodes see each other, if they do not all see the same members."""
+def _partitions(inputs: PlanInputs) -> Iterator[str]:
+    """Report the membership that each node sees, if the nodes disagree."""
     views: dict[tuple[int, ...], list[str]] = {}
     for name in inputs.in_ring:
         if members := tools.member_ids(inputs.snapshots[name].cmap):
             views.setdefault(members, []).append(name)
-    if len(views) > 1:
-        names = inputs.target_summary.node_names
-        groups = (
-            f"{', '.join(nodes)} {'sees' if len(nodes) == 1 else 'see'} "
-            + ", ".join(names.get(number) or f"node {number}" for number in members)
-            for members, nodes in views.items()
-        )
-        yield f"The ring is divided: {'; '.join(groups)}."
+    if len(views) < 2:
+        return
+    names = inputs.target_summary.node_names
+    groups = []
+    for members, nodes in views.items():
+        seen = ", ".join(names.get(number) or f"node {number}" for number in members)
+        sees = "sees" if len(nodes) == 1 else "see"
+        groups.append(f"{', '.join(nodes)} {sees} {seen}")
+    yield f"The cluster is partitioned: {'; '.join(groups)}."
 
 
 _MAX_LINES = 2000
 
 
 def diff(before: bytes | None, after: bytes) -> str:
-    """Returns a unified diff of at most 2000 lines. Secrets are left out."""
+    """Return a unified diff of at most 2000 lines, with secrets redacted."""
     names = ("corosync.conf on the node" if before is not None else "no corosync.conf", "corosync.conf")
     lines = difflib.unified_diff(_lines(before or b""), _lines(after), *names, lineterm="")
     return "\n".join(islice(lines, _MAX_LINES))
@@ -281,7 +294,7 @@ def _lines(data: bytes) -> list[str]:
 
 
 def diffs_by_content(plan: Plan) -> dict[str, tuple[str, ...]]:
-    """Returns each different diff of corosync.conf -> names of its nodes, both in the order of the nodes."""
+    """Map each distinct corosync.conf diff to the nodes that it applies to, in node order."""
     names: dict[str, tuple[str, ...]] = {}
     for node in plan.nodes:
         if node.diff:

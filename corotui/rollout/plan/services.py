@@ -42,11 +42,8 @@ from corotui.rollout.plan.inputs import (
     running_links,
 )
 from corotui.rollout.plan.planner import build_plan
-from corotui.rollout.plan.refusals import (
-    is_proxmox,
-    refuse_unready,
-    rejoin_step,
-)
+from corotui.rollout.plan.proxmox_refusals import is_proxmox, rejoin_advice
+from corotui.rollout.plan.refusals import refuse_unready
 from corotui.rollout.plan.report import (
     plan_steps,
     step_sentences,
@@ -114,8 +111,8 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
         ),
         failed_checks=(
             *_refuse_other_version(inputs, starting),
-            *_refuse_other_values(inputs, starting, order),
-            *_refuse_unheard(inputs, starting),
+            *_refuse_incompatible_settings(inputs, starting, order),
+            *_refuse_crypto_mismatch(inputs, starting),
         ),
     )
 
@@ -143,33 +140,37 @@ def _notes(action: ServiceAction, affected: Sequence[str], order: StartOrder) ->
     if action is ServiceAction.STOP and affected:
         yield "corosync will start again at the next boot if its service is enabled."
     if order is StartOrder.ROLLING and len(affected) > 1:
-        yield "Before each restart, wait until the previous node has rejoined the cluster on all links."
+        yield "Before cmap restart, wait until the previous node has rejoined the cluster on all links."
 
 
 def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
-    """A corosync that joins a ring of another config_version ends at once (exec/cmap.c, 3.1.7)."""
-    ring = config_version(parse(inputs.conf)) or 0
+    """Refuse to start a node whose config_version differs: corosync would exit immediately (exec/cmap.c, 3.1.7)."""
+    cluster_version = config_version(parse(inputs.conf)) or 0
     for name in affected:
         others = inputs.main_ring - {name}
-        own = config_version(parse(inputs.snapshots[name].conf or b"")) or 0
-        if others and own and ring and own != ring:
-            yield Refusal(
-                "config-version",
-                f"Its corosync.conf has the config_version {own}, and the ring runs on {ring}: corosync ends at once.",
-                node=name,
-                next_step=rejoin_step(inputs, name)
-                if is_proxmox(inputs.facts, name)
-                else "`corotui apply` brings it the file of the others and starts it.",
-            )
+        node_version = config_version(parse(inputs.snapshots[name].conf or b"")) or 0
+        if not (others and node_version and cluster_version) or node_version == cluster_version:
+            continue
+        if is_proxmox(inputs.facts, name):
+            next_step = rejoin_advice(inputs, name)
+        else:
+            next_step = "Run `corotui apply` to update the file and start the node."
+        yield Refusal(
+            "config-version",
+            f"The node's corosync.conf has config_version {node_version}, but the cluster is running with version "
+            f"{cluster_version}. corosync would exit immediately.",
+            node=name,
+            next_step=next_step,
+        )
 
 
-def _refuse_other_values(inputs: PlanInputs, affected: Sequence[str], order: StartOrder) -> Iterator[Refusal]:
-    """A corosync that starts with another transport, encryption or the like does not hear the ring that runs."""
+def _refuse_incompatible_settings(inputs: PlanInputs, affected: Sequence[str], order: StartOrder) -> Iterator[Refusal]:
+    """Refuse to start a node with settings, such as the transport or cipher, that would keep it from joining."""
     together = set(affected) if order is StartOrder.TOGETHER else set()
     for name in affected:
         own = inputs.snapshots[name].conf
         maps = (inputs.snapshots[other].cmap for other in sorted(inputs.main_ring - together - {name}))
-        running = next((each for each in maps if has_whole_map(each, inputs.target_release)), {})
+        running = next((cmap for cmap in maps if has_whole_map(cmap, inputs.target_release)), {})
         difference = running_diff(None, running, own or b"", inputs.target_release)
         if own is None or difference is None:
             continue
@@ -177,35 +178,39 @@ def _refuse_other_values(inputs: PlanInputs, affected: Sequence[str], order: Sta
         separating = [
             change
             for change in difference.changes
-            # Another address separates the node only on the ring's only link: else another link carries the ring.
+            # A different address isolates the node only if the cluster has no other link.
             if change.parts_nodes or (links == {change.moved_link} and _is_other_address(change))
         ]
         if separating:
             yield Refusal(
                 "unread-changes",
-                f"Its corosync.conf has what the ring does not run with: {separating[0].phrase}. All nodes must agree "
-                "on that, and this one would stay out.",
+                f"The node's corosync.conf differs from the running cluster ({separating[0].phrase}). This setting "
+                "must match on all nodes, so the node could not join.",
                 node=name,
-                next_step="Undo the change in the file, or give all nodes the same one and restart them `--together`.",
+                next_step="Revert the change in the file, or install the same file on all nodes and run `corotui "
+                "restart --together`.",
             )
 
 
-def _refuse_unheard(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
-    """Refuses to start a corosync that would stay alone: its key differs, or it encrypts and the ring does not."""
-    target, others = inputs.target_summary, sorted(inputs.main_ring - set(affected))
+def _refuse_crypto_mismatch(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
+    """Refuse to start a node that has a different authkey, or that requires encryption in an unencrypted cluster."""
+    target = inputs.target_summary
+    others = sorted(inputs.main_ring - set(affected))
+    if not others:
+        return
     keys = {inputs.snapshots[name].sha256_of(target.key_path) for name in others}
-    for name in affected if others else ():
+    for name in affected:
         if inputs.facts[name].corosync.enforces_encryption and find_need(target.cmap, inputs.target_release):
             yield refuse_unready(f"corosync on {name}")
         elif target.needs_key and inputs.snapshots[name].sha256_of(target.key_path) not in keys:
             yield Refusal(
                 "keys-differ",
-                "Its authkey is not that of the ring, and it would stay alone.",
+                "The node's authkey differs from the cluster's, so the node could not join.",
                 node=name,
-                next_step=f"`corotui apply --key-from {others[0]}` gives it that of the others, and starts it.",
+                next_step=f"Run `corotui apply --key-from {others[0]}` to copy the cluster's key and start the node.",
             )
 
 
 def _is_other_address(change: SettingChange) -> bool:
-    """Whether both values are addresses. A name may mean the address that the daemon has."""
+    """True if both values are IP addresses. A host name might resolve to the address that is already in use."""
     return parse_address(change.old or "") is not None and parse_address(change.new or "") is not None

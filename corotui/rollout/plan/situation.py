@@ -27,12 +27,12 @@ from corotui.ssh.fanout import Shells
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """What a plan for daemons, packages or the key is made from."""
+    """The input for planning a service change, an upgrade or a key rotation."""
 
     inputs: PlanInputs
-    """The nodes that answer, their files and daemons. `inputs.conf` is the file that the ring runs on."""
+    """The state of the reachable nodes. `inputs.conf` is the configuration that the cluster is running."""
     current: Ring
-    """The ring as these nodes see it."""
+    """The cluster as the reachable nodes report it."""
 
 
 async def take_situation(
@@ -43,49 +43,53 @@ async def take_situation(
     needed: Sequence[str] = (),
     options: PlanOptions = DEFAULT_OPTIONS,
 ) -> Situation:
-    """Asks all nodes with a connection. Changes nothing.
+    """Query all connected nodes. Changes nothing.
 
-    `conf`: the directory's corosync.conf; the ring's own counts where its nodes agree on one. A node without a
-    connection is left out, unless it is in the ring or `needed`, as all nodes are by default: then its error is raised.
+    `conf` is the cluster directory's corosync.conf; the members' file takes precedence if they all have the same one.
+    An unreachable node is skipped, unless it is a member or in `needed` (by default, all nodes). In that case its error
+    is raised.
     """
-    answering = shells.for_nodes(name for name in shells.ok if name in facts)
+    reachable = shells.for_nodes(name for name in shells.ok if name in facts)
     _require(shells, facts, needed or [node.name for node in cluster.nodes])
-    reached = replace(cluster, nodes=tuple(node for node in cluster.nodes if node.name in answering.ok))
+    reached = replace(cluster, nodes=tuple(node for node in cluster.nodes if node.name in reachable.ok))
     release = release_for(facts, cluster.install)
     key_path = summary.summarise(conf or b"", release).key_path
-    snapshots = await take_snapshots(answering, key_path=key_path)
-    base = conf if conf is not None else next((each.conf for each in snapshots.values() if each.conf), None)
+    snapshots = await take_snapshots(reachable, key_path=key_path)
+    base = conf
     if base is None:
-        raise RefusedError("No node has a corosync.conf, and there is none in the directory.")
+        base = next((snapshot.conf for snapshot in snapshots.values() if snapshot.conf), None)
+    if base is None:
+        raise RefusedError("There is no corosync.conf on any node or in the cluster directory.")
     base = PlanInputs(reached, base, facts, snapshots).current_conf or base
-    if (running := summary.summarise(base, release).key_path) != key_path:
-        snapshots = await take_snapshots(answering, key_path=running)
-    current = await ring_query.query_ring(answering, expected_ring(cluster.nodes, base, release))
+    running_key_path = summary.summarise(base, release).key_path
+    if running_key_path != key_path:
+        snapshots = await take_snapshots(reachable, key_path=running_key_path)
+    current = await ring_query.query_ring(reachable, expected_ring(cluster.nodes, base, release))
     inputs = PlanInputs(reached, base, facts, snapshots, options=options, ring=current)
     _require(shells, facts, [name for name in current.members if name in shells.by_node])
     return Situation(inputs, current)
 
 
 def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str]) -> None:
-    """Raises the error of the first of these nodes that has no connection or no facts.
+    """Raise an error for the first of these nodes that has no connection or no facts.
 
-    A node may have a connection and no facts: its sudo hangs.
+    A connected node can lack facts, for example if sudo hangs.
     """
     for name in names:
         if shells.shell(name) and name not in facts:  # `shell` raises the error of a node without a connection
-            raise WorkError("its facts could not be gathered.", node=name, next_step="`corotui facts` says why.")
+            raise WorkError("Could not gather facts.", node=name, next_step="Run `corotui facts` for details.")
 
 
 def refuse_stopped(
-    inputs: PlanInputs, names: Sequence[str], change: str, *, otherwise: str = " first"
+    inputs: PlanInputs, names: Sequence[str], change: str, *, next_step: str = "Run `corotui start` first."
 ) -> Iterator[Refusal]:
-    """Refuses a change that only a running ring can prove, if corosync does not run on some of these nodes.
+    """Refuse a change that only a running cluster can verify, if corosync is stopped on any of these nodes.
 
-    `change` names the change, `otherwise` ends the advice to start corosync.
+    `change` is a noun phrase, such as "the new key".
     """
     if stopped := [name for name in names if not inputs.snapshots[name].running]:
         yield Refusal(
             "not-running",
-            f"corosync does not run on {', '.join(stopped)}, so {change} could not be proved by the ring.",
-            next_step=f"Start it (`corotui start`){otherwise}.",
+            f"corosync is not running on {', '.join(stopped)}, so {change} cannot be verified.",
+            next_step=next_step,
         )

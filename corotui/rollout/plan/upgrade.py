@@ -46,10 +46,10 @@ async def plan_upgrade(
     request: UpgradeRequest,
     options: PlanOptions = DEFAULT_OPTIONS,
 ) -> Plan:
-    """Asks the nodes and their repositories, and returns what an upgrade would do. It only refreshes package lists.
+    """Query the nodes and their repositories, and return the upgrade plan. Changes only the package lists.
 
-    Where cluster.toml has corosync built from source, the packages are those of the last build. Every node has to
-    answer. Raises RefusedError if there is no such version or it is not built, and as `take_situation` does.
+    If cluster.toml selects a source build, the packages come from the last build. Every node must be reachable. Raises
+    RefusedError if the version is unavailable or has not been built, and the errors of `take_situation`.
     """
     situation = await take_situation(shells, cluster, conf, facts, options=options)
     names = situation.inputs.names
@@ -65,18 +65,18 @@ async def plan_upgrade(
 
 
 def make_upgrade_plan(situation: Situation, versions: Mapping[str, PackageVersions], to: str = "") -> Plan:
-    """Returns the plan for packages of the repositories. Pure.
+    """Return the plan for an upgrade from the package repositories. Pure.
 
-    Raises RefusedError if the nodes cannot all get that version.
+    Raises RefusedError if the version is not available on all nodes.
     """
     target = choose_version(versions, to)
     facts = situation.inputs.facts
     swaps = {
-        name: PackageSwap(facts[name].os.package_tool, facts[name].service_manager, each.installed, target)
-        for name, each in versions.items()
-        if each.version != target
+        name: PackageSwap(facts[name].os.package_tool, facts[name].service_manager, packages.installed, target)
+        for name, packages in versions.items()
+        if packages.version != target
     }
-    return _make_plan(situation, {name: each.version for name, each in versions.items()}, target, swaps)
+    return _make_plan(situation, {name: packages.version for name, packages in versions.items()}, target, swaps)
 
 
 def make_build_upgrade_plan(
@@ -85,10 +85,14 @@ def make_build_upgrade_plan(
     builds: Mapping[str, tuple[Package, ...]],
     store: PackageStore,
 ) -> Plan:
-    """Returns the plan for packages that were built. Pure. Raises RefusedError for a node without a package."""
-    facts, install = situation.inputs.facts, situation.inputs.cluster.install
+    """Return the plan for an upgrade to packages built from source. Pure.
+
+    Raises RefusedError if a node has no corosync package installed.
+    """
+    facts = situation.inputs.facts
+    install = situation.inputs.cluster.install
     present = {
-        name: next((each.version for each in packages.values() if each.component == "corosync"), "")
+        name: next((package.version for package in packages.values() if package.component == "corosync"), "")
         for name, packages in installed.items()
     }
     _refuse_missing(present)
@@ -97,7 +101,7 @@ def make_build_upgrade_plan(
         name: PackageSwap(
             facts[name].os.package_tool,
             facts[name].service_manager,
-            {package: each.version for package, each in packages.items()},
+            {package_name: package.version for package_name, package in packages.items()},
             target,
             builds[name],
             str(store.folder),
@@ -108,20 +112,27 @@ def make_build_upgrade_plan(
     plan = _make_plan(situation, present, target, swaps)
     if install.version in ("", upstream_version(target)):
         return plan
-    warning = f'cluster.toml says version = "{install.version}" under [install]; what it installs later is that one.'
+    warning = (
+        f'cluster.toml sets version = "{install.version}" under [install]. Later installations will use that version.'
+    )
     return replace(plan, warnings=(*plan.warnings, warning))
 
 
 def _make_plan(situation: Situation, present: Mapping[str, str], target: str, swaps: Mapping[str, PackageSwap]) -> Plan:
-    """Returns the plan that replaces packages on one node after another.
+    """Return the plan that replaces packages on one node at a time.
 
-    `present`: the version of corosync's package on every node. `swaps`: node -> new packages, for nodes that change.
+    `present` has the installed corosync package version of every node. `swaps` covers only the nodes that change.
     """
     changed = list(swaps)
     plan = make_service_plan(situation, changed, ServiceRequest("restart", order=StartOrder.ROLLING))
     if not changed:
         return replace(plan, title=f"Upgrade to corosync {target}", summary=())
-    stopped = refuse_stopped(situation.inputs, changed, "the upgrade there", otherwise=", or install there by hand")
+    stopped = refuse_stopped(
+        situation.inputs,
+        changed,
+        "the upgrade",
+        next_step="Run `corotui start` first, or upgrade the stopped nodes manually.",
+    )
     title = f"Upgrade of {', '.join(changed)} to corosync {target}"
     assert plan.service_change is not None
     return replace(
@@ -142,23 +153,23 @@ _PREPARATION = (
 
 
 def choose_version(versions: Mapping[str, PackageVersions], to: str) -> str:
-    """Returns the version that all nodes get. Raises RefusedError if there is none that all of them can get.
+    """Return the version to install. Raises RefusedError if no matching version is available on all nodes.
 
-    A node that has it already needs no repository for it.
+    A node that already has the version does not need a repository that offers it.
     """
-    _refuse_missing({name: each.version for name, each in versions.items()})
-    offered = [(*each.complete(), each.version) for each in versions.values()]
-    common = [version for version in dict.fromkeys(offered[0]) if all(version in each for each in offered)]
-    fitting = [version for version in common if not to or to in (version, upstream_version(version))]
-    if fitting:
-        return fitting[0]
-    everywhere = "; ".join(
-        f"{name}: {', '.join(dict.fromkeys(each))}" for name, each in zip(versions, offered, strict=True)
+    _refuse_missing({name: packages.version for name, packages in versions.items()})
+    offered = [(*packages.complete(), packages.version) for packages in versions.values()]
+    common = [version for version in dict.fromkeys(offered[0]) if all(version in offer for offer in offered)]
+    matching = [version for version in common if not to or to in (version, upstream_version(version))]
+    if matching:
+        return matching[0]
+    available = "; ".join(
+        f"{name}: {', '.join(dict.fromkeys(offer))}" for name, offer in zip(versions, offered, strict=True)
     )
-    wanted = f"corosync {to}" if to else "one version of corosync"
+    wanted = f"corosync {to}" if to else "a common version of corosync"
     raise RefusedError(
-        f"Not all nodes can get {wanted} with its libraries ({everywhere}).",
-        next_step="Give all nodes the same repositories, or choose another version by --to.",
+        f"Cannot install {wanted} and its libraries on all nodes (available on {available}).",
+        next_step="Configure the same repositories on all nodes, or select another version with --to.",
     )
 
 
@@ -170,9 +181,9 @@ def _refuse_missing(present: Mapping[str, str]) -> None:
     missing = [name for name, version in present.items() if not version]
     if missing:
         raise RefusedError(
-            f"No package of corosync is installed on {', '.join(missing)}.",
-            next_step="`corotui apply` installs it. If corotui built what runs there, say so in cluster.toml: method = "
-            '"source" under [install].',
+            f"No corosync package is installed on {', '.join(missing)}.",
+            next_step="Run `corotui apply` to install it. If corotui built corosync from source, set method = "
+            '"source" under [install] in cluster.toml.',
         )
 
 
@@ -180,28 +191,26 @@ def _describe(present: Mapping[str, str], swap: PackageSwap, changed: Sequence[s
     before: dict[str, list[str]] = {}
     for name in changed:
         before.setdefault(present[name], []).append(name)
-    groups = "; ".join(
-        f"{', '.join(names)}: corosync {version} becomes {swap.after}" for version, names in before.items()
-    )
+    groups = " and ".join(f"from {version} on {', '.join(names)}" for version, names in before.items())
     if not swap.built:
-        return f"{groups}, with {', '.join(sorted(swap.before))}."
+        return f"Upgrade corosync to {swap.after} {groups} (packages: {', '.join(sorted(swap.before))})."
     built = ", ".join(f"{package.component} {upstream_version(package.version)}" for package in swap.built)
-    return f"{groups}, as built by corotui: {built}."
+    return f"Upgrade corosync to {swap.after} {groups} (built by corotui: {built})."
 
 
 def _refuse_series(present: Mapping[str, str], target: str) -> Iterator[Refusal]:
-    """Refuses an upgrade to another series: corosync 1.4, 2 and 3 do not talk to each other."""
+    """Refuse an upgrade to another major version: corosync 1.4, 2 and 3 cannot communicate with each other."""
     after = _release(target)
-    apart = [
+    incompatible = [
         name
         for name, version in present.items()
         if after is None or (now := _release(version)) is None or now.grammar != after.grammar
     ]
-    if apart:
+    if incompatible:
         yield Refusal(
-            "series-apart",
-            f"{', '.join(apart)} has corosync {present[apart[0]]}, which does not talk to {target}: a node "
-            "after another cannot be upgraded.",
-            next_step="Stop all nodes (`corotui stop`), install there, convert corosync.conf (`corotui conf convert`), "
-            "then `corotui apply`.",
+            "series-incompatible",
+            f"A rolling upgrade is not possible, because corosync {present[incompatible[0]]} on "
+            f"{', '.join(incompatible)} cannot communicate with corosync {target}.",
+            next_step="Run `corotui stop`, install the new version on all nodes, convert corosync.conf with `corotui "
+            "conf convert`, then run `corotui apply`.",
         )

@@ -13,18 +13,18 @@ from corotui.rollout.plan.inputs import PlanInputs
 
 @dataclass(frozen=True, slots=True)
 class Votes:
-    """The votes of a ring."""
+    """The vote counts of a cluster."""
 
     members: Mapping[str, int]
-    """Name of each node in the ring -> its votes."""
+    """The votes of snapshot member, by node name."""
     device: int
-    """Votes that a quorum device casts now."""
+    """The votes that a quorum device currently casts."""
     total: int
     """Votes of all nodes and the quorum device."""
     needed: int
-    """Votes that quorum needs."""
+    """The votes required for quorum."""
     waits: bool = False
-    """Whether the members have no quorum until they have seen all nodes once (wait_for_all)."""
+    """True if wait_for_all withholds quorum until all nodes have been seen at the same time."""
 
     @property
     def present(self) -> int:
@@ -33,12 +33,12 @@ class Votes:
 
     @property
     def has_quorum(self) -> bool:
-        """Whether the members have quorum."""
+        """True if the members have quorum."""
         return self.present >= self.needed and not self.waits
 
     def after(self, stopping: Collection[str]) -> Votes:
-        """Returns the votes that are left once these nodes are stopped."""
-        return replace(self, members={name: each for name, each in self.members.items() if name not in stopping})
+        """Return the votes that remain after these nodes stop."""
+        return replace(self, members={name: votes for name, votes in self.members.items() if name not in stopping})
 
     @property
     def count(self) -> VoteCount:
@@ -50,27 +50,28 @@ class Votes:
 
 
 def votes_in_file(inputs: PlanInputs, members: Collection[str], conf: bytes | None = None) -> Votes | None:
-    """Returns the votes that these nodes have by a file, by default the one to roll out.
+    """Return the votes of `members` according to `conf`, which defaults to the file to roll out.
 
-    None without votequorum, and for corosync 1.x, which counts in another way.
+    Returns None without votequorum, and for corosync 1.x, which counts votes differently.
     """
-    document, release = parse(inputs.conf if conf is None else conf), inputs.target_release
+    document = parse(inputs.conf if conf is None else conf)
+    release = inputs.target_release
     quorum = compute_quorum(document.cmap(release), release, len(inputs.cluster.nodes))
     if quorum is None or release.grammar == 1:
         return None
     votes = {node.label: node.votes for node in conf_nodes(document)}
-    is_cast = all(inputs.snapshots[name].device_votes for name in inputs.main_ring)
-    device = quorum.device_votes if is_cast else 0
+    device_is_voting = all(inputs.snapshots[name].device_votes for name in inputs.main_ring)
+    device = quorum.device_votes if device_is_voting else 0
     return Votes({name: votes.get(name, 1) for name in members}, device, quorum.votes, quorum.quorum)
 
 
 def running_votes(inputs: PlanInputs) -> Votes | None:
-    """Returns the votes of the ring that runs, by its own file; None if there is no ring or it counts no votes."""
+    """Return the votes of the running cluster, or None if it is not running or does not count votes."""
     snapshots = [inputs.snapshots[name] for name in sorted(inputs.main_ring)]
-    conf = next((each.conf for each in snapshots if each.conf is not None), None)
+    conf = next((snapshot.conf for snapshot in snapshots if snapshot.conf is not None), None)
     if conf is None:
         return None
     labels = {number: node.label for number, node in numbered_nodes(parse(conf)).items()}
     votes = votes_in_file(inputs, {labels[number] for number in inputs.member_ids if number in labels}, conf)
-    waits = all(each.cmap.get("runtime.votequorum.wait_for_all_status") == "1" for each in snapshots)
+    waits = all(snapshot.cmap.get("runtime.votequorum.wait_for_all_status") == "1" for snapshot in snapshots)
     return replace(votes, waits=waits) if votes is not None and votes.members else None

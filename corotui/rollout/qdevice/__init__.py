@@ -1,1 +1,1 @@
-"""Adds a quorum device to a cluster and takes it out again: qnetd host, certificates, configuration, service, proof."""
+"""Adds and removes a quorum device: the qnetd host, certificates, configuration, service and vote check."""

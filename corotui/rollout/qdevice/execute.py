@@ -1,4 +1,4 @@
-"""Carries out the steps of adding or removing a quorum device, except the rollout of corosync.conf; proves the vote."""
+"""Runs the steps that add or remove a quorum device, except the corosync.conf rollout, and verifies the vote."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ DATABASE = "/etc/corosync/qdevice/net/nssdb"
 _CA_FILE = "/etc/corosync/qdevice/net/qnetd-cacert.crt"
 _SIGNED_FILE = f"{DATABASE}/cluster.crt"
 _KEY_FILE = f"{DATABASE}/qdevice-net-node.p12"
-_MAX_KEY_FILE = 64 << 10  # bytes; a file with a key of 2048 bits has 3,300
+_MAX_KEY_FILE = 64 << 10  # bytes; a file with a 2048-bit key takes about 3,300
 _PREAMBLE = f"""\
 shift
 umask 077
@@ -54,8 +54,8 @@ db={DATABASE}
 mark={DATABASE}.corotui-made
 """
 
-# A database that is there belongs to another qnetd, or is half done: it is put aside until the device votes. The file
-# $mark says that corotui made the present database, in this run or in one that was interrupted.
+# An existing database belongs to another qnetd or is incomplete. It is kept as a backup until the device votes. The
+# file $mark shows that corotui created the current database, in this run or in an interrupted one.
 _INITIALISE = RemoteScript(
     _PREAMBLE
     + f"""\
@@ -75,7 +75,7 @@ rm -f {_CA_FILE}
     timeout=60.0,
     name="qdevice-init",
 )
-"""Makes the database anew, with the certificate of qnetd's authority from its stdin."""
+"""Creates a new database with the qnetd CA certificate from stdin."""
 _CERTIFICATE = RemoteScript(
     _PREAMBLE
     + f"""\
@@ -95,16 +95,16 @@ esac
 trap 'rm -f {_KEY_FILE}' EXIT
 [ "$1" != import ] || certificates -m -c {_KEY_FILE} || exit 1
 certutil -K -d "$db" -f "$db/pwdfile.txt" 2>&1 | grep -q "Cluster Cert" || {{
-  echo "the database has no key of the cluster's certificate" >&2
+  echo "the database has no private key for the cluster certificate" >&2
   exit 1
 }}
 """,
     timeout=60.0,
     name="qdevice-certificate",
 )
-"""`qdevice-certificate WHAT`: "request NAME" makes the cluster's key and prints the request for its certificate.
-"signed" takes that certificate from stdin, and writes it with the key to a file. "import" takes both from that file.
-"import" and "check" remove the file, and fail unless the database has the key."""
+"""`qdevice-certificate ACTION`. "request NAME" creates the cluster's key and prints a signing request. "signed" reads
+the signed certificate from stdin and exports it with the key to a file. "import" imports that file. "import" and
+"check" delete the file, and fail unless the database has the key."""
 
 
 _END = RemoteScript(
@@ -127,14 +127,14 @@ sync -f "$db" 2>/dev/null || sync
 """,
     name="qdevice-end",
 )
-"""`qdevice-end HOW`: "settle" removes the database that was put aside, "remove" removes every database, and "put-back"
-gives the node the database that was put aside."""
+"""`qdevice-end ACTION`. "settle" deletes the backup database, "remove" deletes all databases, and "put-back" restores
+the backup."""
 
 
 async def make_certificates(run: JournaledRun, qnetd: Shell, cluster_name: str) -> None:
-    """Makes the certificates of all nodes anew. What the nodes had is put aside until the device votes.
+    """Create new certificates on all nodes. Existing certificates are kept as a backup until the device votes.
 
-    Raises the error of a node or of the host; `end_certificates` then restores the nodes.
+    Raises the error of a node or of the qnetd host. Call `end_certificates` to restore the backup.
     """
     shells = run.shells
     names = list(shells.by_node)
@@ -151,22 +151,22 @@ async def make_certificates(run: JournaledRun, qnetd: Shell, cluster_name: str) 
     (await _CERTIFICATE.run(first, "signed", data=signed)).expect()
     key = await first.run(f"cat {_KEY_FILE}", privileged=True, limit=_MAX_KEY_FILE, purpose=Purpose.SECRET)
     if not key.ok or key.truncated or not key.stdout:
-        raise WorkError("the certificate of the cluster could not be read with its key", node=first.node)
+        raise WorkError("Could not read the cluster certificate and its private key", node=first.node)
 
-    async def take_key(shell: Shell) -> None:
+    async def import_key(shell: Shell) -> None:
         if shell is not first:
             await shell.put(_KEY_FILE, key.stdout, mode=0o600)
         (await _CERTIFICATE.run(shell, "check" if shell is first else "import")).expect()
 
-    (await on_nodes(shells, take_key)).raise_all()
+    (await on_nodes(shells, import_key)).raise_all()
     run.report_step(CERTIFICATES, ProgressState.DONE, names)
 
 
 async def end_certificates(shells: Shells, how: Literal["settle", "remove", "put-back"]) -> None:
-    """Ends what `make_certificates` began on all nodes; `how` as in _END.
+    """Keep, delete or roll back the certificates on all nodes. `how` is an action of _END.
 
-    Raises the errors of nodes where that failed, but not with "settle": the device votes already, and what such a node
-    keeps does no harm.
+    Raises the errors of failed nodes, except for "settle": the device is already voting, and a leftover backup is
+    harmless.
     """
     results = await on_nodes(shells, lambda shell: _END.run(shell, how))
     if how != "settle":
@@ -174,12 +174,12 @@ async def end_certificates(shells: Shells, how: Literal["settle", "remove", "put
 
 
 INSTALL_LIMIT = 1800.0
-"""Seconds for a package manager on a slow line."""
+"""The timeout for the package manager, in seconds. It allows for a slow connection."""
 CA_PATH = "/etc/corosync/qnetd/nssdb/qnetd-cacert.crt"
-"""The certificate of qnetd's authority, which corosync-qnetd-certutil exports. It is public."""
+"""The public qnetd CA certificate, as exported by corosync-qnetd-certutil."""
 _CLIENT = re.compile(r"^\s*Client address:\s*(?:::ffff:)?(\S+):\d{1,5}\s*$")
 
-_LOOK = FramedScript(
+_QUERY_HOST = FramedScript(
     r"""
 section unit limit 5 systemctl show corosync-qnetd.service -p LoadState -p ActiveState -p UnitFileState
 section ca limit 5 certutil -L -d /etc/corosync/qnetd/nssdb -n "QNet CA"
@@ -188,9 +188,9 @@ section clients limit 5 corosync-qnetd-tool -l -c "$2"
 """,
     name="qnetd",
 )
-# The daemon runs as coroqnetd and must read the database, even if root made the database by hand. So the group gets
-# access after `-i -G`, as in Debian's package.
-_MAKE_CA = RemoteScript(
+# The daemon runs as coroqnetd and must be able to read the database, even if root created it manually. The group
+# therefore gets read access after `-i -G`, as in Debian's package.
+_CREATE_CA = RemoteScript(
     """\
 shift
 umask 022
@@ -218,14 +218,14 @@ cat "/etc/corosync/qnetd/nssdb/cluster-$1.crt"
     timeout=60.0,
     name="qnetd-sign",
 )
-"""`qnetd-sign NAME`: signs the request on its stdin, and prints the certificate of that cluster, which is public. The
-lock of the host has made /run/corotui, which only root enters."""
+"""`qnetd-sign NAME` signs the request from stdin and prints the cluster's public certificate. Locking the host has
+already created /run/corotui, which only root can access."""
 
 
 async def look_at_host(shell: Shell, cluster_name: str) -> QnetdHost:
-    """Returns what the host says; changes nothing. Raises what `Shell.run` raises."""
+    """Return the state of the qnetd host. Changes nothing. Raises the errors of `Shell.run`."""
     facts = await gather_facts(shell)
-    sections = await _LOOK.run(shell, cluster_name)
+    sections = await _QUERY_HOST.run(shell, cluster_name)
     text = partial(text_of, sections)
     unit = daemons.service(text("unit"))
     status = dict(line.split(":", 1) for line in bounded_lines(text("status"), 20) if ":" in line)
@@ -243,30 +243,31 @@ async def look_at_host(shell: Shell, cluster_name: str) -> QnetdHost:
 
 
 async def _install(shell: Shell, facts: NodeFacts, package: str) -> None:
-    """Installs a package of the quorum device. Raises CommandError, and WorkError for an unknown system."""
+    """Install a package. Raises CommandError on failure, and WorkError if the package manager is unknown."""
     commands = install_packages(facts, (package,))
     if not commands:
         raise WorkError(
-            f"{package} is not installed, and the package tool of this system is not known",
+            f"{package} is not installed, and this system's package manager is not supported",
             node=facts.node,
-            next_step=f"Install {package} there by hand, then try again.",
+            next_step=f"Install {package} manually, then try again.",
         )
     for line in commands:
         (await shell.run(line, privileged=True, timeout=INSTALL_LIMIT)).expect()
 
 
 async def prepare_host(shell: Shell, host: QnetdHost) -> str:
-    """Installs corosync-qnetd, makes its authority and starts it, as far as needed. Returns what was done.
+    """Install corosync-qnetd, create its CA and start it, if necessary. Return a summary of what was done.
 
-    Raises CommandError or WorkError if one of these steps failed, and what `Shell.run` raises.
+    Raises CommandError or WorkError if a step fails, and the errors of `Shell.run`.
     """
     done = []
     if not host.installed:
         await _install(shell, host.facts, PACKAGE)
         done.append("installed")
     if host.ca is None or not host.active:
-        (await _MAKE_CA.run(shell)).expect()
-        done += ["its authority made"] if host.ca is None else []
+        (await _CREATE_CA.run(shell)).expect()
+        if host.ca is None:
+            done.append("CA created")
     if not (host.active and host.enabled) or not host.installed:
         command = "systemctl reset-failed corosync-qnetd 2>/dev/null; systemctl enable --now corosync-qnetd"
         (await shell.run(command, privileged=True, timeout=60)).expect()
@@ -275,30 +276,29 @@ async def prepare_host(shell: Shell, host: QnetdHost) -> str:
 
 
 VOTE_LIMIT = 40.0
-"""Seconds until all nodes must count the vote. A node tries a failed connection again after 8 s (net heartbeat)."""
+"""The timeout for all nodes to count the vote, in seconds. A node retries a failed connection after 8 s."""
 _PAUSE = 1.0
 _LIMIT = 60.0  # seconds for systemctl
 
-# bash opens a TCP connection by itself, other shells do not. Without bash, corosync-qdevice later shows whether it
-# connects.
-_REACH = """\
+# Only bash can open a TCP connection without extra tools. Without bash, the vote check detects a blocked port later.
+_CHECK_PORT = """\
 command -v bash >/dev/null 2>&1 || exit 0
 timeout 5 bash -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2"
 """
 
 
 def describe_undo(error: BaseException, problems: Sequence[str]) -> None:
-    """Adds to the errors of a change whether it was undone. `problems`: why it could not be; empty if it was undone."""
-    for each in known_errors(error):
+    """Add the result of the rollback to each error. `problems` is empty if the rollback succeeded."""
+    for known in known_errors(error):
         if problems:
-            each.changed = f"It could not be undone: {'; '.join(problems).rstrip('.')}."
-            each.next_step = each.next_step or "`corotui qdevice remove` takes out what is left."
-        elif not isinstance(each, RefusedError):
-            each.changed = "It was undone: corosync and the ring are as before; installed packages stay."
+            known.changed = f"The rollback failed: {'; '.join(problems).rstrip('.')}."
+            known.next_step = known.next_step or "Run `corotui qdevice remove` to clean up."
+        elif not isinstance(known, RefusedError):
+            known.changed = "The change was rolled back. Installed packages were not removed."
 
 
 async def query_device(shells: Shells) -> list[QdeviceReport]:
-    """Returns what each node reports of its quorum device; a node that fails has a report with its error."""
+    """Return each node's quorum device report. If a query fails, the report contains the error."""
 
     async def query(name: str) -> QdeviceReport:
         return parse_report(name, await SCRIPT.run(shells.shell(name)))
@@ -313,41 +313,42 @@ async def query_device(shells: Shells) -> list[QdeviceReport]:
 async def prepare(
     run: JournaledRun, qnetd: Shell, host: QnetdHost, plan: QdevicePlan, facts: Mapping[str, NodeFacts]
 ) -> None:
-    """Prepares host and nodes: packages, authority, service of qnetd, and the port from every node.
+    """Install the packages, set up qnetd, and check that every node can reach its port.
 
-    Nothing of the ring changes. Raises the error of what failed.
+    Does not change the cluster. Raises the error of a failed step.
     """
     (await run.on_nodes(PREPARE, [host.name], lambda _: prepare_host(qnetd, host))).raise_all()
 
     async def prepare_node(name: str) -> str:
-        shell, missing = run.shells.shell(name), name in plan.packages_missing
+        shell = run.shells.shell(name)
+        missing = name in plan.packages_missing
         if missing:
             await _install(shell, facts[name], DEVICE_PACKAGE)
-        await _reach(shell, plan.host)
-        return f"{DEVICE_PACKAGE} installed, qnetd answers" if missing else "qnetd answers"
+        await _check_port(shell, plan.host)
+        return f"{DEVICE_PACKAGE} installed, qnetd is reachable" if missing else "qnetd is reachable"
 
     (await run.on_nodes(PREPARE, run.shells.by_node, prepare_node)).raise_all()
 
 
 async def start_device(run: JournaledRun) -> None:
-    """Starts corosync-qdevice on all nodes, now and with the machine. Raises the errors of nodes where that failed."""
+    """Start and enable corosync-qdevice on all nodes. Raises the errors of failed nodes."""
     line = (
         "systemctl reset-failed corosync-qdevice 2>/dev/null; "
         "systemctl enable corosync-qdevice && systemctl restart corosync-qdevice"
     )
-    await _on_service(run, line, "corosync-qdevice runs")
+    await _change_service(run, line, "started corosync-qdevice")
 
 
 async def stop_device(run: JournaledRun) -> None:
-    """Stops corosync-qdevice on all nodes, now and with the machine. A node without it stays as it is."""
+    """Stop and disable corosync-qdevice on all nodes that have it installed."""
     line = (
         "! systemctl cat corosync-qdevice >/dev/null 2>&1 || { systemctl disable --now corosync-qdevice && "
         "{ ! systemctl -q is-failed corosync-qdevice || systemctl reset-failed corosync-qdevice; }; }"
     )
-    await _on_service(run, line, "corosync-qdevice is stopped")
+    await _change_service(run, line, "stopped corosync-qdevice")
 
 
-async def _on_service(run: JournaledRun, line: str, done: str) -> None:
+async def _change_service(run: JournaledRun, line: str, done: str) -> None:
     async def change(name: str) -> str:
         (await run.shells.shell(name).run(line, privileged=True, timeout=_LIMIT)).expect()
         return done
@@ -356,9 +357,9 @@ async def _on_service(run: JournaledRun, line: str, done: str) -> None:
 
 
 async def wait_for_vote(run: JournaledRun, expected: ExpectedRing, cluster_name: str) -> Ring:
-    """Returns the ring once every node is connected to qnetd and counts the device's vote.
+    """Wait until every node is connected to qnetd and counts the device's vote, and return the cluster state.
 
-    Raises WorkError after VOTE_LIMIT seconds, with what is wrong on which node.
+    Raises WorkError with the problems found if that takes more than VOTE_LIMIT seconds.
     """
     names = list(run.shells.by_node)
     run.report_step(VOTE, ProgressState.RUNNING, names)
@@ -366,56 +367,55 @@ async def wait_for_vote(run: JournaledRun, expected: ExpectedRing, cluster_name:
         ring = await query_ring(run.shells, expected, purpose=Purpose.POLL)
         reports = await query_device(run.shells)
         if ring.healthy and all(report.votes for report in reports):
-            run.report_step(VOTE, ProgressState.DONE, names, f"{expected.device_votes} counted")
+            run.report_step(VOTE, ProgressState.DONE, names, f"device votes: {expected.device_votes}")
             return ring
     faults = find_qdevice_faults(reports, cluster_name, ring.members) or ring.findings
-    silent = [report.node for report in reports if not report.votes]
-    detail = " ".join(finding.what for finding in faults[:3]) or "The ring is not as it should be."
-    run.report_step(VOTE, ProgressState.FAILED, silent or names, detail)
+    not_voting = [report.node for report in reports if not report.votes]
+    detail = " ".join(finding.what for finding in faults[:3]) or "The cluster is not healthy."
+    run.report_step(VOTE, ProgressState.FAILED, not_voting or names, detail)
     raise WorkError(f"The quorum device did not vote within {VOTE_LIMIT:g} s. {detail}", changed="")
 
 
-async def _reach(shell: Shell, host: str) -> None:
-    result = await shell.run(command("sh", "-c", _REACH, "reach", host, str(QNETD_PORT)), timeout=20)
+async def _check_port(shell: Shell, host: str) -> None:
+    result = await shell.run(command("sh", "-c", _CHECK_PORT, "reach", host, str(QNETD_PORT)), timeout=20)
     if not result.ok:
-        reason = "no answer within 5 s" if result.exit_code == 124 else result.error_text.strip().rsplit(": ", 1)[-1]
+        reason = "timed out after 5 s" if result.exit_code == 124 else result.error_text.strip().rsplit(": ", 1)[-1]
         raise RefusedError(
-            f"TCP port {QNETD_PORT} of {host} cannot be reached: {reason}.",
+            f"Cannot connect to TCP port {QNETD_PORT} on {host} ({reason}).",
             node=shell.node,
-            changed="Nothing of the ring was changed.",
-            next_step=f"Let it in there: `firewall-cmd --permanent --add-port={QNETD_PORT}/tcp` and "
-            f"`firewall-cmd --reload`, `ufw allow {QNETD_PORT}/tcp`, or the cloud's security group.",
+            changed="The cluster was not changed.",
+            next_step=f"Open the port on {host} with `firewall-cmd --permanent --add-port={QNETD_PORT}/tcp` and "
+            f"`firewall-cmd --reload`, with `ufw allow {QNETD_PORT}/tcp`, or in the cloud security group.",
         )
 
 
 @dataclass(frozen=True, slots=True)
 class DeviceChange:
-    """What is done to the quorum device."""
+    """A quorum device change as recorded in the journal."""
 
     action: str
-    """"add" or "remove"."""
+    """Either "add" or "remove"."""
     host: str
-    """Host of qnetd, as the nodes reach it."""
+    """The address that the nodes use for qnetd."""
     ssh: Ssh | None = None
-    """How ssh reaches that host; None if the journal does not say."""
+    """The SSH settings for the qnetd host, or None if they were not recorded."""
     algorithm: str = ""
-    """The algorithm that the operator asked for, "" if corotui chose it."""
+    """The algorithm that the operator requested, or "" if corotui chose it."""
     last_step: str = ""
-    """The step that began last, "" if none did."""
+    """The last step that was started, or ""."""
     undo_began: bool = False
-    """Whether the change failed and was being undone; then it is not tried again."""
+    """True if the change failed and its rollback had started. Such a change is not retried."""
 
     @property
     def title(self) -> str:
-        """What it does, for people."""
         return f"{'Adding' if self.action == 'add' else 'Removing'} the quorum device"
 
     def node(self, default: Ssh) -> Node:
-        """Returns the host of qnetd, reached by `default` where the journal does not say how."""
+        """Return the qnetd host, using the SSH settings `default` if none were recorded."""
         return Node(self.host, self.host, self.ssh or default)
 
     def to_json(self) -> dict[str, object]:
-        """Returns what the journal keeps as the plan of the run. It has no secret: a key is a path."""
+        """Return the plan as stored in the journal. It contains no secret: the SSH key is a path."""
         return {
             "action": self.action,
             "host": self.host,
@@ -426,13 +426,13 @@ class DeviceChange:
 
 
 def _is_in_progress(run: RunRecord, directory: Directory) -> bool:
-    """Whether a process still works on a run. Between some steps that process holds no lock, so it is looked for."""
+    """True if a process is still working on the run. It holds no lock between some steps, so its PID is checked."""
     holder = LockHolder("", str(directory.path), run.pid, run.began, boot=run.plan.get("boot", ""))
     return run.state is RunState.RUNNING and (directory.is_locked or holder.runs_beside)
 
 
 def interrupted_change(directory: Directory) -> DeviceChange | None:
-    """Returns the newest change of the quorum device if it waits for `recover`; None if it ended, or still runs."""
+    """Return the latest quorum device change if it is waiting for `recover`, otherwise None."""
     if not (directory.state_dir / "state.db").exists():
         return None
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
@@ -441,8 +441,8 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
             return None
         if not run.plan:
             raise RefusedError(
-                f"{run.title} was interrupted, and another version of corotui planned it",
-                next_step="Run `corotui recover` of that version, or `corotui qdevice remove`.",
+                f"{run.title} was interrupted, and its plan cannot be read because another corotui version wrote it",
+                next_step="Run `corotui recover` with that version, or run `corotui qdevice remove`.",
             )
         steps = [entry.step for entry in journal.entries(run.id)]
     last_step = next((step for step in reversed(steps) if step != UNDO), "")
@@ -450,7 +450,7 @@ def interrupted_change(directory: Directory) -> DeviceChange | None:
 
 
 def close_interrupted(directory: Directory) -> None:
-    """Ends an interrupted change in the journal. Nodes and ring are already as the change was to make them."""
+    """Mark an interrupted change as done. Call this only if the cluster is already in the intended state."""
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
         if run := journal.unfinished_run():
             journal.end(run.id, RunState.DONE)

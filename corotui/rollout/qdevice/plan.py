@@ -1,4 +1,4 @@
-"""What adding or removing a quorum device does: to corosync.conf, to the votes, step by step. Pure."""
+"""Plans adding or removing a quorum device: configuration changes, vote counts and steps. Pure."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ PREPARE, CERTIFICATES, CONFIGURATION, SERVICE, VOTE = STEPS = (
     "service",
     "vote",
 )
-"""The steps of adding a device, as journal and events name them."""
+"""The steps of adding a device. The names are stored in the journal and appear in events."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,13 +50,13 @@ class QdeviceStep:
     where: str
     """The nodes, or the host of qnetd."""
     what: str
-    """What happens, one sentence."""
+    """A description in the imperative."""
     command: str
-    """The command that does it, as an administrator would type it."""
+    """The equivalent shell command."""
     risk: str
-    """What it can do to the ring."""
+    """The possible effect on the cluster during the step."""
     undo: str
-    """How it is undone."""
+    """How the step is rolled back."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,36 +71,34 @@ class DeviceRequest:
 
 @dataclass(frozen=True, slots=True)
 class QdevicePlan:
-    """What adding or removing a quorum device does."""
+    """The plan for adding or removing a quorum device."""
 
     action: str
-    """"add" or "remove"."""
+    """Either "add" or "remove"."""
     cluster_name: str
-    """totem.cluster_name, under which qnetd knows the cluster."""
+    """totem.cluster_name, which identifies the cluster to qnetd."""
     host: str
-    """Address of qnetd as the nodes use it."""
+    """The address that the nodes use for qnetd."""
     nodes: tuple[str, ...]
-    """Names of all nodes."""
     conf: bytes = field(repr=False)
     """The new corosync.conf."""
     algorithm: str = ""
-    """How qnetd gives votes, one of `Algorithm`."""
+    """The voting algorithm, a value of `Algorithm`."""
     reason: str = ""
     """Why this algorithm was chosen."""
     quorum: tuple[str, ...] = ()
-    """What happens to the quorum, in numbers, a sentence each."""
+    """Sentences that give the vote counts before, during and after the change."""
     steps: tuple[QdeviceStep, ...] = ()
-    """The steps in their order."""
     notes: tuple[str, ...] = ()
-    """What else the operator should know."""
+    """Additional information for the operator."""
     packages_missing: tuple[str, ...] = ()
-    """Nodes that get the package corosync-qdevice."""
+    """The nodes on which corosync-qdevice has to be installed."""
     is_done: bool = False
-    """Whether nothing has to be done."""
+    """True if there is nothing to do."""
     stops_first: bool = True
-    """Whether corosync-qdevice is stopped before the configuration changes: the nodes have quorum without its votes."""
+    """True if corosync-qdevice is stopped before the reload, because the nodes have quorum without its votes."""
     replaces: bool = False
-    """Whether corosync.conf has this device already, so that only what is missing around it is done."""
+    """True if corosync.conf already has this device, so that the plan only completes its setup."""
     request: DeviceRequest = DeviceRequest()
     rollout: Plan | None = None
     """The plan of the step that rolls out `conf`, or None if nothing has to be done."""
@@ -142,129 +140,130 @@ class QnetdHost:
     """The host of corosync-qnetd."""
 
     name: str
-    """Its name in messages."""
+    """The name to show in messages."""
     facts: NodeFacts
-    """What it reports about itself."""
     installed: bool = False
-    """Whether there is a service corosync-qnetd."""
+    """True if the corosync-qnetd service exists."""
     active: bool = False
-    """Whether the service runs."""
+    """True if the service is running."""
     enabled: bool = False
-    """Whether it starts with the machine."""
+    """True if the service is enabled at boot."""
     ca: Certificate | None = None
-    """The certificate of its authority, None if it has none yet."""
+    """The CA certificate, or None if the CA has not been created."""
     tls: str = ""
-    """Whether the running daemon takes TLS, as it prints it; "" if it does not run."""
+    """The TLS mode that the daemon reports, or "" if it is not running."""
     clients: tuple[str, ...] = ()
     """Addresses of the nodes that are connected under this cluster's name."""
 
 
 def steps_of_adding(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
-    """Yields the steps in the order that keeps quorum: certificates, configuration with a reload, then the service.
+    """Yield the steps in an order that keeps quorum: certificates, configuration and reload, then the service.
 
-    A service that starts before its certificates or its configuration are there only fails.
+    The service fails if it starts before its certificates and configuration exist.
     """
     everywhere = joined(plan.nodes)
-    todo = [
-        *([] if host.installed else [f"{PACKAGE} is installed"]),
-        *([] if host.ca is not None else ["its certificate authority is made"]),
-        *([] if host.active and host.enabled else ["it is started, now and with the machine"]),
-    ]
+    actions = []
+    if not host.installed:
+        actions.append(f"Install {PACKAGE}.")
+    if host.ca is None:
+        actions.append("Create the certificate authority for qnetd.")
+    if not (host.active and host.enabled):
+        actions.append("Start corosync-qnetd and enable it at boot.")
+    actions.append(f"Check that every node can reach TCP port {QNETD_PORT}.")
     yield QdeviceStep(
         PREPARE,
         host.name,
-        f"{', '.join(todo) if todo else 'corosync-qnetd runs already'}; then TCP port {QNETD_PORT} is tried from "
-        f"every node.",
+        " ".join(actions),
         "corosync-qnetd-certutil -i -G; chgrp -R coroqnetd /etc/corosync/qnetd/nssdb; "
         "systemctl enable --now corosync-qnetd",
-        "none: nothing of the ring is touched",
-        "it stays; other clusters may use it",
+        "none (the cluster is not changed)",
+        "none; qnetd stays installed, because other clusters may use it",
     )
     if plan.packages_missing:
         yield QdeviceStep(
             PREPARE,
             joined(plan.packages_missing),
-            f"The package {DEVICE_PACKAGE} is installed; it stays stopped.",
+            f"Install {DEVICE_PACKAGE} without starting it.",
             f"install {DEVICE_PACKAGE}",
             "none",
-            "it stays",
+            "none; the package stays installed",
         )
     yield QdeviceStep(
         CERTIFICATES,
         everywhere,
-        f"{plan.nodes[0]} makes the key of the cluster, {host.name} signs its certificate, and the other nodes get "
-        "both through memory.",
+        f"Create the cluster's private key on {plan.nodes[0]}, sign its certificate on {host.name}, and copy both to "
+        "the other nodes without storing them on this machine.",
         "corosync-qdevice-net-certutil -i, -r, -M, -m; corosync-qnetd-certutil -s",
-        "none: corosync does not read them",
-        "the earlier certificates are put back",
+        "none (corosync does not read the certificates)",
+        "restore the previous certificates",
     )
     yield QdeviceStep(
         CONFIGURATION,
         everywhere,
-        f"corosync.conf gets the device ({plan.algorithm} on {plan.host}), and corosync reads it by a reload.",
+        f"Add the device ({plan.algorithm} on {plan.host}) to corosync.conf and reload corosync.",
         "corosync-cfgtool -R",
-        f"quorum is kept while {after.quorum} votes are there",
-        "the earlier file is rolled out again",
+        f"quorum is kept as long as {after.quorum} votes are present",
+        "restore the previous file and reload",
     )
     yield QdeviceStep(
         SERVICE,
         everywhere,
-        "corosync-qdevice is started, now and with the machine.",
+        "Start corosync-qdevice and enable it at boot.",
         "systemctl enable --now corosync-qdevice",
-        "none: it can only add votes",
-        "it is stopped and disabled",
+        "none (the device can only add votes)",
+        "stop and disable corosync-qdevice",
     )
     yield QdeviceStep(
         VOTE,
         everywhere,
-        "Every node must be connected to qnetd and count the device's vote.",
+        "Verify that every node is connected to qnetd and counts the device's vote.",
         "corosync-qdevice-tool -s; corosync-quorumtool -s",
         "none",
-        "all of the above is undone if it does not vote",
+        "roll back all previous steps if the device does not vote",
     )
 
 
 def steps_of_removing(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
-    """Yields the steps.
+    """Yield the steps that remove the device.
 
-    If corosync-qdevice loses its configuration while it runs, it ends without telling corosync, which then shows it as
-    registered until the next restart (3.0.3 with 3.1.7). So it is stopped first, unless the nodes need its votes.
+    If a running corosync-qdevice loses its configuration, it exits without unregistering, and corosync lists it until
+    the next restart (3.0.3 with 3.1.7). The service is therefore stopped first, unless the nodes need its votes.
     """
     everywhere = joined(plan.nodes)
     configuration = QdeviceStep(
         CONFIGURATION,
         everywhere,
-        "The device goes out of corosync.conf, and corosync reads it by a reload.",
+        "Remove the device from corosync.conf and reload corosync.",
         "corosync-cfgtool -R",
-        f"quorum is kept while {after.quorum} of {after.expected} votes are there",
-        "the earlier file is rolled out again",
+        f"quorum is kept as long as {after.quorum} of {after.expected} votes are present",
+        "restore the previous file and reload",
     )
     service = QdeviceStep(
         SERVICE,
         everywhere,
-        "corosync-qdevice is stopped and does not start with the machine any more.",
+        "Stop corosync-qdevice and disable it at boot.",
         "systemctl disable --now corosync-qdevice",
-        "quorum is kept: the nodes have enough votes by themselves",
-        "it is started again",
+        "quorum is kept (the nodes have enough votes without the device)",
+        "start corosync-qdevice again",
     )
     yield from (service, configuration) if plan.stops_first else (configuration, service)
     yield QdeviceStep(
         CERTIFICATES,
         everywhere,
-        "The certificates and the private key of the device are removed. The qnetd host is not touched.",
+        "Delete the device's certificates and private key. Leave the qnetd host unchanged.",
         "rm -r /etc/corosync/qdevice/net/nssdb",
         "none",
-        "`corotui qdevice add` makes new ones",
+        "create new certificates with `corotui qdevice add`",
     )
 
 
 class Algorithm(StrEnum):
-    """How qnetd gives votes (corosync-qdevice(8), MODEL NET ALGORITHMS)."""
+    """The qnetd voting algorithms (corosync-qdevice(8), MODEL NET ALGORITHMS)."""
 
     FFSPLIT = "ffsplit"
-    """One vote, for the larger part of a split ring, or for the half that the tie breaker chooses."""
+    """One vote, given to the larger partition, or to the half that the tie breaker selects."""
     LMS = "lms"
-    """As many votes as nodes less one, for the last node that still sees qnetd."""
+    """One vote fewer than the number of nodes, so that the last node that can reach qnetd keeps quorum."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,29 +271,31 @@ class DeviceConf:
     """A corosync.conf that was changed for a quorum device."""
 
     data: bytes
-    """The new file."""
     notes: tuple[str, ...] = ()
-    """What else was changed in it, a sentence each."""
+    """One sentence for each additional change in the file."""
 
 
 def choose_algorithm(node_count: int) -> tuple[Algorithm, str]:
-    """Returns the algorithm for a number of nodes, and why.
+    """Return the algorithm for a cluster of this size, and the reason for the choice.
 
-    corosync-qdevice(8), 3.0.3: ffsplit makes sense only for an even number of nodes.
+    ffsplit is suitable only for an even number of nodes (corosync-qdevice(8), 3.0.3).
     """
     if node_count % 2 == 0:
         return (
             Algorithm.FFSPLIT,
-            f"{node_count} nodes can split into equal halves, and its one vote decides which goes on",
+            f"{node_count} nodes can split into equal halves, and the device's vote decides which half keeps quorum",
         )
-    return Algorithm.LMS, f"{node_count} nodes have no equal halves; with its votes even the last node goes on"
+    return (
+        Algorithm.LMS,
+        f"{node_count} nodes cannot split evenly, and the device's votes let even a single node keep quorum",
+    )
 
 
 def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
-    """Returns the file with a quorum device. A device that it has already moves to `host` and keeps its other settings.
+    """Return the file with a quorum device. An existing device is moved to `host` and keeps its other settings.
 
-    Raises RefusedError if the file uses what votequorum does not allow beside a device (exec/votequorum.c, 3.1.7), and
-    UsageError if it cannot be edited.
+    Raises RefusedError if the file has options that votequorum does not allow with a device (exec/votequorum.c, 3.1.7),
+    and UsageError if it cannot be edited.
     """
     document = parse(conf)
     _raise_if_impossible(document, algorithm)
@@ -302,16 +303,16 @@ def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
     if option_value(document, "quorum.device.model") != "net":
         document = edit.remove_sections(document, "quorum.device").document
     for key, why in (
-        ("two_node", "it excludes a quorum device"),
-        ("expected_votes", "nodelist and device say how many votes there are"),
+        ("two_node", "it is incompatible with a quorum device"),
+        ("expected_votes", "the nodelist and the device determine the number of votes"),
     ):
         if option_value(document, f"quorum.{key}") is not None:
             document = edit.remove_option(document, f"quorum.{key}").document
-            notes.append(f"The line {key} goes out: {why}.")
+            notes.append(f"Remove {key}, because {why}.")
     options = [("model", "net")]
     if algorithm is Algorithm.FFSPLIT:
         options.append(("votes", "1"))
-    else:  # qnetd says how many
+    else:  # with lms, the number of votes follows from the number of nodes
         document = edit.remove_option(document, "quorum.device.votes").document
     options += [("net.tls", "required"), ("net.host", host), ("net.algorithm", algorithm.value)]
     for name, value in options:
@@ -320,20 +321,20 @@ def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
 
 
 def without_device(conf: bytes) -> DeviceConf:
-    """Returns the file without a quorum device. A ring of two gets `two_node`: else neither node could go on alone.
+    """Return the file without a quorum device. Raises UsageError if the file cannot be edited.
 
-    Raises UsageError if the file cannot be edited.
+    A two-node cluster gets `two_node`, because otherwise neither node could keep quorum alone.
     """
     document = edit.remove_sections(parse(conf), "quorum.device").document
     if len(conf_nodes(document)) != 2 or option_value(document, "quorum.two_node") is not None:
         return DeviceConf(document.data)
     document = edit.set_option(document, "quorum.two_node", "1").document
-    note = "two_node: 1 is set: without a device the survivor of two nodes goes on only with it. It needs fencing."
+    note = "Set two_node: 1, so that one node keeps quorum if the other fails. This requires fencing."
     return DeviceConf(document.data, (note,))
 
 
 def device_host(conf: bytes) -> str:
-    """Returns the host of the quorum device of a file, "" if it has none."""
+    """Return the quorum device host in a file, or "" if the file has no device."""
     document = parse(conf)
     if not option_value(document, "quorum.device.model"):
         return ""
@@ -341,24 +342,24 @@ def device_host(conf: bytes) -> str:
 
 
 def only_device_differs(conf: bytes, other: bytes) -> bool:
-    """Whether two files are the same but for a quorum device, what it replaces, and their config_version."""
+    """True if two files differ only in the quorum device, the options that it replaces, and config_version."""
 
-    def rest(data: bytes) -> bytes:
+    def without_device_settings(data: bytes) -> bytes:
         document = edit.remove_sections(parse(data), "quorum.device").document
         for key in ("quorum.two_node", "quorum.expected_votes", "totem.config_version"):
             document = edit.remove_option(document, key).document
         return document.data
 
-    return conf == other or rest(conf) == rest(other)
+    return conf == other or without_device_settings(conf) == without_device_settings(other)
 
 
 def quorum_of(conf: bytes, release: Version, node_count: int) -> QuorumConfig:
-    """Returns votes and quorum of a file. Raises RefusedError without votequorum, which alone knows quorum devices."""
+    """Return the vote counts of a file. Raises RefusedError without votequorum, which a quorum device requires."""
     quorum = compute_quorum(parse(conf).cmap(release), release, node_count)
     if quorum is None or release.major < 2:
         raise RefusedError(
-            "corosync.conf has no quorum with votequorum, so there is nothing that a quorum device could vote in.",
-            next_step="Set provider: corosync_votequorum in quorum first.",
+            "A quorum device requires votequorum, which corosync.conf does not enable.",
+            next_step="Set `provider: corosync_votequorum` in the quorum section first.",
         )
     return quorum
 
@@ -367,14 +368,15 @@ def _raise_if_impossible(document: Document, algorithm: Algorithm) -> None:
     for key in ("auto_tie_breaker", "last_man_standing"):
         if option_value(document, f"quorum.{key}") not in (None, "0"):
             raise RefusedError(
-                f"corosync.conf sets quorum.{key}, which corosync does not allow beside a quorum device.",
-                next_step=f"Take {key} out first, and roll that out.",
+                f"corosync.conf sets quorum.{key}, which corosync does not allow together with a quorum device.",
+                next_step=f"Remove {key} and run `corotui apply` first.",
             )
     votes = {node.votes for node in conf_nodes(document)}
     if algorithm is Algorithm.FFSPLIT and votes != {1}:
         raise RefusedError(
-            "ffsplit needs nodes with one vote each (corosync-qdevice(8)); quorum_votes gives some another number.",
-            next_step="Take the quorum_votes lines out, or choose --algorithm lms.",
+            "ffsplit requires exactly one vote per node (corosync-qdevice(8)), but quorum_votes sets a different "
+            "number.",
+            next_step="Remove the quorum_votes lines, or use --algorithm lms.",
         )
 
 
@@ -382,90 +384,96 @@ _CLUSTER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
 def count_votes(ring: Ring) -> int:
-    """Returns the votes of the members, without those of a device."""
+    """Return the members' votes, excluding the device's votes."""
     return sum(view.votes or 0 for view in ring.nodes if view.name in ring.members)
 
 
 def raise_if_refused(
     cluster_name: str, facts: Mapping[str, NodeFacts], reports: Sequence[QdeviceReport], ring: Ring
 ) -> None:
-    """Raises RefusedError where a quorum device cannot be added or removed at all."""
+    """Raise RefusedError if the state of the cluster does not allow adding or removing a quorum device."""
     if not _CLUSTER_NAME.fullmatch(cluster_name):
         raise RefusedError(
             f"A quorum device needs a cluster_name of letters, digits, '.', '_' and '-', not {cluster_name!r}."
             if cluster_name
-            else "A quorum device needs totem.cluster_name; corosync.conf has none.",
-            next_step="Set it in totem, and roll that out.",
+            else "A quorum device needs totem.cluster_name, which corosync.conf does not set.",
+            next_step="Set cluster_name in the totem section and run `corotui apply` first.",
         )
-    proxmox = [name for name, each in facts.items() if PROXMOX in each.managers]
+    proxmox = [name for name, node in facts.items() if PROXMOX in node.managers]
     if proxmox:
         raise RefusedError(
-            f"Proxmox VE manages the cluster of {joined(proxmox)}, and its corosync.conf is not written by others.",
-            next_step="Use `pvecm qdevice setup HOST` and `pvecm qdevice remove` there.",
+            f"Proxmox VE manages corosync.conf on {joined(proxmox)}, so the quorum device must be managed with pvecm.",
+            next_step="Run `pvecm qdevice setup HOST` or `pvecm qdevice remove` on a node.",
         )
-    other = [name for name, each in facts.items() if each.service_manager is not ServiceManager.SYSTEMD]
+    other = [name for name, node_facts in facts.items() if node_facts.service_manager is not ServiceManager.SYSTEMD]
     if other:
-        raise RefusedError(f"corosync-qdevice is started by systemd here, and {joined(other)} has none.")
-    silent = [report.node for report in reports if report.error]
-    missing = sorted({report.node for report in reports} - set(ring.members))
-    if silent or missing:
         raise RefusedError(
-            f"{joined(silent or missing)} {'does not answer' if silent else 'is not in the ring'}; a quorum device is "
-            "added and removed while all nodes are in the ring.",
-            next_step="`corotui doctor` says why.",
+            f"corotui needs systemd to manage corosync-qdevice, but systemd is not running on {joined(other)}."
+        )
+    unresponsive = [report.node for report in reports if report.error]
+    missing = sorted({report.node for report in reports} - set(ring.members))
+    if unresponsive or missing:
+        problem = "not responding" if unresponsive else "not in the cluster"
+        raise RefusedError(
+            f"All nodes must be members to add or remove a quorum device ({problem}: "
+            f"{joined(unresponsive or missing)}).",
+            next_step="Run `corotui doctor` to find the cause.",
         )
 
 
 def _outer_addresses(facts: NodeFacts) -> set[IpAddress]:
-    """Addresses by which other machines may know a node. Those of networks inside a host are the same on many hosts."""
+    """Return the addresses that can identify a machine. Host-internal addresses are the same on many machines."""
     return {address.ip for interface, address in facts.routable_addresses() if not is_host_internal(interface)}
 
 
 def raise_if_host_refused(host: QnetdHost, facts: Mapping[str, NodeFacts], cluster_name: str) -> None:
     """Raises RefusedError if the host cannot serve this cluster as an arbiter."""
-    hostnames = {each.hostname: name for name, each in facts.items() if each.hostname}
+    hostnames = {node_facts.hostname: name for name, node_facts in facts.items() if node_facts.hostname}
     own = _outer_addresses(host.facts)
-    known = {name: _outer_addresses(each) for name, each in facts.items()}
-    holders = Counter(ip for each in known.values() for ip in each)  # an address of several nodes identifies none
-    by_address = [name for name, each in known.items() if any(holders[ip] == 1 for ip in own & each)]
+    known = {name: _outer_addresses(node_facts) for name, node_facts in facts.items()}
+    holders = Counter(ip for ips in known.values() for ip in ips)  # a shared address identifies no node
+    by_address = [name for name, ips in known.items() if any(holders[ip] == 1 for ip in own & ips)]
     if host.facts.hostname in hostnames or by_address:
         node = by_address[0] if by_address else hostnames[host.facts.hostname]
         raise RefusedError(
-            f"{host.name} is {node}, a node of this cluster; qnetd must be outside of it to see who is left.",
-            next_step="Name another host.",
+            f"{host.name} is the cluster node {node}. qnetd must run on a host outside the cluster.",
+            next_step="Specify another host.",
         )
     if host.facts.service_manager is not ServiceManager.SYSTEMD:
-        raise RefusedError(f"{host.name} has no systemd; corotui starts corosync-qnetd by it.")
-    addresses = {str(item.ip) for each in facts.values() for _, item in each.addresses()}
-    strangers = sorted(set(host.clients) - addresses)
-    if strangers:
         raise RefusedError(
-            f"qnetd on {host.name} serves a cluster named {cluster_name} already, with nodes at {joined(strangers)}.",
-            next_step="Two clusters of one name cannot use the same qnetd: give this one another cluster_name.",
+            f"corotui needs systemd to manage corosync-qnetd, but systemd is not running on {host.name}."
+        )
+    addresses = {str(item.ip) for node_facts in facts.values() for _, item in node_facts.addresses()}
+    foreign_clients = sorted(set(host.clients) - addresses)
+    if foreign_clients:
+        raise RefusedError(
+            f"qnetd on {host.name} already serves a cluster named {cluster_name}, with nodes at "
+            f"{joined(foreign_clients)}.",
+            next_step="Clusters that share a qnetd need different names. Change cluster_name in corosync.conf.",
         )
     if host.tls.startswith("Unsupported"):
         raise RefusedError(
-            f"qnetd on {host.name} runs without TLS, so that anybody could vote in this cluster.",
-            next_step="Take `-s off` out of COROSYNC_QNETD_OPTIONS there.",
+            f"qnetd on {host.name} is running without TLS, so any host could vote in this cluster.",
+            next_step="Remove `-s off` from COROSYNC_QNETD_OPTIONS on that host.",
         )
 
 
 def describe_quorum(before: QuorumConfig, after: QuorumConfig, present: int, ring: Ring) -> tuple[str, ...]:
-    """Returns what adding or removing a device does to the quorum. Raises RefusedError if the ring would lose it.
+    """Return sentences about the effect of the change on quorum. Raises RefusedError if quorum would be lost.
 
-    `present`: votes of the nodes that are in the ring now, without those of the device.
+    `present` is the number of votes of the current members, excluding the device's votes.
     """
     if ring.quorate and present < after.quorum:
         raise RefusedError(
-            f"The ring would lose its quorum: its nodes have {format_count(present, 'vote')}, and {after.quorum} of "
-            f"{after.expected} are needed then.",
-            next_step="Bring all nodes into the ring first.",
+            f"The cluster would lose quorum. Its members have {format_count(present, 'vote')}, but {after.quorum} of "
+            f"{after.expected} would be required.",
+            next_step="Bring all nodes into the cluster first.",
         )
-    now = f"Now: {before.quorum} of {before.expected} votes needed; {_may_fail(before)}."
-    without = f"{present} of {after.expected} votes, {after.quorum} needed"
+    now = f"Now: {before.quorum} of {before.expected} votes required; {_may_fail(before)}."
+    without = f"{present} of {after.expected} votes, {after.quorum} required"
     if not after.device_votes:
         return now, f"Without the device: {without}; {_may_fail(after)}."
-    voting = f"{present + after.device_votes} of {after.expected} votes, {after.quorum} needed"
+    voting = f"{present + after.device_votes} of {after.expected} votes, {after.quorum} required"
     return (
         now,
         f"After the reload and before the device votes: {without}.",
@@ -475,4 +483,4 @@ def describe_quorum(before: QuorumConfig, after: QuorumConfig, present: int, rin
 
 def _may_fail(quorum: QuorumConfig) -> str:
     nodes = format_count(quorum.may_fail, "node") if quorum.may_fail else "no node"
-    return f"{nodes} may fail{quorum.note}"
+    return f"{nodes} can fail without losing quorum{quorum.note}"
