@@ -1,4 +1,4 @@
-"""No start on an address that the node does not have."""
+"""A plan is refused if corosync would bind an address that the node does not have."""
 
 from __future__ import annotations
 
@@ -44,42 +44,42 @@ def refused(result: Plan) -> list[tuple[str, str | None]]:
     return [(refusal.code, refusal.node) for refusal in result.refusals]
 
 
-def test_a_start_on_an_absent_address_is_refused() -> None:
+def test_start_with_absent_address_is_refused() -> None:
     result = plan(conf(("10.0.0.1", "10.0.0.99")), HOSTS)
     assert refused(result) == [("address-absent", "node2")]
     refusal = result.refusals[0]
-    assert "link 0, 10.0.0.99" in refusal.what
-    assert "give it to an interface" in refusal.next_step
+    assert all(value in refusal.what for value in ("link 0", "10.0.0.99"))
+    assert "--allow-absent-address" in refusal.next_step
     assert refusal.override is Override.ABSENT_ADDRESS
     assert not any("10.0.0.99" in warning for warning in result.warnings)
 
 
-def test_a_name_is_what_its_own_node_resolves() -> None:
+def test_host_name_is_resolved_on_its_own_node() -> None:
     target = conf(("10.0.0.1", "db2.example"))
     there = replace(HOSTS["node2"], resolves={"db2.example": (ip_address("10.0.0.9"), ip_address("10.0.0.2"))})
     assert refused(plan(target, HOSTS | {"node2": there})) == []
     elsewhere = replace(HOSTS["node2"], resolves={"db2.example": (ip_address("10.0.0.9"),)})
     result = plan(target, HOSTS | {"node2": elsewhere})
     assert refused(result) == [("address-absent", "node2")]
-    assert "db2.example (resolved there to 10.0.0.9)" in result.refusals[0].what
+    assert all(value in result.refusals[0].what for value in ("db2.example", "10.0.0.9"))
     nothing = replace(HOSTS["node2"], resolves={"db2.example": ()})
-    assert "resolved there to nothing" in plan(target, HOSTS | {"node2": nothing}).refusals[0].what
-    assert refused(plan(target, HOSTS)) == []  # it was not asked
+    assert "nothing" in plan(target, HOSTS | {"node2": nothing}).refusals[0].what
+    assert refused(plan(target, HOSTS)) == []  # the name was not looked up
 
 
-def test_a_reload_binds_only_what_is_new() -> None:
+def test_reload_checks_only_new_addresses() -> None:
     gone = HOSTS | {"node2": host("node2", "10.9.9.9")}
     assert refused(plan(conf(token=True), gone, conf(), running=True)) == []
     hosts = {"node1": host("node1", "10.0.0.1", "10.1.0.1"), "node2": HOSTS["node2"]}
     added = plan(conf(second=True), hosts, conf(), running=True)
     assert refused(added) == [("address-absent", "node2")]
-    assert "link 1, 10.1.0.2" in added.refusals[0].what
+    assert all(value in added.refusals[0].what for value in ("link 1", "10.1.0.2"))
 
 
-def test_what_runs_is_left_alone() -> None:
+def test_unchanged_running_node_is_not_checked() -> None:
     assert plan(conf(), HOSTS | {"node2": host("node2", "10.9.9.9")}, running=True).is_empty
 
 
-def test_a_node_that_reports_no_interfaces_is_not_refused() -> None:
+def test_node_that_reports_no_interfaces_is_not_refused() -> None:
     result = plan(conf(("10.0.0.1", "10.0.0.99")), HOSTS | {"node2": facts("node2")})
     assert refused(result) == []

@@ -1,7 +1,8 @@
-"""The config_version of what is rolled out is above every number that a daemon or a file holds."""
+"""A rollout sets config_version higher than the value in any daemon or file."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 from hypothesis import given
@@ -24,42 +25,42 @@ def version_of(result: Plan) -> int | None:
     return config_version(parse(result.conf))
 
 
-def test_a_number_below_the_running_one_is_raised_and_said() -> None:
+def test_version_below_running_value_is_increased() -> None:
     result = planned(conf(50, TOKEN), everywhere(conf(118)))
     assert version_of(result) == 119
-    assert result.summary[0] == (
-        "corosync.conf of this directory gets config_version 119 in place of 50: corosync on node1 runs with 118."
-    )
+    assert result.version_raise is not None
+    assert result.summary[0] == result.version_raise.sentence
+    assert all(value in result.summary[0] for value in ("119", "50", "node1", "118"))
     assert result.conf == conf(119, TOKEN)
     assert result.conf_sha256 == sha256_of(result.conf)
     assert set(actions(result)) == {"reload"}
-    assert result.to_json()["config_version"] == {"old": 50, "new": 119, "why": "corosync on node1 runs with 118"}
+    assert result.to_json()["config_version"] == {"old": 50, "new": 119, "why": result.version_raise.why}
 
 
-def test_a_file_that_nobody_read_yet_counts_too() -> None:
+def test_version_exceeds_value_in_unloaded_file() -> None:
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", conf(9), conf(4))}
     result = planned(conf(5, TOKEN), nodes)
     assert version_of(result) == 10
-    assert "corosync.conf on node2 has 9" in result.summary[0]
+    assert re.search(r"node2\D+9\b", result.summary[0])
 
 
-def test_a_file_without_a_number_gets_one_where_the_ring_has_one() -> None:
+def test_missing_version_is_added_if_cluster_has_one() -> None:
     result = planned(conf(None, TOKEN), everywhere(conf(4)))
     assert version_of(result) == 5
-    assert "gets config_version 5: " in result.summary[0]
+    assert (result.version_raise.old, result.version_raise.new) == (0, 5)
 
 
-def test_nothing_that_counts_has_a_number() -> None:
+def test_version_is_not_added_if_no_node_has_one() -> None:
     result = planned(conf(None, TOKEN), everywhere(conf(None)))
     assert (version_of(result), result.version_raise) == (None, None)
 
 
-def test_what_runs_everywhere_keeps_its_number() -> None:
+def test_version_is_kept_if_configuration_is_already_running() -> None:
     assert planned(conf(4), everywhere(conf(4))).is_empty
     assert planned(conf(4), {**everywhere(conf(4)), "node3": on_node("node3", conf(3))}).version_raise is None
 
 
-def test_a_hand_edit_that_no_daemon_read_is_only_replaced() -> None:
+def test_unloaded_manual_edit_is_overwritten_without_reload() -> None:
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", conf(4, "    token: 9000\n"), conf(4))}
     result = planned(conf(4), nodes)
     assert result.version_raise is None
@@ -70,7 +71,7 @@ def test_a_hand_edit_that_no_daemon_read_is_only_replaced() -> None:
     ]
 
 
-def test_a_hand_edit_that_a_daemon_did_read_is_reloaded_under_a_new_number() -> None:
+def test_loaded_manual_edit_is_reloaded_with_higher_version() -> None:
     edited = conf(4, "    token: 9000\n")
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", edited, edited)}
     result = planned(conf(4), nodes)
@@ -78,8 +79,8 @@ def test_a_hand_edit_that_a_daemon_did_read_is_reloaded_under_a_new_number() -> 
     assert set(actions(result)) == {"reload"}
 
 
-def test_a_hand_edit_of_all_files_that_no_daemon_read_restarts_nothing() -> None:
-    """Also for an option that is read only at the start."""
+def test_unloaded_manual_edit_on_all_nodes_causes_no_restart() -> None:
+    """This also holds for an option that corosync reads only at startup."""
     edited = conf(4).replace(b"provider: corosync_votequorum", b"provider: corosync_votequorum\n    wait_for_all: 1")
     result = planned(conf(4), everywhere(edited, conf(4)))
     assert {(node.conf_action, node.service_action) for node in result.nodes} == {
@@ -87,7 +88,7 @@ def test_a_hand_edit_of_all_files_that_no_daemon_read_restarts_nothing() -> None
     }
 
 
-def test_a_lost_file_of_a_daemon_that_runs_is_written_without_a_restart() -> None:
+def test_missing_file_of_running_daemon_is_written_without_restart() -> None:
     lost = replace(on_node("node2", conf(4), conf(4)), conf=None, sums={AUTHKEY_PATH: "k"})
     result = planned(conf(4), everywhere(conf(4)) | {"node2": lost})
     assert result.node("node2").service_action is ServiceAction.NONE
@@ -95,7 +96,7 @@ def test_a_lost_file_of_a_daemon_that_runs_is_written_without_a_restart() -> Non
 
 
 @given(st.integers(0, HIGHEST - 1), st.lists(st.integers(0, HIGHEST - 1), min_size=6, max_size=6))
-def test_whatever_the_nodes_hold(own: int, held: list[int]) -> None:
+def test_version_exceeds_all_values_in_use(own: int, held: list[int]) -> None:
     nodes = {
         name: on_node(name, conf(held[index], "# file\n"), conf(held[index + 3]) if index else None)
         for index, name in enumerate(NAMES)

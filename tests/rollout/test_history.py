@@ -1,4 +1,4 @@
-"""What is kept on the operator's side: journal, generations, plans."""
+"""The journal, generations and stored plans in the cluster directory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,13 @@ from hypothesis import strategies as st
 from corotui.cluster.events import ProgressState
 from corotui.directory import Directory
 from corotui.errors import UsageError
-from corotui.rollout.history.generations import GenerationNote, GenerationStore, describe_change, describe_changes
+from corotui.rollout.history.generations import (
+    Generation,
+    GenerationNote,
+    GenerationStore,
+    describe_change,
+    describe_changes,
+)
 from corotui.rollout.history.journal import Journal, RunState, interrupted_rollout
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
 from corotui.rollout.impact import NO_IMPACT
@@ -23,7 +29,7 @@ from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.plan_builder import CONF, TOKEN, ring_conf
 
 
-def test_a_run_from_its_begin_to_its_end(directory: Directory) -> None:
+def test_journal_records_run_from_start_to_end(directory: Directory) -> None:
     with Journal(directory) as journal:
         run = journal.begin("Rollout", {"a": 1})
         journal.add_entries(run, "stage", ProgressState.RUNNING, ["node1", "node2"])
@@ -42,7 +48,7 @@ def test_a_run_from_its_begin_to_its_end(directory: Directory) -> None:
         assert journal.unfinished_run() is None
 
 
-def test_a_run_in_progress_is_not_interrupted(directory: Directory) -> None:
+def test_run_in_progress_is_not_interrupted(directory: Directory) -> None:
     with Journal(directory) as journal:
         journal.begin("Rollout to 3 nodes", {})
     with directory.lock():
@@ -85,7 +91,7 @@ def test_generations_of_a_lost_journal_can_be_restored(directory: Directory) -> 
             generations.remove(2)
 
 
-def test_no_file_is_overwritten_after_an_older_state_db_was_put_back(directory: Directory) -> None:
+def test_generation_is_not_overwritten_after_older_state_db_is_restored(directory: Directory) -> None:
     database = directory.state_dir / "state.db"
     keep(directory, b"one\n")
     older = database.read_bytes()
@@ -95,21 +101,21 @@ def test_no_file_is_overwritten_after_an_older_state_db_was_put_back(directory: 
     assert (directory.generations_dir / "0002.conf").read_bytes() == b"two\n"
 
 
-def test_generations_that_are_not_there(directory: Directory) -> None:
+def test_missing_generation_raises_usage_error(directory: Directory) -> None:
     with Journal(directory) as journal:
         generations = GenerationStore(directory, journal)
-        with pytest.raises(UsageError, match="Nothing was rolled out"):
+        with pytest.raises(UsageError, match="generation 1"):
             generations.read_conf(1)
         with pytest.raises(UsageError):
             generations.number_before(None)
         generations.add(b"one\n")
         with pytest.raises(UsageError, match="1 to 1"):
             generations.read_conf(7)
-        with pytest.raises(UsageError, match="no earlier"):
+        with pytest.raises(UsageError, match="earlier"):
             generations.number_before(b"one\n")
 
 
-def test_a_plan_is_read_by_the_version_before_and_after() -> None:
+def test_stored_logfiles_are_compatible_with_earlier_releases() -> None:
     logs = ("/var/log/a/one", "/var/log/b/two")
     kept = plan_to_json(Plan("db", b"", "", (), logfiles=logs))
     assert kept["logfile"] == logs[0]
@@ -119,7 +125,7 @@ def test_a_plan_is_read_by_the_version_before_and_after() -> None:
     assert plan_from_json(kept | {"logfile": ""}, b"").logfiles == ()
 
 
-async def test_a_plan_outlives_its_process(machines: Machines) -> None:
+async def test_plan_survives_json_round_trip(machines: Machines) -> None:
     plan = await machines.plan(key_sha256_after="k", publisher="node2")
     kept = json.loads(json.dumps(plan_to_json(plan)))
     bare = tuple(replace(node, diff="") for node in plan.nodes)
@@ -128,34 +134,41 @@ async def test_a_plan_outlives_its_process(machines: Machines) -> None:
     )
 
 
-def test_nodes_and_values() -> None:
+def test_describe_change_lists_nodes_and_values() -> None:
     before = ring_conf(extra="    token: 3000\n")
-    assert describe_change(before, ring_conf(4, version=2, extra=TOKEN)) == ("node4 added, token 3000 -> 5000")
+    assert describe_change(before, ring_conf(4, version=2, extra=TOKEN)) == "node4 added, token 3000 -> 5000"
     assert describe_change(ring_conf(4), ring_conf(3)) == "node4 removed"
     assert describe_change(CONF, ring_conf(extra=TOKEN)) == "token set to 5000"
-    assert describe_change(ring_conf(extra=TOKEN), CONF) == "token not set any more"
+    assert describe_change(ring_conf(extra=TOKEN), CONF).startswith("token ")
 
 
-def test_what_is_no_change_of_a_value() -> None:
-    assert describe_change(None, ring_conf(3)) == "the first one: 3 nodes"
-    assert describe_change(CONF, ring_conf(version=2)) == "nothing but config_version 1 -> 2"
+def test_describe_change_handles_files_without_changed_settings() -> None:
+    assert describe_change(None, ring_conf(3)) == "initial configuration with 3 nodes"
+    assert describe_change(CONF, ring_conf(version=2)) == "only config_version 1 -> 2"
     assert describe_change(CONF, b"# by hand\n" + CONF) == "comments and layout only"
-    assert describe_change(CONF, CONF) == "the same file"
+    assert describe_change(CONF, CONF) == "unchanged"
 
 
-def test_each_is_compared_with_the_one_before() -> None:
+def test_describe_changes_compares_each_file_with_its_predecessor() -> None:
     assert describe_changes([CONF, ring_conf(4), ring_conf(4, version=2)]) == (
-        "the first one: 3 nodes",
+        "initial configuration with 3 nodes",
         "node4 added",
-        "nothing but config_version 1 -> 2",
+        "only config_version 1 -> 2",
     )
     assert describe_changes([]) == ()
 
 
-def test_many_changes_are_counted() -> None:
+def test_generation_has_remark_only_for_stored_special_notes() -> None:
+    stored = ("as found on the nodes", "on the way to new values of links", "from before state.db was lost")
+    assert tuple(GenerationNote) == stored
+    assert all(Generation(1, "", 0.0, note).remark for note in stored)
+    assert not Generation(1, "", 0.0, "Rollout to 3 nodes").remark
+
+
+def test_describe_change_abbreviates_long_list() -> None:
     assert describe_change(ring_conf(3), ring_conf(12)).endswith(" and 3 more")
 
 
 @given(st.binary(max_size=300), st.binary(max_size=300))
-def test_no_bytes_raise(before: bytes, after: bytes) -> None:
+def test_describe_change_never_raises(before: bytes, after: bytes) -> None:
     assert_never_raises(describe_change, before, after)

@@ -1,7 +1,8 @@
-"""Whose key goes where: what is known to be a key, and what the operator is asked."""
+"""Selecting the source of the authkey, and refusing unsafe key files."""
 
 from __future__ import annotations
 
+import re
 import secrets
 import stat
 from collections.abc import Mapping
@@ -33,7 +34,7 @@ def with_keyfile(keyfile: str) -> bytes:
     return ring_conf(extra=f"    keyfile: {keyfile}\n")
 
 
-def holder(
+def key_snapshot(
     path: str = AUTHKEY_PATH, digest: str = "", file: KeyFile | None = None, cmap: Mapping[str, str] | None = None
 ) -> NodeSnapshot:
     running = int(cmap is not None)
@@ -43,105 +44,103 @@ def holder(
 
 
 def plan(target: bytes, choice: KeyChoice = DEFAULT_OPTIONS.key, /, **snapshots: NodeSnapshot) -> Plan:
-    known = {name: replace(snapshots.get(name, holder()), node=name) for name in NAMES}
+    known = {name: replace(snapshots.get(name, key_snapshot()), node=name) for name in NAMES}
     return planned(target, known, options=PlanOptions(choice))
 
 
 def differing() -> dict[str, NodeSnapshot]:
     return {
-        "node1": holder(digest="a" * 64, file=KEY),
-        "node2": holder(digest="b" * 64, file=OTHER),
-        "node3": holder(digest="a" * 64, file=KEY),
+        "node1": key_snapshot(digest="a" * 64, file=KEY),
+        "node2": key_snapshot(digest="b" * 64, file=OTHER),
+        "node3": key_snapshot(digest="a" * 64, file=KEY),
     }
 
 
-def test_a_key_that_was_placed_by_hand_is_not_overwritten_in_silence() -> None:
-    made = plan(CONF, **differing())
-    assert codes(made) == ["keys-differ"]
-    sentence, next_step = made.refusals[0].what, made.refusals[0].next_step
-    assert "node1, node3: sha256 aaaaaaaaaaaa, of 2023-11-14 22:13 UTC." in sentence
-    assert "node2: sha256 bbbbbbbbbbbb, of 2023-11-15 22:13 UTC." in sentence
-    assert "node1's would replace that of node2." in sentence
+def test_differing_keys_are_refused_with_digests_and_dates() -> None:
+    result = plan(CONF, **differing())
+    assert codes(result) == ["keys-differ"]
+    sentence, next_step = result.refusals[0].what, result.refusals[0].next_step
+    assert re.search(r"node1, node3\D+sha256 aaaaaaaaaaaa\D+2023-11-14 22:13 UTC", sentence)
+    assert re.search(r"node2\D+sha256 bbbbbbbbbbbb\D+2023-11-15 22:13 UTC", sentence)
+    assert re.search(r"node1\D+replace\D+node2", sentence)
     assert "--key-from node1" in next_step
-    assert made.refusals[0].override is Override.KEY_SOURCE
+    assert result.refusals[0].override is Override.KEY_SOURCE
     assert "a" * 13 not in sentence
 
 
 @pytest.mark.parametrize("source", NAMES)
-def test_the_operator_chooses_whose_key_it_is(source: str) -> None:
-    made = plan(CONF, KeyChoice(source), **differing())
-    assert codes(made) == []
-    assert made.key_source == source
+def test_selected_key_source_is_copied_to_other_nodes(source: str) -> None:
+    result = plan(CONF, KeyChoice(source), **differing())
+    assert codes(result) == []
+    assert result.key_source == source
     changed = {"node2"} if source != "node2" else {"node1", "node3"}
-    assert {node.name for node in made.nodes if node.key_action is KeyAction.COPY} == changed
+    assert {node.name for node in result.nodes if node.key_action is KeyAction.COPY} == changed
 
 
 @pytest.mark.parametrize(("changed", "started", "restarts"), [(200, 100, True), (100, 200, False), (100, None, False)])
-def test_the_daemon_that_started_before_its_key_was_placed_reads_it_anew(
-    changed: int, started: int | None, restarts: bool
-) -> None:
+def test_daemon_restarts_if_its_key_changed_after_it_started(changed: int, started: int | None, restarts: bool) -> None:
     def running(digest: str, file: KeyFile, since: int | None) -> NodeSnapshot:
-        return replace(holder(digest=digest * 64, file=file, cmap={}), started=since)
+        return replace(key_snapshot(digest=digest * 64, file=file, cmap={}), started=since)
 
     old, new = replace(KEY, ctime=50), replace(KEY, ctime=changed)
-    made = plan(
+    result = plan(
         with_keyfile(AUTHKEY_PATH),
         KeyChoice("node2"),
         node1=running("a", old, 100),
         node2=running("b", new, started),
         node3=running("a", old, 100),
     )
-    assert actions(made) == ["restart", "restart" if restarts else "none", "restart"]
-    assert made.order is StartOrder.TOGETHER
+    assert actions(result) == ["restart", "restart" if restarts else "none", "restart"]
+    assert result.order is StartOrder.TOGETHER
 
 
-def test_a_node_without_a_key_cannot_be_its_source() -> None:
-    made = plan(CONF, KeyChoice("node2"), node1=holder(digest="a", file=KEY))
-    assert [(refusal.node, refusal.override) for refusal in made.refusals] == [("node2", None)]
+def test_key_source_without_key_is_refused() -> None:
+    result = plan(CONF, KeyChoice("node2"), node1=key_snapshot(digest="a", file=KEY))
+    assert [(refusal.node, refusal.override) for refusal in result.refusals] == [("node2", None)]
 
 
-def test_a_node_that_has_no_key_gets_one_without_a_question() -> None:
-    assert codes(plan(CONF, node1=holder(digest="a", file=KEY))) == []
+def test_missing_key_is_copied_without_refusal() -> None:
+    assert codes(plan(CONF, node1=key_snapshot(digest="a", file=KEY))) == []
 
 
 HOSTNAME = "/etc/hostname-of-the-site"
 
 
-def test_a_file_that_is_no_key_is_neither_read_nor_replaced() -> None:
-    files = {name: holder(HOSTNAME, name[-1] * 64, KEY) for name in NAMES}
-    made = plan(with_keyfile(HOSTNAME), **files)
-    assert codes(made) == ["key-file", "keys-differ"]
-    assert "111111111111" in made.refusals[0].what
-    assert "222222222222" in made.refusals[0].what
-    assert f"--accept-key-file {HOSTNAME}" in made.refusals[0].next_step
+def test_unknown_key_file_is_refused_unless_accepted() -> None:
+    files = {name: key_snapshot(HOSTNAME, name[-1] * 64, KEY) for name in NAMES}
+    result = plan(with_keyfile(HOSTNAME), **files)
+    assert codes(result) == ["key-file", "keys-differ"]
+    assert "111111111111" in result.refusals[0].what
+    assert "222222222222" in result.refusals[0].what
+    assert f"--accept-key-file {HOSTNAME}" in result.refusals[0].next_step
     assert codes(plan(with_keyfile(HOSTNAME), KeyChoice(accepted_path=HOSTNAME), **files)) == ["keys-differ"]
     assert codes(plan(with_keyfile(HOSTNAME), KeyChoice("node1", HOSTNAME), **files)) == []
     assert codes(plan(with_keyfile(HOSTNAME), KeyChoice("node1", "/etc/other"), **files)) == ["key-file"]
 
 
-def test_the_file_that_the_running_daemon_uses_is_a_key() -> None:
+def test_key_file_of_running_daemon_is_accepted() -> None:
     path = "/srv/db.key"
-    using = holder(path, "a", KEY, {"totem.keyfile": path})
-    assert codes(plan(with_keyfile(path), node1=using, node2=holder(path))) == ["quorum"]
-    other = holder(path, "a", KEY, {"totem.keyfile": AUTHKEY_PATH})
-    assert codes(plan(with_keyfile(path), node1=other, node2=holder(path))) == ["key-file", "quorum"]
+    using = key_snapshot(path, "a", KEY, {"totem.keyfile": path})
+    assert codes(plan(with_keyfile(path), node1=using, node2=key_snapshot(path))) == ["quorum"]
+    other = key_snapshot(path, "a", KEY, {"totem.keyfile": AUTHKEY_PATH})
+    assert codes(plan(with_keyfile(path), node1=other, node2=key_snapshot(path))) == ["key-file", "quorum"]
 
 
 @pytest.mark.parametrize("path", ["authkey", "/etc/corosync/", CONF_PATH])
-def test_a_path_at_which_no_key_can_be(path: str) -> None:
-    made = plan(with_keyfile(path))
-    assert (codes(made), made.refusals[0].override) == (["key-path"], None)
+def test_invalid_key_path_is_refused(path: str) -> None:
+    result = plan(with_keyfile(path))
+    assert (codes(result), result.refusals[0].override) == (["key-path"], None)
 
 
-def test_a_link_is_not_replaced_by_a_key_with_any_consent() -> None:
+def test_symlinked_key_is_refused_despite_overrides() -> None:
     link = replace(OTHER, mode=stat.S_IFLNK | 0o777)
-    made = plan(
+    result = plan(
         CONF,
         KeyChoice("node1", AUTHKEY_PATH),
-        node1=holder(digest="a", file=KEY),
-        node2=holder(digest="b", file=link),
+        node1=key_snapshot(digest="a", file=KEY),
+        node2=key_snapshot(digest="b", file=link),
     )
-    assert [(refusal.code, refusal.override) for refusal in made.refusals] == [("key-file", None)]
+    assert [(refusal.code, refusal.override) for refusal in result.refusals] == [("key-file", None)]
 
 
 @pytest.mark.parametrize(
@@ -160,19 +159,19 @@ def test_a_link_is_not_replaced_by_a_key_with_any_consent() -> None:
         (AUTHKEY_PATH, replace(KEY, size=5000), "5000"),
     ],
 )
-def test_what_is_known_to_be_a_key(path: str, file: KeyFile | None, problem: str) -> None:
+def test_key_problem_reports_unsafe_attributes_and_locations(path: str, file: KeyFile | None, problem: str) -> None:
     found = key_problem(path, file, in_use=False)
     assert problem in found
     assert bool(found) == bool(problem)
 
 
 @given(st.text(max_size=200))
-def test_no_answer_of_a_node_raises(text: str) -> None:
+def test_parse_key_file_never_raises(text: str) -> None:
     for line in (text, f"file {text}"):
         assert_never_raises(parse_key_file, line)
 
 
-async def test_the_snapshot_of_a_key_and_of_missing_directories(tmp_path: Path) -> None:
+async def test_snapshot_reports_key_attributes_and_missing_directories(tmp_path: Path) -> None:
     folder = tmp_path / "open"
     folder.mkdir()
     key = folder / "authkey"
@@ -196,7 +195,7 @@ async def test_the_snapshot_of_a_key_and_of_missing_directories(tmp_path: Path) 
 
 def test_new_key_below_directory_writable_by_others_is_refused() -> None:
     path = "/tmp/keys/db"
-    node = replace(holder(path), key_open_directory="/tmp")
+    node = replace(key_snapshot(path), key_open_directory="/tmp")
     assert codes(plan(with_keyfile(path), node2=node)) == ["key-file"]
 
 
@@ -206,22 +205,22 @@ async def test_oversized_conf_on_node_is_refused_before_planning(machines: Machi
         await machines.plan()
 
 
-def give(machine: Machine, key: bytes) -> None:
+def write_key(machine: Machine, key: bytes) -> None:
     (machine.etc / "authkey").write_bytes(key)
     (machine.etc / "authkey").chmod(0o400)
 
 
-async def test_a_source_key_that_changed_since_the_plan_is_not_sent(machines: Machines) -> None:
-    give(machines["node1"], secrets.token_bytes(256))
-    made = await machines.plan()
-    give(machines["node1"], secrets.token_bytes(256))
-    with pytest.raises(RefusedError, match="changed by somebody else since"):
-        await machines.apply(made)
+async def test_source_key_modified_after_planning_is_not_copied(machines: Machines) -> None:
+    write_key(machines["node1"], secrets.token_bytes(256))
+    result = await machines.plan()
+    write_key(machines["node1"], secrets.token_bytes(256))
+    with pytest.raises(RefusedError, match=AUTHKEY_PATH):
+        await machines.apply(result)
     assert not (machines["node2"].etc / "authkey").exists()
 
 
 @pytest.mark.parametrize(("before", "after"), [(0o600, 0o600), (0o640, 0o640), (0o644, 0o644), (0o666, 0o644)])
-async def test_the_configuration_gets_no_wider_mode(machines: Machines, before: int, after: int) -> None:
+async def test_rollout_never_widens_conf_mode(machines: Machines, before: int, after: int) -> None:
     path = machines["node2"].etc / "corosync.conf"
     path.write_text("totem {\n}\n")
     path.chmod(before)

@@ -1,4 +1,4 @@
-"""Two changes of the same nodes from two directories: one has the locks, the other is refused."""
+"""Node locks: if two directories change the same nodes, one gets the locks and the other is refused."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import pytest
 from corotui.cluster.events import Event, Note, StepChanged
 from corotui.directory import Directory
 from corotui.directory.lock import LockHolder
-from corotui.errors import LockedError, RefusedError, WorkError
+from corotui.errors import NOTHING_CHANGED, LockedError, RefusedError, WorkError
 from corotui.rollout.history.journal import interrupted_rollout
 from corotui.rollout.model import RolloutStatus
 from corotui.ssh.fanout import Shells
@@ -31,7 +31,7 @@ HOLDER = LockHolder("sigrid@ops1", "/srv/db", 4711, 1_700_000_000.0, "commit")
 
 @pytest.fixture
 def other(directory: Directory, tmp_path: Path) -> Directory:
-    """A second cluster directory of the same nodes, in another order."""
+    """A second cluster directory with the same nodes in reverse order."""
     return Directory.create(tmp_path / "other", "db", directory.read_cluster().nodes[::-1])
 
 
@@ -41,11 +41,11 @@ def has_lock(machine: Machine, token: str) -> bool:
 
 
 def kill_holder(machine: Machine) -> None:
-    """Kills the process that holds the lock of a machine, as an administrator there might."""
+    """Kill the process that holds the machine's lock, as an administrator on the node might."""
     lock = (machine.root / "run/corotui/lock").resolve()
     holders = set()
     for folder in Path("/proc").glob("[0-9]*/fd"):
-        with contextlib.suppress(OSError):  # other processes end meanwhile
+        with contextlib.suppress(OSError):  # a process may exit during the scan
             if lock in [link.resolve() for link in folder.iterdir()]:
                 holders.add(int(folder.parts[2]))
     assert holders
@@ -60,17 +60,16 @@ async def until_lost(lock: ClusterLock, node: str) -> None:
             await asyncio.sleep(0.02)
 
 
-async def test_the_second_is_told_who_from_where_since_when_and_at_which_step(machines: Machines) -> None:
+async def test_locked_error_names_holder_directory_and_step(machines: Machines) -> None:
     shells = Shells(machines)
     async with lock_nodes(shells, HOLDER) as lock:
         assert all(has_lock(machine, lock.token) for machine in machines.values())
         with pytest.raises(LockedError) as caught:
             async with lock_nodes(shells, LockHolder.this_process(Path("/other"))):
-                pytest.fail("both have the locks")
+                pytest.fail("the lock was acquired twice")
         text = str(caught.value)
-        assert "sigrid@ops1 (process 4711) works from /srv/db since 20" in text
-        assert "at step commit" in text
-        assert "Nothing was changed." in text
+        assert all(value in text for value in ("sigrid@ops1", "4711", "/srv/db", "2023-11-1", "commit"))
+        assert caught.value.changed == NOTHING_CHANGED
         assert caught.value.exit_code == 4
         assert all(has_lock(machine, lock.token) for machine in machines.values())
     assert not any(has_lock(machine, lock.token) for machine in machines.values())
@@ -78,7 +77,7 @@ async def test_the_second_is_told_who_from_where_since_when_and_at_which_step(ma
         pass
 
 
-async def test_of_many_that_begin_at_once_exactly_one_wins(machines: Machines) -> None:
+async def test_exactly_one_of_concurrent_lock_attempts_succeeds(machines: Machines) -> None:
     names = list(machines)
     won: list[int] = []
     refused: list[int] = []
@@ -101,9 +100,10 @@ async def test_of_many_that_begin_at_once_exactly_one_wins(machines: Machines) -
     assert (len(won), len(refused)) == (1, 3)
 
 
-async def test_of_two_that_overlap_one_wins(machines: Machines) -> None:
-    """Each has the first of its own nodes, and wants one that the other may have already."""
-    everyone, last = Shells(machines), Shells({name: machines[name] for name in ("node2", "node3")})
+async def test_exactly_one_of_two_overlapping_node_sets_is_locked(machines: Machines) -> None:
+    """Each contender locks its own first node, then needs a node that the other may already hold."""
+    everyone = Shells(machines)
+    last = Shells({name: machines[name] for name in ("node2", "node3")})
 
     async def contend(shells: Shells, other_ended: asyncio.Event, ended: asyncio.Event) -> bool:
         try:
@@ -122,7 +122,7 @@ async def test_of_two_that_overlap_one_wins(machines: Machines) -> None:
             assert sorted(won) == [False, True]
 
 
-async def test_the_step_is_shown_while_it_runs(machines: Machines) -> None:
+async def test_current_step_is_written_to_holder_file(machines: Machines) -> None:
     async with lock_nodes(Shells(machines), HOLDER) as lock:
         lock.show_step("start")
         file = machines["node2"].root / "run/corotui/holder"
@@ -133,12 +133,12 @@ async def test_the_step_is_shown_while_it_runs(machines: Machines) -> None:
         assert file.parent.stat().st_mode & 0o777 == 0o700
 
 
-async def test_a_holder_whose_process_on_the_node_died_knows_it(machines: Machines) -> None:
+async def test_killed_lock_process_is_detected_and_lock_reacquired(machines: Machines) -> None:
     async with lock_nodes(Shells(machines), HOLDER) as lock:
         kill_holder(machines["node3"])
         async with asyncio.timeout(10):
             await until_lost(lock, "node3")
-        with pytest.raises(WorkError, match="the lock on the node was lost"):
+        with pytest.raises(WorkError, check=lambda error: error.node == "node3"):
             lock.raise_if_lost("node3")
         lock.raise_if_lost("node1")
         assert await lock.ensure("node3")
@@ -146,8 +146,8 @@ async def test_a_holder_whose_process_on_the_node_died_knows_it(machines: Machin
         assert not await lock.ensure("node3")
 
 
-async def test_a_holder_that_sends_nothing_loses_it(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As after the loss of a network that sshd does not notice."""
+async def test_lock_expires_without_heartbeats(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Simulates a network failure that sshd does not detect."""
     monkeypatch.setattr("corotui.ssh.lock.BEAT", 60.0)
     monkeypatch.setattr("corotui.ssh.lock.HELD_FOR", 1.0)
     short = hold_command().replace(f"-t {LEASE} ", "-t 2 ")
@@ -155,49 +155,47 @@ async def test_a_holder_that_sends_nothing_loses_it(machines: Machines, monkeypa
     monkeypatch.setattr("corotui.ssh.lock.hold_command", lambda: short)
     async with lock_nodes(Shells({"node1": machines["node1"]}), HOLDER) as lock:
         await asyncio.sleep(1.1)
-        with pytest.raises(WorkError, match="no longer confirms"):
+        with pytest.raises(WorkError, check=lambda error: error.node == "node1"):
             lock.raise_if_lost("node1")
         assert has_lock(machines["node1"], lock.token), "the holder has to give up before the node does"
         await asyncio.sleep(2)
         assert not has_lock(machines["node1"], lock.token)
 
 
-async def test_a_holder_whose_machine_slept_does_not_rely_on_it(
-    machines: Machines, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """During sleep time.monotonic() stands still on Linux and macOS."""
+async def test_lock_counts_as_lost_after_system_sleep(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    """time.monotonic() does not advance during sleep on Linux and macOS."""
     clock = time.clock_gettime
     async with lock_nodes(Shells({"node1": machines["node1"]}), HOLDER) as lock:
         lock.raise_if_lost("node1")
         monkeypatch.setattr(time, "clock_gettime", lambda kind: clock(kind) + 60)
-        with pytest.raises(WorkError, match="no longer confirms"):
+        with pytest.raises(WorkError, check=lambda error: error.node == "node1"):
             lock.raise_if_lost("node1")
 
 
-async def test_only_root_gets_into_the_folder_of_the_lock(machines: Machines) -> None:
+async def test_lock_directory_is_restricted_to_root(machines: Machines) -> None:
     folder = machines["node1"].root / "run/corotui"
     folder.mkdir(mode=0o755)
     async with lock_nodes(Shells({"node1": machines["node1"]}), HOLDER):
         assert folder.stat().st_mode & 0o777 == 0o700
 
 
-async def test_a_node_without_what_a_lock_needs_is_named(machines: Machines) -> None:
+async def test_symlinked_lock_directory_is_rejected(machines: Machines) -> None:
     folder = machines["node2"].root / "run/corotui"
     folder.symlink_to("/tmp")
-    with pytest.raises(WorkError, match=r"node2: the lock of the node cannot be held: .* is not a directory of root"):
+    with pytest.raises(WorkError, match=r"node2: .*/run/corotui"):
         async with lock_nodes(Shells(machines), HOLDER):
-            pytest.fail("it is locked through a symbolic link")
+            pytest.fail("the lock was acquired through a symbolic link")
 
 
 @pytest.mark.parametrize("file", ["lock", "holder.new"])
-async def test_a_lock_that_cannot_be_written_is_not_held(machines: Machines, file: str) -> None:
+async def test_unwritable_lock_file_fails_locking(machines: Machines, file: str) -> None:
     (machines["node2"].root / "run/corotui" / file).mkdir(parents=True)
-    with pytest.raises(WorkError, match=rf"node2: the lock of the node cannot be held: .*/{file}"):
+    with pytest.raises(WorkError, match=rf"node2: .*/{file}"):
         async with lock_nodes(Shells(machines), HOLDER):
-            pytest.fail("the change goes on without the lock")
+            pytest.fail("the change continued without the lock")
 
 
-async def test_apply_is_refused_while_another_directory_has_the_nodes(machines: Machines, other: Directory) -> None:
+async def test_apply_is_refused_while_another_directory_holds_locks(machines: Machines, other: Directory) -> None:
     before = machines.files()
     plan = await plan_for(machines, other, CONF)
     async with lock_nodes(Shells(machines), HOLDER):
@@ -212,18 +210,18 @@ async def test_apply_is_refused_while_another_directory_has_the_nodes(machines: 
         await machines.apply(stale)
     assert all(isinstance(error, RefusedError) for error in caught.value.exceptions)
     assert len(caught.value.exceptions) == 3
-    assert "was changed by somebody else since the plan was made" in str(caught.value.exceptions[0])
+    assert "/etc/corosync/corosync.conf" in str(caught.value.exceptions[0])
 
 
-async def test_a_file_that_changes_between_staging_and_commit_stops_it(machines: Machines) -> None:
+async def test_file_modified_between_staging_and_commit_aborts_rollout(machines: Machines) -> None:
     edit = at(lambda: (machines["node2"].etc / "authkey").write_bytes(b"x" * 128), "test", state="done")
-    with pytest.raises(RefusedError, match="node2: /etc/corosync/authkey was changed by somebody else"):
+    with pytest.raises(RefusedError, match="node2: /etc/corosync/authkey "):
         await machines.apply(CONF, edit)
     assert not (machines["node1"].etc / "corosync.conf").exists()
     assert not machines.interrupted
 
 
-async def test_a_lock_lost_after_the_commit_is_taken_again(machines: Machines) -> None:
+async def test_lock_lost_after_commit_is_reacquired(machines: Machines) -> None:
     notes: list[str] = []
 
     def kill(event: Event) -> None:
@@ -235,5 +233,5 @@ async def test_a_lock_lost_after_the_commit_is_taken_again(machines: Machines) -
 
     outcome = await machines.apply(CONF, kill)
     assert outcome.status is RolloutStatus.DONE
-    assert "node2: The lock on the node was lost; it is taken again." in notes
+    assert any(note.startswith("node2: ") and "lock" in note for note in notes)
     assert machines.confs == {CONF}

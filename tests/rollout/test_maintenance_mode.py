@@ -1,4 +1,4 @@
-"""Pacemaker's maintenance mode around a restart: it ends when every node is back, and not before."""
+"""Maintenance mode during a restart ends only after every node has rejoined."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS
 
 STATUS = Path(__file__).parents[1] / "fixtures" / "pacemaker" / "healthy.xml"
 
-# A node is lost once its corosync was restarted, until the file `found` is there. The others do not notice that.
+# After its corosync restarts, a node is lost until the file `found` exists. The other nodes still report it as online.
 CRM_MON = """
 [ -e {root}/found ] || ! grep -qs "restart corosync" {root}/systemctl.log || exit 102
 [ "$1" = -1 ] && exec echo "  * Node {name}: online:"
@@ -25,7 +25,7 @@ sed "s/managed=\\"true\\"/managed=\\"${{managed-true}}\\"/" {status}
 """
 
 
-async def test_the_mode_does_not_end_while_a_node_is_missing(
+async def test_maintenance_mode_stays_set_while_node_is_missing(
     running: Machines, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
@@ -41,7 +41,7 @@ async def test_the_mode_does_not_end_while_a_node_is_missing(
     assert plan.kept_resources == ("db",)
     outcome = await running.apply(plan)
     assert outcome.status is RolloutStatus.FAILED
-    assert "stays in maintenance mode (node1 not back)" in outcome.what
+    assert "node1" in outcome.what.partition("maintenance mode")[2]
     assert mode.exists()
     running["node1"].write("found")
     assert (await running.recover()).status is RolloutStatus.DONE

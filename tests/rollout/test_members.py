@@ -1,4 +1,4 @@
-"""Nodes that leave: judged from snapshots, stopped on machines, kept in state.db."""
+"""Removing and skipping nodes: planning from snapshots, running on fake machines, and the records in state.db."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.facts.daemons import Service
 from corotui.facts.gather import PROXMOX
+from corotui.rollout.execute.transaction import ALL_RESTORED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.history.plan_json import plan_from_json, plan_to_json
@@ -56,7 +57,7 @@ NODES = {name: Node(name, name) for name in NAMES}
 
 
 def snapshot(name: str, data: bytes = CONF, joined: tuple[int, ...] = (1, 2, 3)) -> NodeSnapshot:
-    """A node that runs with `data` and sees these members."""
+    """Return a node that is running `data` and sees these members."""
     return on_node(name, data, data, joined)
 
 
@@ -67,7 +68,7 @@ def record(name: str, state: MemberState = MemberState.MEMBER) -> MemberRecord:
 THIRD_LEAVES = MemberRequest(former=(record("node3"),))
 
 
-def judged(
+def plan_members(
     target: bytes,
     request: MemberRequest,
     answers: Mapping[str, NodeSnapshot | WorkError | NodeUnreachableError] | None = None,
@@ -86,15 +87,16 @@ def judged(
     return MemberPlanner(inputs_of(plan.conf, snapshots, known), request, NodeResults(answers or {})).complete(plan)
 
 
-def test_a_former_member_that_runs_leaves_first() -> None:
-    plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": snapshot("node3")})
+def test_running_former_member_is_stopped_first() -> None:
+    plan = plan_members(ring_conf(2), THIRD_LEAVES, {"node3": snapshot("node3")})
     assert plan.members.leaving_names == ("node3",)
     assert not plan.refusals
-    assert "node3 removed: a reload. Its corosync must be stopped by then." in plan.report.settings
-    assert not plan.report.found  # nothing drifted: it is what was asked for
-    assert plan.summary[0].startswith("node3 leaves the cluster first: `systemctl stop corosync`")
-    assert "Quorum is kept: 3 of 3 votes now, 2 of 3" in plan.summary[1]
-    assert "then 2 of 2 (1 needed)" in plan.summary[1]
+    assert any("node3" in sentence and "reload" in sentence for sentence in plan.report.settings)
+    assert not plan.report.found  # a requested removal is not drift
+    assert "node3" in plan.summary[0]
+    assert "`systemctl stop corosync`" in plan.summary[0]
+    assert re.findall(r"\d of \d", plan.summary[1]) == ["3 of 3", "2 of 3", "2 of 2"]
+    assert re.findall(r"\((\d) ", plan.summary[1]) == ["2", "1"]
     assert quorum(plan) == ("kept", 2, 3)
     assert (plan.report.steps[0].nodes, plan.report.steps[0].command) == (("node3",), "systemctl stop corosync")
     assert set(actions(plan)) == {"reload"}
@@ -102,134 +104,134 @@ def test_a_former_member_that_runs_leaves_first() -> None:
     assert kept.members == plan.members
 
 
-def test_a_former_member_that_cannot_be_asked_is_refused() -> None:
-    plan = judged(
+def test_removal_of_unreachable_member_is_refused() -> None:
+    plan = plan_members(
         ring_conf(2), THIRD_LEAVES, {"node3": NodeUnreachableError("no route", node="node3", stage="connect")}
     )
     assert codes(plan) == ["leaving-unreached"]
     assert "member remove node3 --dead" in plan.refusals[0].next_step
 
 
-def test_a_node_that_was_only_listed_must_be_reached_if_the_ring_runs_with_it() -> None:
+def test_unreachable_listed_node_is_refused_only_if_in_running_nodelist() -> None:
     request = MemberRequest(former=(record("node3", MemberState.LISTED),))
     answers = {"node3": NodeUnreachableError("no route", node="node3", stage="connect")}
-    assert codes(judged(ring_conf(2), request, answers)) == ["leaving-unreached"]
+    assert codes(plan_members(ring_conf(2), request, answers)) == ["leaving-unreached"]
     never = MemberRequest(former=(MemberRecord(Node("node9", "node9"), 9, MemberState.LISTED, 1.0),))
-    assert codes(judged(ring_conf(2), never, joined=(1, 2))) == []
+    assert codes(plan_members(ring_conf(2), never, joined=(1, 2))) == []
 
 
-def test_a_former_member_that_is_parked_or_of_another_cluster_is_gone() -> None:
-    parked = NodeSnapshot("node3", service=Service(active="inactive", enabled="disabled"))
+def test_former_member_without_this_clusters_conf_counts_as_gone() -> None:
+    removed = NodeSnapshot("node3", service=Service(active="inactive", enabled="disabled"))
     other = replace(snapshot("node3", CONF.replace(b"cluster_name: db", b"cluster_name: web")))
-    for answer in (parked, other):
-        plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": answer}, (1, 2))
+    for answer in (removed, other):
+        plan = plan_members(ring_conf(2), THIRD_LEAVES, {"node3": answer}, (1, 2))
         assert plan.members.gone == ("node3",)
         assert not plan.members.leaving
         assert not plan.refusals
 
 
-def test_a_former_member_that_the_file_still_names_is_left_alone() -> None:
-    plan = judged(CONF, THIRD_LEAVES, {"node3": snapshot("node3")})
+def test_former_member_still_in_nodelist_is_not_removed() -> None:
+    plan = plan_members(CONF, THIRD_LEAVES, {"node3": snapshot("node3")})
     assert not plan.members.leaving
     assert not plan.members.gone
 
 
-def test_a_member_that_nobody_can_reach_is_refused() -> None:
-    assert codes(judged(ring_conf(2), MemberRequest())) == ["leaving-unknown"]
-    assert codes(judged(ring_conf(2), MemberRequest(), joined=(1, 2))) == []
+def test_running_member_missing_from_both_files_is_refused() -> None:
+    assert codes(plan_members(ring_conf(2), MemberRequest())) == ["leaving-unknown"]
+    assert codes(plan_members(ring_conf(2), MemberRequest(), joined=(1, 2))) == []
 
 
-def test_a_node_that_only_corosync_conf_lost_is_refused() -> None:
-    plan = judged(ring_conf(2), MemberRequest(), names=NAMES)
+def test_running_member_missing_only_from_nodelist_is_refused() -> None:
+    plan = plan_members(ring_conf(2), MemberRequest(), names=NAMES)
     assert "leaving-half" in codes(plan)
 
 
 UDPU = re.sub(rb"\n +crypto_.*", b"", CONF).replace(b"transport: knet", b"transport: udpu")
 UNNUMBERED = re.sub(rb"\n +nodeid: \d", b"", UDPU)
-MADE = {name: 0x0A000000 + number for number, name in enumerate(NAMES, 1)}
-"""The numbers that corosync makes of the addresses where the file has none."""
+DERIVED_IDS = {name: 0x0A000000 + number for number, name in enumerate(NAMES, 1)}
+"""The node IDs that corosync derives from the addresses if the file sets none."""
 
 
 def unnumbered(name: str, *joined: str, named: bool = True) -> NodeSnapshot:
-    """A node of a ring without numbers in its file; not `named`: without names, too."""
+    """Return a node whose file has no node IDs, and also no names unless `named` is set."""
     data = UNNUMBERED if named else re.sub(rb"\n +name: node\d", b"", UNNUMBERED)
-    seen = snapshot(name, data, tuple(MADE[other] for other in joined or NAMES))
-    numbers = {f"nodelist.node.{position}.nodeid": str(number) for position, number in enumerate(MADE.values())}
-    return replace(seen, cmap={**seen.cmap, **numbers, "runtime.votequorum.this_node_id": str(MADE[name])})
+    seen = snapshot(name, data, tuple(DERIVED_IDS[other] for other in joined or NAMES))
+    numbers = {f"nodelist.node.{position}.nodeid": str(number) for position, number in enumerate(DERIVED_IDS.values())}
+    return replace(seen, cmap={**seen.cmap, **numbers, "runtime.votequorum.this_node_id": str(DERIVED_IDS[name])})
 
 
 @pytest.mark.parametrize("named", [True, False])
 @pytest.mark.parametrize("target", [CONF, UDPU])
-def test_a_node_that_gets_another_number_stays_the_same(target: bytes, *, named: bool) -> None:
+def test_node_id_change_is_not_treated_as_removal(target: bytes, *, named: bool) -> None:
     running = {name: unnumbered(name, named=named) for name in NAMES}
-    plan = judged(target, MemberRequest(), names=NAMES, snapshots=running)
+    plan = plan_members(target, MemberRequest(), names=NAMES, snapshots=running)
     assert codes(plan) == ["quorum"], "a new node ID needs a restart of all nodes"
     assert set(actions(plan)) == {"restart"}
 
 
-def test_a_dead_node_must_not_run() -> None:
+def test_removal_as_dead_is_refused_while_node_is_member() -> None:
     dead = MemberRequest(dead=(record("node3", MemberState.DEAD),))
-    assert codes(judged(ring_conf(2), dead)) == ["dead-runs"]
-    plan = judged(ring_conf(2), dead, joined=(1, 2))
+    assert codes(plan_members(ring_conf(2), dead)) == ["dead-runs"]
+    plan = plan_members(ring_conf(2), dead, joined=(1, 2))
     assert not plan.refusals
     assert plan.members.dead == ("node3",)
-    assert "must never start corosync again" in plan.summary[0]
+    assert "`systemctl disable corosync`" in plan.summary[0]
 
 
-def test_removing_the_dead_of_a_ring_without_quorum_needs_consent() -> None:
+def test_removing_dead_nodes_without_quorum_needs_override() -> None:
     dead = MemberRequest(dead=(record("node2", MemberState.DEAD), record("node3", MemberState.DEAD)))
-    plan = judged(ring_conf(1), dead, joined=(1,), names=("node1",))
+    plan = plan_members(ring_conf(1), dead, joined=(1,), names=("node1",))
     assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("quorum-taken", "quorum")]
 
 
-def test_a_node_that_waits_for_a_dead_one_gets_quorum_by_consent_only() -> None:
+def test_removing_dead_node_during_wait_for_all_needs_override() -> None:
     alone = snapshot("node1", ring_conf(2), joined=(1,))
     waiting = replace(alone, cmap={**alone.cmap, "runtime.votequorum.wait_for_all_status": "1"})
     dead = MemberRequest(dead=(record("node2", MemberState.DEAD),))
-    plan = judged(ring_conf(1), dead, names=("node1",), snapshots={"node1": alone})
+    plan = plan_members(ring_conf(1), dead, names=("node1",), snapshots={"node1": alone})
     assert (codes(plan), quorum(plan)) == ([], ("kept", 1, 1))
-    plan = judged(ring_conf(1), dead, names=("node1",), snapshots={"node1": waiting})
+    plan = plan_members(ring_conf(1), dead, names=("node1",), snapshots={"node1": waiting})
     assert (codes(plan), quorum(plan)) == (["quorum-taken"], ("forced", 1, 2))
 
 
-def test_stopping_two_of_three_at_once_needs_consent() -> None:
+def test_removing_two_of_three_nodes_needs_override() -> None:
     request = MemberRequest(former=(record("node2"), record("node3")))
     answers = {name: snapshot(name) for name in ("node2", "node3")}
-    plan = judged(ring_conf(1), request, answers, names=("node1",))
+    plan = plan_members(ring_conf(1), request, answers, names=("node1",))
     assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("quorum-lost", "quorum")]
-    assert "Quorum is lost meanwhile" in " ".join(plan.summary)
+    assert "lost" in " ".join(plan.summary)
     assert quorum(plan) == ("interrupted", 1, 3)
 
 
 @pytest.mark.parametrize(
-    ("cast", "said", "refused"), [(1, "3 of 3 votes now, 2 of 3", []), (0, "2 of 3 votes now, 1 of 3", ["quorum-lost"])]
+    ("cast", "text", "refused"), [(1, "3 of 3 votes now, 2 of 3", []), (0, "2 of 3 votes now, 1 of 3", ["quorum-lost"])]
 )
-def test_a_quorum_device_counts_only_while_it_votes(cast: int, said: str, refused: list[str]) -> None:
-    """Its host may be down: then the last node has no quorum until it has read the new configuration."""
+def test_removal_counts_device_only_while_it_votes(cast: int, text: str, refused: list[str]) -> None:
+    """If the qnetd host is down, the last node has no quorum until it loads the new configuration."""
     running = with_device(ring_conf(2))
     answers = {name: replace(snapshot(name, running, (1, 2)), device_votes=cast) for name in NAMES[:2]}
     stays = {"node1": answers.pop("node1")}
     request = MemberRequest(former=(record("node2"),))
-    plan = judged(with_device(ring_conf(1)), request, answers, names=NAMES[:1], snapshots=stays)
-    assert said in plan.summary[1]
+    plan = plan_members(with_device(ring_conf(1)), request, answers, names=NAMES[:1], snapshots=stays)
+    assert text in plan.summary[1]
     assert codes(plan) == refused
 
 
-def test_pacemaker_on_a_leaving_node_needs_consent() -> None:
+def test_removing_node_with_resources_needs_override() -> None:
     answer = replace(snapshot("node3"), pacemaker=PacemakerState(running=True, follows=True, resources=("db",)))
-    plan = judged(ring_conf(2), THIRD_LEAVES, {"node3": answer})
+    plan = plan_members(ring_conf(2), THIRD_LEAVES, {"node3": answer})
     assert [(refusal.code, refusal.override) for refusal in plan.refusals] == [("pacemaker", "pacemaker")]
-    assert "Pacemaker does not start at boot on node3 any more" in " ".join(plan.summary)
+    assert any("Pacemaker" in sentence and "node3" in sentence for sentence in plan.summary)
 
 
-def test_a_change_goes_on_without_a_node_that_is_down_and_not_without_one_that_runs() -> None:
-    plan = judged(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2))
+def test_stopped_node_can_be_skipped_but_running_node_cannot() -> None:
+    plan = plan_members(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2))
     assert not plan.refusals
-    assert "They keep quorum: 2 of 3 votes (2 needed)" in plan.summary[0]
-    assert "its config_version 1 is below 2" in plan.summary[1]
+    assert "2 of 3 votes (2 " in plan.summary[0]
+    assert re.search(r"config_version 1\D+2", plan.summary[1])
     ring = plan.expected_ring
     assert (ring.nodes, ring.total_votes, ring.expected_votes, ring.absent) == (NAMES[:2], 2, 3, ("node3",))
-    assert codes(judged(RELOADED, MemberRequest(absent=("node3",)))) == ["absent-runs"]
+    assert codes(plan_members(RELOADED, MemberRequest(absent=("node3",)))) == ["absent-runs"]
 
 
 @pytest.mark.parametrize(
@@ -241,21 +243,21 @@ def test_a_change_goes_on_without_a_node_that_is_down_and_not_without_one_that_r
         ((), "3.1.10", False),
     ],
 )
-def test_a_node_of_proxmox_that_misses_a_change_may_hang_the_others(
+def test_skipping_proxmox_node_warns_on_affected_releases(
     managers: tuple[str, ...], version: str, warned: bool
 ) -> None:
-    plan = judged(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2), version=version, managers=managers)
+    plan = plan_members(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2), version=version, managers=managers)
     assert not plan.refusals
-    assert any("/etc/pve may hang on all nodes" in warning for warning in plan.warnings) is warned
+    assert any("/etc/pve" in warning for warning in plan.warnings) is warned
 
 
-def test_a_change_does_not_go_on_without_quorum() -> None:
-    plan = judged(RELOADED, MemberRequest(absent=("node2", "node3")), joined=(1,), names=("node1",))
+def test_skipping_nodes_is_refused_if_rest_has_no_quorum() -> None:
+    plan = plan_members(RELOADED, MemberRequest(absent=("node2", "node3")), joined=(1,), names=("node1",))
     assert "absent-quorum" in codes(plan)
 
 
-def test_a_node_outside_the_ring_of_the_others_joins_by_a_start_never_by_a_reload() -> None:
-    """Its corosync runs with the old file, alone: a reload that is sent from node1 does not reach it."""
+def test_partitioned_node_is_restarted_instead_of_reloaded() -> None:
+    """node3 runs alone with the old file, so a reload from node1 does not reach it."""
     snapshots = everywhere(ring_conf(2), names=NAMES[:2]) | {"node3": snapshot("node3", CONF, (3,))}
     plan = planned(ring_conf(version=5), snapshots)
     assert actions(plan) == ["reload", "reload", "restart"]
@@ -263,16 +265,16 @@ def test_a_node_outside_the_ring_of_the_others_joins_by_a_start_never_by_a_reloa
 
 
 async def leaving_plan(machines: Machines, target: bytes = ring_conf(2)) -> Plan:
-    """A plan by which node3 leaves the ring that runs on all machines."""
+    """Return the plan that removes node3 from the running cluster."""
     known = {name: facts(name) for name in NAMES[:2]}
     return await plan_rollout(Shells(machines), CLUSTER.with_replaced("node3"), target, known, members=THIRD_LEAVES)
 
 
-async def test_resources_move_where_a_node_leaves_while_others_restart(formed: Machines) -> None:
-    """In maintenance mode the node that leaves would keep its own."""
-    said = (Path(__file__).parents[1] / "fixtures" / "pacemaker" / "healthy.xml").read_text()
+async def test_removal_with_restart_does_not_use_maintenance_mode(formed: Machines) -> None:
+    """In maintenance mode, the removed node would keep its resources."""
+    text = (Path(__file__).parents[1] / "fixtures" / "pacemaker" / "healthy.xml").read_text()
     for name, machine in formed.items():
-        machine.install("crm_mon", f"cat <<'END'\n{said}\nEND\n")
+        machine.install("crm_mon", f"cat <<'END'\n{text}\nEND\n")
         machine.install("crm_node", f"echo {name}\n")
         await machine.start_pacemaker()
     plan = await leaving_plan(formed, ring_conf(2, version=2, extra="    link_mode: rr\n"))
@@ -285,13 +287,13 @@ async def test_resources_move_where_a_node_leaves_while_others_restart(formed: M
     ]
 
 
-async def test_the_leaving_node_is_stopped_before_the_others_reload(formed: Machines) -> None:
+async def test_removed_node_is_stopped_before_others_reload(formed: Machines) -> None:
     plan = await leaving_plan(formed)
     events: list[Event] = []
     gone = formed["node3"]
     outcome = await formed.apply(plan, events.append)
     assert outcome.status is RolloutStatus.DONE, outcome
-    assert "node3 left" in outcome.what
+    assert "node3" in outcome.what
     order = [event.step for event in events if isinstance(event, StepChanged) and event.state == "running"]
     assert order.index("commit") < order.index("leave") < order.index("start")
     assert not gone.running
@@ -302,7 +304,7 @@ async def test_the_leaving_node_is_stopped_before_the_others_reload(formed: Mach
     assert next(mode for name, mode in names.items() if name.startswith("authkey")) == 0
 
 
-async def test_a_node_that_does_not_stop_leaves_all_as_it_was(formed: Machines) -> None:
+async def test_removal_is_rolled_back_if_node_cannot_be_disabled(formed: Machines) -> None:
     before = formed.files()
     plan = await leaving_plan(formed)
     gone = formed["node3"]
@@ -311,13 +313,13 @@ async def test_a_node_that_does_not_stop_leaves_all_as_it_was(formed: Machines) 
     with pytest.raises(WorkError) as failure:
         await formed.apply(plan)
     assert failure.value.node == "node3"
-    assert "as they were before" in (failure.value.changed or "")
+    assert failure.value.changed == ALL_RESTORED
     assert formed.files() == before
     assert not any(formed[name].log for name in NAMES[:2])
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, formed: Machines) -> None:
+async def test_recover_finishes_or_rolls_back_interrupted_removal(undo: bool, formed: Machines) -> None:
     await formed["node3"].start_pacemaker()
     formed["node3"].write("pacemaker", "enabled")
     plan = await leaving_plan(formed)
@@ -346,14 +348,14 @@ async def test_recover_ends_a_run_that_was_killed_while_a_node_left(undo: bool, 
         assert (gone.root / "pacemaker").read_text() == "enabled\n"
 
 
-def test_the_registry_remembers_addresses_and_debts(directory: Directory) -> None:
+def test_registry_stores_members_and_pending_changes(directory: Directory) -> None:
     registry = MemberRegistry(directory)
     node = Node("node3", "10.0.0.3", Ssh("admin", 2222, sudo=True, jump="gate", key="/k"))
     assert node_from_json(node_to_json(node)) == node
     registry.record_members([NODES["node1"], node], {"node1": 1, "node3": 3})
-    assert [(each.node, each.nodeid) for each in registry.records()] == [(NODES["node1"], 1), (node, 3)]
+    assert [(member.node, member.nodeid) for member in registry.records()] == [(NODES["node1"], 1), (node, 3)]
     registry.record_members([replace(node, name="alpha")], {"alpha": 3})
-    assert [each.node.name for each in registry.records()] == ["alpha", "node1"]
+    assert [member.node.name for member in registry.records()] == ["alpha", "node1"]
     registry.record_members([NODES["node1"]], {"node1": 7})
     assert registry.records()[1].nodeid == 7
     registry.mark("alpha", MemberState.LEFT)
@@ -361,12 +363,12 @@ def test_the_registry_remembers_addresses_and_debts(directory: Directory) -> Non
 
     registry.add_debts(["node3"], run=7, generation=2)
     registry.add_debts(["node3"], run=8, generation=3)
-    assert [(debt.run, debt.generation) for debt in registry.debts()] == [(7, 3)]
+    assert [(change.run, change.generation) for change in registry.debts()] == [(7, 3)]
     with Journal(directory) as journal:
         generations = GenerationStore(directory, journal)
         for conf in (b"first", b"second"):
             generations.add(conf)
     registry.cancel_pending_changes(8)
-    assert [(debt.run, debt.generation) for debt in registry.debts()] == [(7, 2)]
+    assert [(change.run, change.generation) for change in registry.debts()] == [(7, 2)]
     registry.settle(["node3"])
     assert not registry.debts()

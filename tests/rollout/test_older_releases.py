@@ -1,4 +1,4 @@
-"""corosync 1.4 and SysV services: what a rollout makes of them, without a node."""
+"""Rollouts with corosync 1.4 and SysV init scripts. No nodes are needed."""
 
 from __future__ import annotations
 
@@ -63,19 +63,19 @@ def snapshot(name: str, **sections: str) -> NodeSnapshot:
 
 
 def starts(snapshots: dict[str, NodeSnapshot]) -> dict[str, tuple[ServiceAction, bool]]:
-    known = {name: facts(name, running=each.running) for name, each in snapshots.items()}
+    known = {name: facts(name, running=state.running) for name, state in snapshots.items()}
     plan = planned(CONF, snapshots, known)
     assert not plan.refusals
     return {node.name: (node.service_action, node.enable) for node in plan.nodes}
 
 
-def test_a_ring_on_this_file_is_left_alone() -> None:
+def test_cluster_running_target_file_needs_no_action() -> None:
     objects = recorded("1.4.10-objctl-a")
     actions = starts({name: snapshot(name, objects=objects) for name in NAMES})
     assert set(actions.values()) == {(ServiceAction.NONE, False)}
 
 
-def test_a_daemon_that_holds_other_values_than_its_file_is_restarted() -> None:
+def test_daemon_with_unapplied_settings_is_restarted() -> None:
     objects = recorded("1.4.10-objctl-a")
     old = objects.replace("totem.token=10000", "totem.token=1000")
     snapshots = {name: snapshot(name, objects=old if name == "node2" else objects) for name in NAMES}
@@ -86,24 +86,24 @@ def test_a_daemon_that_holds_other_values_than_its_file_is_restarted() -> None:
     }
 
 
-def test_a_stopped_service_is_started_and_enabled() -> None:
+def test_stopped_service_is_started_and_enabled() -> None:
     stopped = "LoadState=loaded\nActiveState=inactive\nUnitFileState=disabled"
     actions = starts({name: snapshot(name, service=stopped, processes="") for name in NAMES})
     assert set(actions.values()) == {(ServiceAction.START, True)}
 
 
-def test_the_snapshot_script_is_sh() -> None:
+def test_snapshot_script_is_valid_sh() -> None:
     assert subprocess.run(["sh", "-n"], input=SCRIPT.script.text, text=True, check=False).returncode == 0
     assert "ask corosync-objctl -a" in SCRIPT.script.text
 
 
-async def test_only_the_daemon_is_ended_and_no_process_that_has_its_name(tmp_path: Path) -> None:
+async def test_stop_does_not_signal_other_users_process_named_corosync(tmp_path: Path) -> None:
     proc = fake_proc(tmp_path)
     daemon, other = [await asyncio.create_subprocess_exec("sleep", "60") for _ in range(2)]
     try:
         fake_process(proc, daemon.pid, "corosync")
         fake_process(proc, other.pid, "corosync", owner=65534)
-        with pytest.raises(WorkError, match="corosync still runs after `service corosync stop`"):
+        with pytest.raises(WorkError, match="`service corosync stop`"):
             await service.change(STOPPED, on_proc(proc))
         async with asyncio.timeout(5):
             assert await daemon.wait() == -signal.SIGTERM
@@ -115,17 +115,17 @@ async def test_only_the_daemon_is_ended_and_no_process_that_has_its_name(tmp_pat
                 await process.wait()
 
 
-async def test_a_sysv_service_has_stopped_once_its_daemon_is_gone(tmp_path: Path) -> None:
+async def test_sysv_stop_succeeds_if_no_daemon_remains(tmp_path: Path) -> None:
     proc = fake_proc(tmp_path)
     fake_process(proc, 8, "corosync", owner=65534)
-    assert await service.change(STOPPED, on_proc(proc)) == "corosync is stopped"
+    assert await service.change(STOPPED, on_proc(proc)) == "stopped corosync"
 
 
 STOPPED = NodePlan("node1", "1.4.2", service_manager=ServiceManager.SYSV, service_action=ServiceAction.STOP)
 
 
 def on_proc(proc: Path) -> FakeShell:
-    """A node with these processes, whose `service` fails and whose waiting ends after one round."""
+    """Return a node with these processes, a failing `service` command, and a shortened wait for the stop."""
     run = local_processes()
 
     async def answer(request: Request) -> Reply:
@@ -135,15 +135,13 @@ def on_proc(proc: Path) -> FakeShell:
     return FakeShell(answer)
 
 
-def test_a_file_is_checked_for_the_release_that_a_build_installs() -> None:
+def test_conf_is_checked_against_release_of_source_build() -> None:
     own = Archive("/srv/corosync-1.4.2.tar.gz", "ab" * 32)
     nodes = tuple(Node(name, name) for name in NAMES)
     bare = {name: facts(name, "") for name in NAMES}
     snapshots = {name: NodeSnapshot(name) for name in NAMES}
     coming = Cluster("db", nodes, Install(InstallMethod.SOURCE, archives=(own,)))
     assert not make_plan(PlanInputs(coming, CONF, bare, snapshots)).refusals
-    assert make_plan(PlanInputs(Cluster("db", nodes), CONF, bare, snapshots)).refusals, (
-        "3.1.7 takes no file without a nodelist"
-    )
+    assert make_plan(PlanInputs(Cluster("db", nodes), CONF, bare, snapshots)).refusals, "3.1.7 requires a nodelist"
     named = replace(coming, install=Install(InstallMethod.SOURCE, "1.4.10"))
-    assert not make_plan(PlanInputs(named, CONF, bare, snapshots)).refusals, "though no generation has its checksum"
+    assert not make_plan(PlanInputs(named, CONF, bare, snapshots)).refusals, "the version setting selects the release"

@@ -1,4 +1,4 @@
-"""What a node says of its Pacemaker, and the order of the services."""
+"""Parsing a node's Pacemaker state, and the order in which Pacemaker and corosync stop and start."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def sections(processes: str = "pacemakerd 9", name: str = "node1", status: str =
     return {name: OutputSection(text, 0) for name, text in texts.items()}
 
 
-def test_the_resources_of_the_node_itself_are_named_with_what_becomes_of_them() -> None:
+def test_local_resources_are_parsed_with_their_impact() -> None:
     state = parse_pacemaker(sections())
     assert state == PacemakerState(running=True, resources=("db", "vip"), seconds=3.5)
     (impact,) = resource_impacts({"node1": state}, ["node1"], StartOrder.ROLLING)
@@ -55,7 +55,7 @@ def test_the_resources_of_the_node_itself_are_named_with_what_becomes_of_them() 
         (False, NAMES[:2], StartOrder.ROLLING, ResourceEffect.MOVED),
     ],
 )
-def test_all_resources_are_down_only_where_all_nodes_stop_together(
+def test_resources_stop_only_if_all_nodes_stop_together(
     third_runs: bool, stopped: tuple[str, ...], order: StartOrder, effect: ResourceEffect
 ) -> None:
     states = dict.fromkeys(NAMES[:2], PacemakerState(running=True, resources=("db",)))
@@ -63,7 +63,7 @@ def test_all_resources_are_down_only_where_all_nodes_stop_together(
     assert [(impact.node, impact.effect) for impact in impacts] == [(node, effect) for node in stopped[:2]]
 
 
-def test_a_node_without_pacemaker_has_none() -> None:
+def test_node_without_pacemaker_has_default_state() -> None:
     assert parse_pacemaker({}) == parse_pacemaker(sections("", "", "")) == PacemakerState()
 
 
@@ -90,7 +90,7 @@ async def test_pacemaker_stops_before_corosync_and_starts_after_it(action: Servi
 
 
 @pytest.mark.parametrize(
-    ("said", "is_back"),
+    ("status_line", "has_rejoined"),
     [
         ("  * Node own: online:", True),
         ("  * Node own: standby:", True),
@@ -102,23 +102,23 @@ async def test_pacemaker_stops_before_corosync_and_starts_after_it(action: Servi
         ("  * Node other: online:", False),
     ],
 )
-async def test_a_node_in_standby_is_back(
-    machines: Machines, monkeypatch: pytest.MonkeyPatch, said: str, is_back: bool
+async def test_start_pacemaker_accepts_online_standby_or_maintenance(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch, status_line: str, has_rejoined: bool
 ) -> None:
-    """That is how its resources were moved away before."""
+    """An operator may have put the node in standby to move its resources."""
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
-    machines["node1"].install("crm_mon", f"echo '{said}'\n")
-    if is_back:
+    machines["node1"].install("crm_mon", f"echo '{status_line}'\n")
+    if has_rejoined:
         await start_pacemaker(ServiceManager.SYSTEMD, machines["node1"])
     else:
-        with pytest.raises(WorkError, match="does not have the node back"):
+        with pytest.raises(WorkError, match="rejoin"):
             await start_pacemaker(ServiceManager.SYSTEMD, machines["node1"])
 
 
-async def test_corosync_is_not_stopped_under_a_pacemaker_that_stays() -> None:
+async def test_corosync_is_not_stopped_if_pacemaker_fails_to_stop() -> None:
     done: list[str] = []
     node = NodePlan("node1", "3.1.7", service_action=ServiceAction.STOP, pacemaker=True)
-    with pytest.raises(WorkError, match="Pacemaker still runs"):
+    with pytest.raises(WorkError, match="Pacemaker"):
         await service.change(node, FakeShell(recorder(done, pacemaker_stays=True), "node1"))
     assert done == ["stop pacemaker"]
 

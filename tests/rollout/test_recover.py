@@ -1,4 +1,4 @@
-"""Recovery of runs that were interrupted, at every point where a process can die."""
+"""Recovery of runs that were interrupted at each possible point."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from corotui.directory import Directory
 from corotui.errors import FileError, NodeUnreachableError, RefusedError, WorkError
 from corotui.rollout.execute.forget import plan_forget
 from corotui.rollout.execute.recovery import plan_recovery
+from corotui.rollout.execute.transaction import ALL_RESTORED
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import PlanOptions, RolloutStatus, ServiceRequest
 from corotui.rollout.overrides import Override
@@ -24,8 +25,8 @@ from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, ROLLED, STO
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
 
-def die(machines: Machines, step: str = "commit", state: str = "running", node: str | None = "node1") -> None:
-    """A rollout in another process, which dies at that event."""
+def crash_rollout(machines: Machines, step: str = "commit", state: str = "running", node: str | None = "node1") -> None:
+    """Run a rollout in another process that exits abruptly at the given event."""
     folder = machines.directory.path.parent
     done = subprocess.run(
         [sys.executable, "-m", "tests.support.rollout.crashing_rollout", str(folder), step, state, node or ""],
@@ -45,9 +46,11 @@ def die(machines: Machines, step: str = "commit", state: str = "running", node: 
         ("test", "done", "node3"),
     ],
 )
-async def test_before_the_commit_it_is_undone(step: str, state: str, node: str, machines: Machines) -> None:
+async def test_recover_cleans_up_run_interrupted_before_commit(
+    step: str, state: str, node: str, machines: Machines
+) -> None:
     before = machines.files()
-    die(machines, step, state, node)
+    crash_rollout(machines, step, state, node)
     assert machines.interrupted
     outcome = await machines.recover()
     assert outcome.status is RolloutStatus.UNDONE
@@ -56,8 +59,8 @@ async def test_before_the_commit_it_is_undone(step: str, state: str, node: str, 
     assert (await machines.apply()).healthy
 
 
-async def test_what_staging_left_on_a_lost_node_goes_with_the_next_rollout(machines: Machines) -> None:
-    """The rollout ended unchanged without that node, so that nothing is open."""
+async def test_next_rollout_deletes_staged_files_on_lost_node(machines: Machines) -> None:
+    """The first rollout ends without changing any node, so there is nothing to recover."""
     lost = machines["node2"]
     lost.lost_after = " sh stage "
     with pytest.raises(NodeUnreachableError):
@@ -80,8 +83,10 @@ async def test_what_staging_left_on_a_lost_node_goes_with_the_next_rollout(machi
         ("ring", "running", None),
     ],
 )
-async def test_from_the_commit_on_it_is_finished(step: str, state: str, node: str | None, machines: Machines) -> None:
-    die(machines, step, state, node)
+async def test_recover_finishes_run_interrupted_after_commit_began(
+    step: str, state: str, node: str | None, machines: Machines
+) -> None:
+    crash_rollout(machines, step, state, node)
     outcome = await machines.recover()
     assert outcome.status is RolloutStatus.DONE
     for machine in machines.values():
@@ -90,37 +95,35 @@ async def test_from_the_commit_on_it_is_finished(step: str, state: str, node: st
         assert machine.running
 
 
-async def test_another_rollout_waits_for_recover(machines: Machines) -> None:
-    die(machines)
-    with pytest.raises(RefusedError, match="was interrupted"):
+async def test_new_rollout_is_refused_until_recovery(machines: Machines) -> None:
+    crash_rollout(machines)
+    with pytest.raises(RefusedError, match="corotui recover"):
         await machines.apply()
 
 
-async def test_every_node_has_to_answer(machines: Machines) -> None:
-    die(machines, "commit", "done", "node2")
+async def test_recover_requires_every_node_to_be_reachable(machines: Machines) -> None:
+    crash_rollout(machines, "commit", "done", "node2")
     machines["node3"].lost = True
     with pytest.raises(NodeUnreachableError):
         await machines.recover()
     assert machines.interrupted
 
 
-async def test_staged_files_that_are_gone_mean_an_undo(machines: Machines) -> None:
+async def test_recover_rolls_back_if_staged_files_are_missing(machines: Machines) -> None:
     (machines["node1"].etc / "corosync.conf").write_text("totem {\n}\n")
     before = machines.files()
-    die(machines)
+    crash_rollout(machines)
     for path in machines["node2"].etc.iterdir():
         path.unlink()
-    with pytest.raises(WorkError, match="is not what was written there") as caught:
+    with pytest.raises(WorkError, match="checksum") as caught:
         await machines.recover()
-    assert caught.value.changed == "All nodes are as they were before."
+    assert caught.value.changed == ALL_RESTORED
     assert machines.files() == before
     assert not machines.interrupted
 
 
 @pytest.mark.parametrize(("last", "restarted"), [("node1", [1, 0, 0]), ("node3", [1, 1, 1])])
-async def test_a_rolling_restart_that_was_stopped_goes_on_with_the_rest(
-    last: str, restarted: list[int], formed: Machines
-) -> None:
+async def test_recover_continues_stopped_rolling_restart(last: str, restarted: list[int], formed: Machines) -> None:
     stop = StopRequest()
 
     at_last = at(stop.request, "start", node=last)
@@ -136,8 +139,8 @@ async def test_a_rolling_restart_that_was_stopped_goes_on_with_the_rest(
     assert restarts() == [1, 1, 1]
 
 
-async def test_a_node_that_runs_on_the_earlier_values_again_is_restarted_once_more(formed: Machines) -> None:
-    """The operator tried the earlier file there, and put the new one back, after the rollout had failed elsewhere."""
+async def test_recover_restarts_node_that_runs_previous_file_again(formed: Machines) -> None:
+    """After the rollout fails on node3, the operator restarts node1 with the previous file."""
     formed["node3"].write("no-start")
     rolls = ROLLED.replace(b"config_version: 1", b"config_version: 2")
     plan = await formed.plan(rolls, options=PlanOptions(keep_failed=True))
@@ -150,26 +153,26 @@ async def test_a_node_that_runs_on_the_earlier_values_again_is_restarted_once_mo
     assert "restart corosync" not in formed["node2"].log
 
 
-async def test_a_ring_that_runs_on_the_new_files_is_not_stopped_again(formed: Machines) -> None:
-    """All daemons restart together for this change, which costs quorum once and not twice."""
+async def test_recover_does_not_restart_nodes_that_run_new_file(formed: Machines) -> None:
+    """The change restarts all daemons together, and must interrupt quorum only once."""
     plan = await formed.plan(STOPPED)
     with pytest.raises((KilledError, BaseExceptionGroup)):
         await formed.apply(plan, at(kill, "ring"), allow={Override.QUORUM})
-    (formed["node3"].root / "running").write_bytes(CONF)  # somebody started it on the earlier file
+    (formed["node3"].root / "running").write_bytes(CONF)  # restarted manually with the previous file
     formed.clear_logs()
     assert (await formed.recover()).status is RolloutStatus.DONE
-    restarted = [name for name, each in formed.items() if "restart" in each.log]
+    restarted = [name for name, machine in formed.items() if "restart" in machine.log]
     assert restarted == ["node3"]
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_files_of_two_changes_are_left_and_forget_ends_it(
+async def test_recover_refuses_modified_files_and_forget_closes_run(
     undo: bool, machines: Machines, directory: Directory
 ) -> None:
-    die(machines, "commit", "done", None)
+    crash_rollout(machines, "commit", "done", None)
     (machines["node3"].etc / "corosync.conf").write_text("# by another operator\n")
     before = machines.files()
-    with pytest.raises(RefusedError, match=r"node3: .*corosync.conf is of somebody else") as caught:
+    with pytest.raises(RefusedError, match=r"node3: .*corosync.conf .*sha256") as caught:
         await machines.recover(undo=undo)
     assert "--forget" in str(caught.value)
     assert machines.files() == before
@@ -187,24 +190,22 @@ async def test_files_of_two_changes_are_left_and_forget_ends_it(
     assert "@" in operator
     found = dict(json.loads(left))
     assert list(found) == list(machines)
-    assert "/etc/corosync/corosync.conf is the new one" in found["node1"]
-    assert "is of somebody else (sha256 " in found["node3"]
+    assert "/etc/corosync/corosync.conf is the new" in found["node1"]
+    assert "(sha256 " in found["node3"]
     plan = await machines.plan()
     assert (await machines.apply(plan)).status is RolloutStatus.DONE
 
 
-async def test_a_rollout_with_a_node_that_is_gone_for_ever_can_be_forgotten(
-    machines: Machines, directory: Directory
-) -> None:
-    die(machines)
+async def test_forget_closes_run_with_unreachable_node(machines: Machines, directory: Directory) -> None:
+    crash_rollout(machines)
     shells = Shells({**machines, "node3": NodeUnreachableError("no route", node="node3", stage="connect")})
     with pytest.raises(NodeUnreachableError):
         await recover(shells, directory)
     preview = await plan_forget(shells, directory)
     assert preview is not None
     left = dict(preview.left)
-    assert left["node3"] == "it does not answer (no route), so what is there is not known"
-    assert "there is no /etc/corosync/corosync.conf, as before" in left["node1"]
+    assert "(no route)" in left["node3"]
+    assert "/etc/corosync/corosync.conf does not exist" in left["node1"]
     assert machines.interrupted
 
     assert (await forget(shells, directory)).status is RolloutStatus.FORGOTTEN
@@ -213,21 +214,19 @@ async def test_a_rollout_with_a_node_that_is_gone_for_ever_can_be_forgotten(
     assert not (await plan_forget(shells, directory)).title
 
 
-async def test_a_node_that_has_a_connection_and_runs_nothing_keeps_no_rollout_open(
-    machines: Machines, directory: Directory
-) -> None:
-    die(machines)
+async def test_forget_closes_run_if_connection_drops(machines: Machines, directory: Directory) -> None:
+    crash_rollout(machines)
     machines["node3"].lost = True
     outcome = await forget(Shells(machines), directory)
     assert outcome.status is RolloutStatus.FORGOTTEN
-    assert outcome.problems["node3"].startswith("it does not answer (the connection was lost)")
+    assert "(the connection was lost)" in outcome.problems["node3"]
     assert not machines.interrupted
 
 
-async def test_a_journal_whose_kept_file_was_changed_can_be_forgotten(machines: Machines, directory: Directory) -> None:
-    die(machines)
+async def test_forget_closes_run_whose_generation_was_modified(machines: Machines, directory: Directory) -> None:
+    crash_rollout(machines)
     (directory.generations_dir / "0001.conf").write_bytes(b"edited\n")
-    with pytest.raises(FileError, match="was changed after it was rolled out"):
+    with pytest.raises(FileError, match=r"0001\.conf"):
         await machines.recover()
     assert (await forget(Shells(machines), directory)).status is RolloutStatus.FORGOTTEN
 

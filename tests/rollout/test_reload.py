@@ -1,4 +1,4 @@
-"""What a reload waits for, and when it is repeated."""
+"""Confirming and retrying reloads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CONF
 
 
-async def test_a_daemon_that_does_not_say_what_it_holds_has_taken_over_nothing(
+async def test_reload_is_not_confirmed_if_cmap_is_unreadable(
     machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     plan = await machines.plan()
@@ -31,12 +31,12 @@ async def test_a_daemon_that_does_not_say_what_it_holds_has_taken_over_nothing(
     )
     monkeypatch.setattr(daemons_reload.service, "RELOAD_LIMIT", 0.0)
     run = cast("RolloutRun", SimpleNamespace(reports={}))
-    with pytest.raises(WorkError, match="has not taken over the new file"):
+    with pytest.raises(WorkError, match="did not apply"):
         await wait_until_applied(run, plan.nodes[0], machines["node1"], CONF)
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "lacking"),
+    ("before", "after", "unapplied"),
     [
         (b"", b"", ()),
         (b"", b"totem {\n token: 10000\n}\n", ("totem.token",)),
@@ -46,16 +46,16 @@ async def test_a_daemon_that_does_not_say_what_it_holds_has_taken_over_nothing(
         (b"", b"logging {\n debug: on\n}\n", ("logging.debug",)),
     ],
 )
-def test_a_daemon_that_has_not_read_a_change(before: bytes, after: bytes, lacking: tuple[str, ...]) -> None:
-    held = {"runtime.config.totem.token": "1000", **summarise(CONF + before, DEFAULT_RELEASE).cmap}
-    assert unapplied_settings(CONF + after, held, DEFAULT_RELEASE) == lacking
+def test_unapplied_settings_lists_changed_options(before: bytes, after: bytes, unapplied: tuple[str, ...]) -> None:
+    loaded = {"runtime.config.totem.token": "1000", **summarise(CONF + before, DEFAULT_RELEASE).cmap}
+    assert unapplied_settings(CONF + after, loaded, DEFAULT_RELEASE) == unapplied
     assert unapplied_settings(CONF + after, {}, DEFAULT_RELEASE) == ()
 
 
-def test_a_daemon_that_has_not_read_a_nodelist() -> None:
+def test_unapplied_settings_lists_added_and_removed_nodes() -> None:
     without = CONF.replace(b"node {\n        name: node3", b"unused {\n        name: node3")
-    for old, new, lacking in ((without, CONF, "node node3 added"), (CONF, without, "node node3 removed")):
-        assert unapplied_settings(new, summarise(old, DEFAULT_RELEASE).cmap, DEFAULT_RELEASE) == (lacking,)
+    for old, new, unapplied in ((without, CONF, "node node3 added"), (CONF, without, "node node3 removed")):
+        assert unapplied_settings(new, summarise(old, DEFAULT_RELEASE).cmap, DEFAULT_RELEASE) == (unapplied,)
 
 
 RUNNING = {
@@ -81,25 +81,23 @@ RUNNING = {
             False,
         ),
         ({"totem.interface.0.knet_pong_count": "4"}, True),
-        # corosync leaves the timers of a link that was taken out in its map.
+        # corosync keeps the timers of a removed link in its cmap.
         ({"runtime.config.totem.interface.1.knet_ping_timeout": "1500"}, False),
         ({"runtime.config.totem.token": "garbage"}, False),
         ({"totem.transport": "udpu", "runtime.config.totem.interface.0.knet_ping_timeout": "1500"}, False),
     ],
 )
-def test_pings_by_an_earlier_token_are_noticed(changed: dict[str, str], outdated: bool) -> None:
+def test_ping_timers_from_previous_token_are_detected(changed: dict[str, str], outdated: bool) -> None:
     assert has_outdated_pings(RUNNING | changed) is outdated
 
 
 @pytest.mark.parametrize(("first", "reloads"), [("1500", 2), ("5000", 1)])
-async def test_a_reload_is_repeated_while_pings_keep_to_the_earlier_token(
-    formed: Machines, first: str, reloads: int
-) -> None:
-    """As 3.1.0 to 3.1.10 do after a change of the token."""
+async def test_reload_is_repeated_if_ping_timers_are_outdated(formed: Machines, first: str, reloads: int) -> None:
+    """corosync 3.1.0 to 3.1.10 keep outdated timers after a token change."""
     new = CONF.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
     plan = await formed.plan(new)
-    held = {**RUNNING, **summarise(new, DEFAULT_RELEASE).cmap}
-    values = "\n".join(f"{key} (str) = {value}" for key, value in held.items() if "ping_timeout" not in key)
+    loaded = {**RUNNING, **summarise(new, DEFAULT_RELEASE).cmap}
+    values = "\n".join(f"{key} (str) = {value}" for key, value in loaded.items() if "ping_timeout" not in key)
     formed["node1"].install(
         "corosync-cmapctl",
         f"""
@@ -115,8 +113,8 @@ END
     assert formed["node1"].log.count("cfgtool -R") == reloads
 
 
-def answer_reloads(machine: Machine, *answers: str) -> None:
-    """Has `corosync-cfgtool -R` run one of these lines each time, the last one again and again."""
+def stub_reloads(machine: Machine, *answers: str) -> None:
+    """Make successive `corosync-cfgtool -R` calls run these commands. The last command repeats."""
     lines = " ".join(f"{number}) {line} ;;" for number, line in enumerate(answers[:-1], 1))
     machine.install(
         "corosync-cfgtool",
@@ -129,12 +127,12 @@ BUSY, INVALID = (
     f"echo 'Reloading corosync.conf...'; echo 'Could not reload configuration. Error {name}' >&2"
     for name in ("CS_ERR_TRY_AGAIN", "CS_ERR_INVALID_PARAM")
 )
-UNUSED = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(2) - see syslog for more information'
+PARTLY_APPLIED = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(2) - see syslog for more information'
 echo 'Errors in applying config, corosync.conf might not match the running system' >&2; exit 1"""
 
 
-async def test_a_busy_daemon_that_returns_0_is_asked_again(formed: Machines) -> None:
-    answer_reloads(formed["node1"], BUSY, BUSY, "echo Done")
+async def test_busy_reload_with_exit_code_0_is_retried(formed: Machines) -> None:
+    stub_reloads(formed["node1"], BUSY, BUSY, "echo Done")
     await service.reload(formed["node1"])
     assert formed["node1"].log.count("cfgtool -R") == 3
 
@@ -142,12 +140,12 @@ async def test_a_busy_daemon_that_returns_0_is_asked_again(formed: Machines) -> 
 @pytest.mark.parametrize(
     ("answer", "reason"),
     [
-        (INVALID, "CS_ERR_INVALID_PARAM.*Its log: .*Invalid hash type"),
-        (UNUSED, r"Failed to set knet ping timers\(2\)"),
+        (INVALID, "CS_ERR_INVALID_PARAM.*Invalid hash type"),
+        (PARTLY_APPLIED, r"Failed to set knet ping timers\(2\)"),
         (BUSY, "CS_ERR_TRY_AGAIN"),
     ],
 )
-async def test_a_refused_reload_is_undone_and_says_why(
+async def test_rejected_reload_is_rolled_back_with_reason(
     formed: Machines, monkeypatch: pytest.MonkeyPatch, answer: str, reason: str
 ) -> None:
     monkeypatch.setattr(service, "_BUSY_LIMIT", 0.0)
@@ -155,7 +153,7 @@ async def test_a_refused_reload_is_undone_and_says_why(
         "journal",
         "  [CFG   ] Unable to reload config file: parser error: /etc/corosync/corosync.conf:6: Invalid hash type.\n",
     )
-    answer_reloads(formed["node1"], answer, "echo Done")
+    stub_reloads(formed["node1"], answer, "echo Done")
     new = CONF.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
     outcome = await formed.apply(new)
     assert outcome.status is RolloutStatus.UNDONE

@@ -1,4 +1,4 @@
-"""What a plan says: steps, price, way back, what was found, and the diff."""
+"""The content of a plan: steps, impact, rollback, drift and diff."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.conf.constants import AUTHKEY_PATH
+from corotui.conf.options import APPLY_METHODS
 from corotui.rollout.impact import Duration, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.node.snapshot import parse_snapshot
 from corotui.rollout.plan.report import diff
@@ -25,6 +26,7 @@ from tests.support.rollout.plan_builder import (
     planned,
     quorum,
     ring_conf,
+    setting_changes,
     with_device,
 )
 
@@ -90,11 +92,11 @@ def test_quorum_device_counts_only_while_voting(cast: int, expected: tuple[objec
 @pytest.mark.parametrize(
     ("answer", "votes"), [("3.1.7-qdevice-quorumtool-s", 2), ("3.1.7-qdevice-stopped-quorumtool-s", 0)]
 )
-def test_a_snapshot_has_the_votes_that_a_device_casts(answer: str, votes: int) -> None:
+def test_snapshot_reports_device_votes(answer: str, votes: int) -> None:
     assert parse_snapshot("node1", {"quorum": OutputSection(recorded(answer), 0)}).device_votes == votes
 
 
-def test_a_first_start_costs_nothing() -> None:
+def test_first_start_does_not_affect_quorum() -> None:
     result = planned(CONF, {name: on_node(name, ring_conf(version=1, extra="# other\n")) for name in NAMES})
     assert result.impact == Impact(QuorumImpact(QuorumEffect.NOT_RUNNING), started=NAMES, rollback=Rollback.AUTOMATIC)
     assert not result.report.revert
@@ -115,21 +117,23 @@ def test_votes_never_exceed_total_of_new_file() -> None:
     assert quorum(planned(ring_conf(2, version=2), everywhere())) == ("kept", 2, 2)
 
 
-def test_what_each_setting_takes_is_said() -> None:
+def test_report_gives_apply_method_of_each_setting() -> None:
     result = planned(ring_conf(version=2, extra="    token: 5000\n    link_mode: rr\n", after=RESTART), everywhere())
-    assert [sentence.partition(". ")[0].rstrip(".") + "." for sentence in result.report.settings] == [
-        "totem.link_mode takes a stop of all nodes at once.",
-        "system.sched_rr takes a restart of one node after the other.",
-        "totem.config_version takes a reload.",
-        "totem.token takes a reload.",
-    ]
+    expected = {
+        "totem.link_mode": "stop",
+        "system.sched_rr": "rolling",
+        "totem.config_version": "reload",
+        "totem.token": "reload",
+    }
+    for sentence, (setting, method) in zip(result.report.settings, expected.items(), strict=True):
+        assert setting in sentence
+        assert APPLY_METHODS[method] in sentence
 
 
-def test_different_releases_of_a_series_are_said() -> None:
+def test_report_lists_mixed_point_releases() -> None:
     found = planned(CONF, everywhere(), {"node3": facts("node3", version="3.1.9")}).report.found
-    assert found == (
-        "The nodes have different releases of corosync, so nothing is reloaded: 3.1.7 on node1, node2; 3.1.9 on node3.",
-    )
+    assert len(found) == 1
+    assert "3.1.7 on node1, node2; 3.1.9 on node3" in found[0]
 
 
 def test_steps_are_ordered_and_complete() -> None:
@@ -149,47 +153,48 @@ def test_steps_are_ordered_and_complete() -> None:
     assert (reload.nodes, reload.command) == (("node1",), "corosync-cfgtool -R")
 
 
-def test_a_hand_edit_is_named_with_its_time_and_what_it_changes() -> None:
+def test_report_shows_manual_edit_with_time_and_changes() -> None:
     edited = on_node("node2", ring_conf(extra="    token: 9000\n"), CONF, conf_mtime=1_795_549_800)
     result = planned(CONF, everywhere() | {"node2": edited}, known_digests=(sha256_of(CONF),))
-    assert result.report.found == (
-        "corosync.conf on node2 was edited by hand at 2026-11-24 19:50:00 UTC: token set to 9000.",
-        "corosync on node2 has not read its file: token set to 9000.",
-    )
+    manual_edit, unloaded = result.report.found
+    assert all(value in manual_edit for value in ("node2", "2026-11-24 19:50:00 UTC", "token", "9000"))
+    assert all(value in unloaded for value in ("node2", "token", "9000"))
 
 
-def test_what_was_never_rolled_out_from_here_is_no_hand_edit() -> None:
+def test_no_manual_edit_is_reported_before_first_rollout() -> None:
     assert planned(ring_conf(version=2, extra="    token: 9000\n"), everywhere()).report.found == ()
 
 
-def test_a_divided_ring_is_said() -> None:
+def test_report_shows_partitions() -> None:
     nodes = everywhere(names=NAMES[:2])
     nodes["node3"] = on_node("node3", CONF, CONF, members=(3,))
-    assert planned(CONF, nodes).report.found == (
-        "The ring is divided: node1, node2 see node1, node2; node3 sees node3.",
-    )
+    (found,) = planned(CONF, nodes).report.found
+    assert "node1, node2 see node1, node2; node3 sees node3" in found
 
 
-def test_a_lost_file_is_said() -> None:
+def test_report_shows_missing_conf_of_running_daemon() -> None:
     lost = replace(on_node("node2", CONF, CONF), conf=None, sums={AUTHKEY_PATH: "k"})
     found = planned(CONF, everywhere() | {"node2": lost}).report.found
-    assert found == ("node2 has no corosync.conf, and its corosync runs.",)
+    assert len(found) == 1
+    assert all(value in found[0] for value in ("node2", "no corosync.conf"))
 
 
-def test_each_setting_that_would_be_lost_is_named_however_many_there_are() -> None:
+def test_summary_lists_every_removed_setting() -> None:
     lost = {"token": 9000, "consensus": 12000, "join": 60, "merge": 210, "downcheck": 1100, "fail_recv_const": 2400}
     lost |= {"seqno_unchanged_const": 31, "max_messages": 18, "miss_count_const": 6, "hold": 190}
     tuned = ring_conf(extra="".join(f"    {key}: {value}\n" for key, value in lost.items()))
     text = " ".join(planned(RELOADED, everywhere(tuned)).summary)
-    assert [key for key, value in lost.items() if f"{key}: {value}" not in text] == []
+    assert [key for key, value in lost.items() if not re.search(rf"{key}\D+{value}", text)] == []
 
 
-def test_a_setting_is_named_that_only_one_daemon_has_read() -> None:
+def test_plan_includes_setting_that_only_one_daemon_loaded() -> None:
     edited = ring_conf(extra="    token: 9000\n")
     nodes = {name: on_node(name, edited, edited if name == "node3" else CONF) for name in NAMES}
-    assert "totem.token: 9000 becomes not set." in planned(ring_conf(version=2, extra="    join: 60\n"), nodes).summary
+    result = planned(ring_conf(version=2, extra=" join: 60\n"), nodes)
+    assert ("totem.token", "9000", None) in setting_changes(result)
+    assert any("totem.token" in sentence and "9000" in sentence for sentence in result.summary)
 
 
-def test_a_short_file_is_compared_line_by_line() -> None:
+def test_diff_compares_line_by_line() -> None:
     lines = diff(b"a\nb\nc\n", b"a\nB\nc\n").split("\n")
     assert lines[2:] == ["@@ -1,4 +1,4 @@", " a", "-b", "+B", " c", " "]

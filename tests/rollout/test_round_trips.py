@@ -1,4 +1,4 @@
-"""Which commands a rollout sends to a node. Each one costs a round trip, an ssh session and a sudo."""
+"""The commands that a rollout sends to a node. Each one costs a round trip, an SSH session and a sudo."""
 
 from __future__ import annotations
 

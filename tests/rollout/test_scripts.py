@@ -1,4 +1,4 @@
-"""The scripts that move files, run by the machine's own sh."""
+"""The scripts that stage, commit and restore files, run by the local sh."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def put(path: Path, text: str) -> str:
     return sha(text)
 
 
-def test_commit_keeps_what_was_there_also_when_it_runs_again(target: Path) -> None:
+def test_commit_keeps_backup_and_is_idempotent(target: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "new")
     put(beside(target, TEST_SUFFIX), "tried")
@@ -76,7 +76,7 @@ def test_commit_keeps_what_was_there_also_when_it_runs_again(target: Path) -> No
         assert not beside(target, TEST_SUFFIX).exists()
 
 
-def test_put_back_restores_and_removes(target: Path, tmp_path: Path) -> None:
+def test_rollback_restores_replaced_file_and_deletes_new_file(target: Path, tmp_path: Path) -> None:
     old, new = put(target, "old"), put(beside(target, STAGED_SUFFIX), "new")
     other = tmp_path / "etc" / "key"
     put(beside(other, STAGED_SUFFIX), "key")
@@ -88,13 +88,13 @@ def test_put_back_restores_and_removes(target: Path, tmp_path: Path) -> None:
     assert sh(ROLL_BACK, *FREE, target, old, new, other, "-", sha("key")).returncode == 0
 
 
-def test_put_back_before_the_commit_only_cleans(target: Path) -> None:
+def test_rollback_before_commit_only_deletes_staged_files(target: Path) -> None:
     old, new = put(target, "old"), put(beside(target, STAGED_SUFFIX), "new")
     assert sh(ROLL_BACK, *FREE, target, old, new).returncode == 0
     assert [path.name for path in target.parent.iterdir()] == [target.name]
 
 
-def test_put_back_leaves_what_somebody_else_wrote(target: Path) -> None:
+def test_rollback_does_not_overwrite_modified_file(target: Path) -> None:
     old, new = put(target, "old"), put(beside(target, STAGED_SUFFIX), "new")
     sh(COMMIT, *FREE, target, "any", sha("new"))
     put(target, "by somebody else")
@@ -104,7 +104,7 @@ def test_put_back_leaves_what_somebody_else_wrote(target: Path) -> None:
     assert target.read_text() == "by somebody else"
 
 
-def test_prepare_clears_what_an_earlier_rollout_left(target: Path, tmp_path: Path) -> None:
+def test_prepare_deletes_leftovers_and_creates_directories(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "of a rollout that was killed")
     directory = tmp_path / "log" / "cluster"
@@ -114,7 +114,7 @@ def test_prepare_clears_what_an_earlier_rollout_left(target: Path, tmp_path: Pat
 
 
 @pytest.mark.parametrize("script", [PREPARE, UNSTAGE], ids=lambda script: script.name)
-def test_nothing_stays_of_a_key_whose_staging_was_killed(target: Path, script: RemoteScript) -> None:
+def test_partly_staged_key_is_deleted(target: Path, script: RemoteScript) -> None:
     target.parent.mkdir()
     line = put_command(str(beside(target, STAGED_SUFFIX)), 128, 0o400, str(os.getuid()), str(os.getgid()))
     with subprocess.Popen(["/bin/sh", "-c", line], stdin=subprocess.PIPE, start_new_session=True) as process:
@@ -128,7 +128,7 @@ def test_nothing_stays_of_a_key_whose_staging_was_killed(target: Path, script: R
     assert list(target.parent.iterdir()) == []
 
 
-def test_only_root_gets_into_the_directory_that_is_made_for_the_key(target: Path, tmp_path: Path) -> None:
+def test_new_key_directory_is_restricted_to_root(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     key = tmp_path / "keys" / "db" / "authkey"
     directories = [key.parent.parent, key.parent, tmp_path / "log"]
@@ -139,12 +139,12 @@ def test_only_root_gets_into_the_directory_that_is_made_for_the_key(target: Path
     assert sorted(path.name for path in tmp_path.iterdir()) == ["etc"]
 
 
-def test_a_key_is_not_made_in_a_directory_that_is_missing(tmp_path: Path) -> None:
+def test_keygen_fails_if_directory_is_missing(tmp_path: Path) -> None:
     assert sh(KEYGEN, ID, tmp_path / "keys" / "authkey", "random").returncode != 0
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_sum_of_what_is_no_file_is_not_attempted(tmp_path: Path) -> None:
+def test_checksum_of_special_file_is_reported_as_unreadable(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "zero").symlink_to("/dev/zero")
     for name in ("pipe", "zero"):
@@ -152,7 +152,7 @@ def test_a_sum_of_what_is_no_file_is_not_attempted(tmp_path: Path) -> None:
         assert file_scripts.parse_sums(done.stdout) == {str(tmp_path / name): "unreadable"}
 
 
-def test_unstage_removes_only_its_own(target: Path, tmp_path: Path) -> None:
+def test_unstage_deletes_only_what_rollout_created(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "new")
     created, full, there = tmp_path / "made", tmp_path / "full", tmp_path / "there"
@@ -168,7 +168,7 @@ def test_unstage_removes_only_its_own(target: Path, tmp_path: Path) -> None:
     assert [path.name for path in target.parent.iterdir()] == [target.name]
 
 
-def test_a_key_for_releases_without_a_tool_of_use(target: Path) -> None:
+def test_keygen_creates_random_key_without_corosync_keygen(target: Path) -> None:
     target.parent.mkdir()
     done = sh(KEYGEN, ID, target, "random")
     created = beside(target, STAGED_SUFFIX)
@@ -177,7 +177,7 @@ def test_a_key_for_releases_without_a_tool_of_use(target: Path) -> None:
     assert hashlib.sha256(created.read_bytes()).hexdigest() in done.stdout
 
 
-def test_a_symbolic_link_stays_what_it_was_after_undo(tmp_path: Path) -> None:
+def test_rollback_restores_content_behind_symbolic_link(tmp_path: Path) -> None:
     real, link = tmp_path / "real", tmp_path / "conf"
     old = put(real, "old")
     link.symlink_to(real)

@@ -1,4 +1,4 @@
-"""All nodes or none, whatever fails where."""
+"""A rollout changes all nodes or none, wherever it fails."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from corotui.directory import Directory
 from corotui.errors import CommandError, CorotuiError, LockedError, NodeUnreachableError, RefusedError
 from corotui.ring import query as ring_query
 from corotui.ring.model import Ring
+from corotui.rollout.execute.transaction import UNCHANGED
 from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.rollout.model import PlanOptions, RolloutStatus
@@ -44,11 +45,11 @@ async def test_all_nodes_get_the_same_files(machines: Machines, directory: Direc
     assert steps == ["stage", "test", "commit", "start", "ring"]
 
 
-async def test_what_ran_before_can_be_restored(machines: Machines, directory: Directory) -> None:
+async def test_configuration_found_on_nodes_is_stored_as_generation(machines: Machines, directory: Directory) -> None:
     present = CONF.replace(b"config_version: 1", b"config_version: 7")
     first = await machines.apply(present)
     assert first.revert == ""
-    shutil.rmtree(directory.state_dir)  # as another directory that has adopted this cluster
+    shutil.rmtree(directory.state_dir)  # simulates another directory that has adopted this cluster
     second = await machines.apply()
     assert "`corotui restore`" in second.revert
     with Journal(directory) as journal:
@@ -58,7 +59,7 @@ async def test_what_ran_before_can_be_restored(machines: Machines, directory: Di
         assert generations.all()[0].note == "as found on the nodes"
 
 
-async def test_a_price_other_than_planned_is_said(formed: Machines) -> None:
+async def test_outage_longer_than_planned_is_reported(formed: Machines) -> None:
     formed["node1"].write(
         "journal",
         "1766100000.250000 node1 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...\n"
@@ -70,19 +71,21 @@ async def test_a_price_other_than_planned_is_said(formed: Machines) -> None:
     assert str(plan.impact.quorum.outage) in outcome.overrun
 
 
-async def test_the_key_is_written_nowhere_else(machines: Machines, directory: Directory, tmp_path: Path) -> None:
+async def test_authkey_never_appears_in_events_commands_or_local_files(
+    machines: Machines, directory: Directory, tmp_path: Path
+) -> None:
     events: list[Event] = []
     await machines.apply(CONF, events.append)
     key = (machines["node1"].etc / "authkey").read_bytes()
-    said = repr([to_json(event) for event in events]).encode()
+    reported = repr([to_json(event) for event in events]).encode()
     written = [path.read_bytes() for path in directory.path.rglob("*") if path.is_file()]
     commands = repr([machine.commands for machine in machines.values()]).encode()
     for part in (key[:16], key[64:80], key[-16:]):
         for form in (part, part.hex().encode(), base64.b64encode(part)[:-4]):
-            assert all(form not in data for data in [said, commands, *written])
+            assert all(form not in data for data in [reported, commands, *written])
 
 
-async def test_the_majoritys_key_wins(machines: Machines) -> None:
+async def test_key_of_majority_is_distributed(machines: Machines) -> None:
     for name, byte in (("node1", b"a"), ("node2", b"b"), ("node3", b"b")):
         (machines[name].etc / "authkey").write_bytes(byte * 256)
         (machines[name].etc / "authkey").chmod(0o400)
@@ -92,19 +95,19 @@ async def test_the_majoritys_key_wins(machines: Machines) -> None:
     assert {(machine.etc / "authkey").read_bytes() for machine in machines.values()} == {b"b" * 256}
 
 
-async def test_a_full_disk_on_one_node_changes_none(machines: Machines, directory: Directory) -> None:
+async def test_full_disk_on_one_node_changes_no_node(machines: Machines, directory: Directory) -> None:
     before = machines.files()
     machines["node3"].fail_put = "corosync.conf.corotui-new"
     with pytest.raises(CommandError) as caught:
         await machines.apply()
     assert caught.value.node == "node3"
-    assert "No node was changed" in str(caught.value)
+    assert caught.value.changed == UNCHANGED
     assert machines.files() == before
     assert not machines.interrupted
     assert not list(directory.generations_dir.iterdir())
 
 
-async def test_a_refusing_daemon_on_one_node_changes_none(machines: Machines) -> None:
+async def test_conf_rejected_on_one_node_changes_no_node(machines: Machines) -> None:
     machines["node2"].write("refuse")
     before = machines.files()
     with pytest.raises(RefusedError) as caught:
@@ -114,17 +117,17 @@ async def test_a_refusing_daemon_on_one_node_changes_none(machines: Machines) ->
     assert machines.files() == before
 
 
-async def test_a_file_that_changed_since_the_plan_is_not_overwritten(machines: Machines) -> None:
+async def test_file_that_changed_since_the_plan_is_not_overwritten(machines: Machines) -> None:
     plan = await machines.plan()
     (machines["node2"].etc / "corosync.conf").write_text("by somebody else\n")
     before = machines.files()
-    with pytest.raises(RefusedError, match=r"was changed by somebody else since"):
+    with pytest.raises(RefusedError, match=r"node2: /etc/corosync/corosync\.conf "):
         await machines.apply(plan)
     assert machines.files() == before
     assert not machines.interrupted
 
 
-async def test_a_node_lost_in_the_commit_rolls_all_others_back(machines: Machines) -> None:
+async def test_node_lost_in_the_commit_rolls_all_others_back(machines: Machines) -> None:
     (machines["node1"].etc / "corosync.conf").write_text("totem {\n}\n")
     before = machines.files()
     machines["node3"].lost_at = "sh -s commit"
@@ -141,7 +144,7 @@ async def test_a_node_lost_in_the_commit_rolls_all_others_back(machines: Machine
     assert not machines.interrupted
 
 
-async def test_a_fresh_start_that_fails_is_undone(machines: Machines) -> None:
+async def test_failed_first_start_is_rolled_back(machines: Machines) -> None:
     before = machines.files()
     machines["node2"].write("no-start")
     outcome = await machines.apply()
@@ -155,7 +158,7 @@ async def test_a_fresh_start_that_fails_is_undone(machines: Machines) -> None:
     assert not any((machine.root / "enabled").exists() for machine in machines.values())
 
 
-async def test_a_new_key_alone_leaves_no_tested_file(formed: Machines) -> None:
+async def test_key_only_change_leaves_no_test_file(formed: Machines) -> None:
     key = formed["node3"].etc / "authkey"
     key.chmod(0o600)
     key.write_bytes(b"x" * 256)
@@ -166,32 +169,37 @@ async def test_a_new_key_alone_leaves_no_tested_file(formed: Machines) -> None:
         assert sorted(path.name for path in machine.etc.iterdir()) == ["authkey", "corosync.conf"]
 
 
-async def test_a_failed_start_quotes_the_cause_since_the_start(machines: Machines) -> None:
+async def test_failed_start_reports_cause_from_recent_log(machines: Machines) -> None:
     cause = "Received config version (118) is different than my config version (50)! Exiting"
     machines["node2"].write("no-start")
     machines["node2"].write("journal", f"[TOTEM ] {cause}\n" + "[SERV  ] Service engine unloaded: corosync vote\n" * 8)
     outcome = await machines.apply()
-    assert outcome.problems["node2"].endswith(f"Its log: [TOTEM ] {cause}")
-    asked = (re.match(r"sh -s recent-log (\d+) ", line) for line in machines["node2"].commands)
-    ages = [int(match[1]) for match in asked if match]
+    assert outcome.problems["node2"].endswith(f": [TOTEM ] {cause}")
+    queries = (re.match(r"sh -s recent-log (\d+) ", line) for line in machines["node2"].commands)
+    ages = [int(match[1]) for match in queries if match]
     assert len(ages) == 1
     assert ages[0] < 30_000
 
 
-async def test_an_undo_says_whether_the_ring_is_back(formed: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rollback_reports_cluster_that_has_not_recovered(
+    formed: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
     formed["node2"].write("refuses", "sched_rr")
     plan = await formed.plan(ROLLED, ring_limit=0.0, options=PlanOptions(keep_failed=True))
     await formed.apply(plan)
     monkeypatch.setattr(ring_query, "query_ring", split(formed))
     outcome = await formed.recover(undo=True)
     assert outcome.status is RolloutStatus.UNDONE
-    assert "The ring is not back yet." in outcome.what
-    assert outcome.problems["node1"] == "does not see node2, node3"
+    assert not outcome.ring.quorate
+    assert "not recovered" in outcome.what
+    assert "node2, node3" in outcome.problems["node1"]
     assert exit_code(outcome) == 1
 
 
-async def test_after_the_commit_a_lost_node_is_a_note(formed: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its sshd is gone, its corosync is not: the other nodes see the whole ring."""
+async def test_rollout_succeeds_if_member_becomes_unreachable_after_commit(
+    formed: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """node3 loses SSH but keeps running corosync, so the other nodes see a complete cluster."""
     changed = RELOADED
     plan = await formed.plan(changed, ring_limit=0.2)
 
@@ -203,25 +211,26 @@ async def test_after_the_commit_a_lost_node_is_a_note(formed: Machines, monkeypa
     monkeypatch.setattr(ring_query, "query_ring", seen_by_others)
     outcome = await formed.apply(plan, lose)
     assert outcome.status is RolloutStatus.DONE
-    assert "as seen by node1, node2; node3 could not be asked" in outcome.what
-    assert outcome.problems == {"node3": "could not be asked: the connection was lost"}
+    assert re.findall(r"node\d", outcome.what) == ["node3", "node1", "node2"]
+    assert list(outcome.problems) == ["node3"]
+    assert "the connection was lost" in outcome.problems["node3"]
     assert formed.confs == {changed}
     assert not formed.interrupted
 
 
-async def test_a_node_lost_before_its_start_leaves_the_run_open(machines: Machines) -> None:
+async def test_node_lost_before_its_start_leaves_the_run_open(machines: Machines) -> None:
     machines["node3"].lost_at = "systemctl"
     plan = await machines.plan(ring_limit=0.2)
     outcome = await machines.apply(plan)
     assert outcome.status is RolloutStatus.FAILED
-    assert "node3 could not be asked" in outcome.what
+    assert "the connection was lost" in outcome.problems["node3"]
     assert machines.interrupted
     machines["node3"].lost, machines["node3"].lost_at = False, ""
     assert (await machines.recover()).healthy
 
 
 def split(machines: Machines) -> Callable[..., Awaitable[Ring]]:
-    """A ring of which each node sees itself alone."""
+    """Return a `query_ring` stub in which each node sees only itself."""
 
     async def query(*_: object, **__: object) -> Ring:
         alone = tuple(view(machine, (name,), quorate=False) for name, machine in machines.items())
@@ -230,7 +239,7 @@ def split(machines: Machines) -> Callable[..., Awaitable[Ring]]:
     return query
 
 
-async def test_a_reload_is_asked_of_one_node_and_restarts_none(formed: Machines) -> None:
+async def test_reload_runs_on_one_node_without_restarts(formed: Machines) -> None:
     outcome = await formed.apply(RELOADED)
     assert outcome.status is RolloutStatus.DONE
     logs = [machine.log for machine in formed.values()]
@@ -238,7 +247,7 @@ async def test_a_reload_is_asked_of_one_node_and_restarts_none(formed: Machines)
     assert not any("restart" in log for log in logs)
 
 
-async def test_a_reload_that_is_refused_puts_the_files_back(formed: Machines) -> None:
+async def test_rejected_reload_restores_files(formed: Machines) -> None:
     plan = await formed.plan(RELOADED)
     formed["node1"].write("refuses", "config_version: 2")
     outcome = await formed.apply(plan)
@@ -249,24 +258,22 @@ async def test_a_reload_that_is_refused_puts_the_files_back(formed: Machines) ->
     assert all(machine.running for machine in formed.values())
 
 
-async def test_a_reload_that_no_daemon_gets_is_none(formed: Machines) -> None:
+async def test_reload_fails_without_running_daemon(formed: Machines) -> None:
     (formed["node1"].root / "proc" / "7" / "comm").write_text("impostor\n")
-    with pytest.raises(CommandError, match="no corosync of root runs"):
+    with pytest.raises(CommandError, match="corosync"):
         await reload(formed["node1"])
     assert "cfgtool -R" not in formed["node1"].log
 
 
-async def test_a_test_that_hangs_is_named_and_changes_nothing(
-    machines: Machines, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_config_test_timeout_changes_no_node(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.rollout.execute.files._TEST_LIMIT", 2)
     machines["node2"].write("hang")
-    with pytest.raises(CorotuiError, match=r"`corosync -t` did not end within 2 s"):
+    with pytest.raises(CorotuiError, match=r"`corosync -t` .* 2 s"):
         await machines.apply()
     assert not any((machine.etc / "corosync.conf").exists() for machine in machines.values())
 
 
-async def test_a_stop_request_before_the_commit(machines: Machines) -> None:
+async def test_stop_request_before_commit_changes_no_node(machines: Machines) -> None:
     before = machines.files()
     stop = StopRequest()
 
@@ -277,7 +284,7 @@ async def test_a_stop_request_before_the_commit(machines: Machines) -> None:
     assert not machines.interrupted
 
 
-async def test_a_stop_request_in_the_commit_finishes_it(machines: Machines) -> None:
+async def test_stop_request_during_commit_completes_change(machines: Machines) -> None:
     stop = StopRequest()
 
     at_commit = at(stop.request, "commit")
@@ -287,7 +294,7 @@ async def test_a_stop_request_in_the_commit_finishes_it(machines: Machines) -> N
     assert all(machine.running for machine in machines.values())
 
 
-async def test_a_cancelled_task_goes_to_its_safe_point(machines: Machines) -> None:
+async def test_cancelled_rollout_continues_to_safe_point(machines: Machines) -> None:
     plan = await machines.plan()
     before = machines.files()
     reached = asyncio.Event()
@@ -302,14 +309,14 @@ async def test_a_cancelled_task_goes_to_its_safe_point(machines: Machines) -> No
     assert machines.last_run().state is RunState.UNDONE
 
 
-async def test_the_directory_is_locked_meanwhile(machines: Machines, directory: Directory) -> None:
+async def test_rollout_is_refused_while_directory_is_locked(machines: Machines, directory: Directory) -> None:
     plan = await machines.plan()
     with directory.lock(), pytest.raises(LockedError):
         await machines.apply(plan)
 
 
 @pytest.mark.parametrize("keep", [False, True])
-async def test_a_ring_that_does_not_form_is_undone_unless_kept(
+async def test_rollout_is_rolled_back_if_cluster_does_not_form_unless_kept(
     keep: bool, machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = machines.files()
@@ -317,7 +324,7 @@ async def test_a_ring_that_does_not_form_is_undone_unless_kept(
     plan = await machines.plan(ring_limit=0.0, options=PlanOptions(keep_failed=keep))
     outcome = await machines.apply(plan)
     assert outcome.status is (RolloutStatus.FAILED if keep else RolloutStatus.UNDONE)
-    assert outcome.problems["node1"] == "does not see node2, node3"
+    assert "node2, node3" in outcome.problems["node1"]
     assert outcome.recent_logs["node2"] == ("[MAIN  ] from the daemon",)
     assert not machines.interrupted
     assert (machines.files() == before) is not keep

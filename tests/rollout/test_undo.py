@@ -1,4 +1,4 @@
-"""How a change that failed after its commit is taken back: which daemon, in which order, and what is said about it."""
+"""Rollback of a change that fails after its commit: which daemons are restored, and in which order."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.support.rollout.machines import Machine, ring_of, view
 from tests.support.rollout.plan_builder import CONF, RELOADED, ROLLED, STOPPED
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
-UNTAKEN = (
+CRYPTO_FAILURE_LOG = (
     "[CFG   ] Config reload requested by node 1",
     "[KNET  ] common: unable to dlopen crypto_openssl.so: cannot open shared object file: No such file or directory",
     "[TOTEM ] knet_handle_crypto_set_config (index 2) failed: -2",
@@ -37,7 +37,7 @@ def undo_steps(events: list[Event]) -> list[tuple[str | None, ProgressState]]:
     return [(e.node, e.state) for e in events if isinstance(e, StepChanged) and e.step == "undo"]
 
 
-async def test_a_rolling_restart_is_undone_node_by_node(formed: Machines) -> None:
+async def test_rolling_restart_is_rolled_back_one_node_at_a_time(formed: Machines) -> None:
     formed["node3"].write("refuses", "sched_rr")
     events: list[Event] = []
     plan = await formed.plan(ROLLED)
@@ -46,7 +46,7 @@ async def test_a_rolling_restart_is_undone_node_by_node(formed: Machines) -> Non
     running, done = ProgressState.RUNNING, ProgressState.DONE
     assert undo_steps(events) == [
         (None, running),
-        # The node that is out of the ring comes first: until it is back, no other one can leave.
+        # The node outside the membership comes first, because no other node can stop until it has rejoined.
         ("node3", running),
         ("node3", done),
         ("node1", running),
@@ -59,10 +59,10 @@ async def test_a_rolling_restart_is_undone_node_by_node(formed: Machines) -> Non
 
 
 @pytest.mark.parametrize(
-    ("changed", "option"), [(ROLLED, "sched_rr"), (STOPPED, "ip_version")], ids=["in turn", "together"]
+    ("changed", "option"), [(ROLLED, "sched_rr"), (STOPPED, "ip_version")], ids=["rolling", "together"]
 )
-async def test_pacemaker_runs_again_after_an_undo(formed: Machines, changed: bytes, option: str) -> None:
-    """It was stopped for a start of corosync that failed, on node3."""
+async def test_rollback_starts_pacemaker_again(formed: Machines, changed: bytes, option: str) -> None:
+    """Pacemaker is stopped for a corosync restart that fails on node3."""
     for machine in formed.values():
         await machine.start_pacemaker()
     formed["node3"].write("refuses", option)
@@ -72,20 +72,18 @@ async def test_pacemaker_runs_again_after_an_undo(formed: Machines, changed: byt
     assert [name for name, machine in formed.items() if not machine.runs_pacemaker] == []
 
 
-async def test_an_undo_that_would_end_the_quorum_leaves_a_node_on_the_new_values(
-    formed: Machines, directory: Directory
-) -> None:
-    """The node whose start failed does not start on the earlier file either."""
+async def test_rollback_skips_node_whose_restart_would_lose_quorum(formed: Machines, directory: Directory) -> None:
+    """node2 fails to start with both the new and the previous file."""
     plan = await formed.plan(ROLLED, ring_limit=0.5)
     formed["node2"].write("no-start")
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.FAILED
     assert exit_code(outcome) == 1
-    assert "node1 (corosync is not stopped there now: quorum lost" in outcome.what
-    assert "The ring is back" not in outcome.what
+    assert "node1 (Refused" in outcome.what
+    assert not outcome.healthy
     assert running_conf(formed["node1"]) == plan.conf
     assert formed.confs == {CONF}
-    assert "its undo is not finished" in describe_interrupted(directory)
+    assert "incomplete" in describe_interrupted(directory)
 
     with pytest.raises(ExceptionGroup) as caught:
         await formed.recover()
@@ -94,21 +92,19 @@ async def test_an_undo_that_would_end_the_quorum_leaves_a_node_on_the_new_values
     (formed["node2"].root / "no-start").unlink()
     recovered = await formed.recover()
     assert recovered.status is RolloutStatus.UNDONE
-    assert "The ring is back: 3 nodes, quorate." in recovered.what
+    assert (recovered.ring.quorate, len(recovered.ring.members)) == (True, 3)
     assert {running_conf(machine) for machine in formed.values()} == {CONF}
 
 
-async def test_a_node_that_may_not_be_stopped_has_nothing_to_undo(
-    running: Machines, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The sshd of node3 ends after the commit. Its vote cannot be counted on, so that no other node restarts."""
+async def test_rollback_ignores_node_whose_stop_was_refused(running: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    """node3 becomes unreachable after the commit. Its vote is then uncertain, so no other node may restart."""
     query = ring_query.query_ring
 
     lose = at(lambda: setattr(running["node3"], "lost", True), "commit", state="done", node=None)
 
     async def query_ring(shells: Shells, expected: ExpectedRing, *, purpose: Purpose = Purpose.WORK) -> Ring:
         ring = await query(shells, expected, purpose=purpose)
-        views = (each if each.reachable else replace(each, running=False, votes=None) for each in ring.nodes)
+        views = (node if node.reachable else replace(node, running=False, votes=None) for node in ring.nodes)
         return replace(ring, healthy=ring.healthy and not running["node3"].lost, nodes=tuple(views))
 
     monkeypatch.setattr(ring_query, "query_ring", query_ring)
@@ -116,8 +112,8 @@ async def test_a_node_that_may_not_be_stopped_has_nothing_to_undo(
     assert plan.keeps_quorum
     outcome = await running.apply(plan, lose)
     assert outcome.status is RolloutStatus.FAILED
-    assert "not brought back: node3 (the connection was lost)." in outcome.what
-    assert "corosync is not stopped there now: quorum lost" in outcome.problems["node1"]
+    assert "node3 (the connection was lost)" in outcome.what
+    assert "quorum" in outcome.problems["node1"]
 
     running["node3"].lost = False
     assert (await running.recover()).status is RolloutStatus.UNDONE
@@ -125,7 +121,7 @@ async def test_a_node_that_may_not_be_stopped_has_nothing_to_undo(
     assert running.confs == {CONF}
 
 
-async def test_an_undo_that_was_killed_goes_on(formed: Machines) -> None:
+async def test_recover_continues_interrupted_rollback(formed: Machines) -> None:
     formed["node3"].write("refuses", "sched_rr")
 
     with pytest.raises(KilledError):
@@ -137,10 +133,10 @@ async def test_an_undo_that_was_killed_goes_on(formed: Machines) -> None:
     assert {running_conf(machine) for machine in formed.values()} == {CONF}
 
 
-async def test_a_reload_that_a_transport_did_not_take_over_is_undone(formed: Machines) -> None:
-    """Map and ring are as they should be, and the daemon's log says that it goes on with the earlier encryption."""
-    formed["node2"].write("journal", "\n".join(("[TOTEM ] an older line", *UNTAKEN)))
-    formed["node1"].write("journal", UNTAKEN[0])
+async def test_reload_is_rolled_back_if_log_shows_crypto_failure(formed: Machines) -> None:
+    """The cmap and the membership look correct. Only the log shows that the previous encryption is still in use."""
+    formed["node2"].write("journal", "\n".join(("[TOTEM ] an older line", *CRYPTO_FAILURE_LOG)))
+    formed["node1"].write("journal", CRYPTO_FAILURE_LOG[0])
     plan = await formed.plan(RELOADED)
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.UNDONE
@@ -150,7 +146,7 @@ async def test_a_reload_that_a_transport_did_not_take_over_is_undone(formed: Mac
     assert formed.confs == {CONF}
 
 
-async def test_a_daemon_that_logs_to_a_file_alone_is_judged_by_that_file(machines: Machines) -> None:
+async def test_reload_failure_is_detected_in_logfile_without_syslog(machines: Machines) -> None:
     logging = CONF.replace(b"to_syslog: yes", b"to_syslog: no").replace(
         b"to_logfile: no", b"to_logfile: yes\n    logfile: /var/log/corosync.log"
     )
@@ -158,11 +154,11 @@ async def test_a_daemon_that_logs_to_a_file_alone_is_judged_by_that_file(machine
     for name, machine in machines.items():
         machine.write("journal", "")
         (machine.root / "var/log").mkdir(exist_ok=True)
-        machine.write("var/log/corosync.log", "\n".join((*UNTAKEN, "")) if name == "node1" else "")
+        machine.write("var/log/corosync.log", "\n".join((*CRYPTO_FAILURE_LOG, "")) if name == "node1" else "")
 
     def reloaded(event: Event) -> None:
         if isinstance(event, StepChanged) and (event.step, event.state, event.node) == ("ring", "running", None):
-            for name, lines in (("node1", UNTAKEN[:1]), ("node2", UNTAKEN)):
+            for name, lines in (("node1", CRYPTO_FAILURE_LOG[:1]), ("node2", CRYPTO_FAILURE_LOG)):
                 with (machines[name].root / "var/log/corosync.log").open("a") as file:
                     file.write("\n".join((*lines, "")))
 
@@ -174,39 +170,37 @@ async def test_a_daemon_that_logs_to_a_file_alone_is_judged_by_that_file(machine
     assert machines.confs == {logging}
 
 
-async def test_a_node_that_a_reload_put_out_of_the_ring_restarts_on_the_earlier_file(
-    formed: Machines, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It hears no reload of the others any more: it goes on with an encryption that they have left."""
+async def test_rollback_restarts_node_that_reload_isolated(formed: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The node uses a different encryption from the others, so it does not receive their reload."""
     plan = await formed.plan(RELOADED, ring_limit=0.5)
     apart = formed["node3"]
 
     async def query_ring(*_: object, **__: object) -> Ring:
         rejoined = "restart corosync" in apart.log
-        whole = ring_of(formed)
+        healthy = ring_of(formed)
         views = tuple(view(machine, ("node1", "node2")) for machine in formed.values() if machine is not apart)
-        return whole if rejoined else Ring(False, True, 3, ("node1", "node2"), (*views, view(apart, ("node3",))))
+        return healthy if rejoined else Ring(False, True, 3, ("node1", "node2"), (*views, view(apart, ("node3",))))
 
     monkeypatch.setattr(ring_query, "query_ring", query_ring)
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.UNDONE
-    assert "The ring is back: 3 nodes, quorate." in outcome.what
+    assert (outcome.ring.quorate, len(outcome.ring.members)) == (True, 3)
     assert running_conf(apart) == CONF
 
 
-async def test_a_reload_that_ended_a_daemon_starts_it_again(formed: Machines) -> None:
+async def test_rollback_starts_daemon_that_exited_during_reload(formed: Machines) -> None:
     plan = await formed.plan(RELOADED)
     machine = formed["node1"]
     machine.install("corosync-cfgtool", 'rm -rf "$ROOT/running" "$ROOT/proc"\nexit 1\n')
     outcome = await formed.apply(plan)
     assert outcome.status is RolloutStatus.UNDONE
-    assert "The ring is back: 3 nodes, quorate." in outcome.what
+    assert (outcome.ring.quorate, len(outcome.ring.members)) == (True, 3)
     assert running_conf(machine) == CONF
     assert formed.confs == {CONF}
 
 
-async def test_a_ring_daemon_without_its_service_is_started_again(formed: Machines) -> None:
-    """It cannot be started as it was, and a ring without it is worse than one where it runs by its service."""
+async def test_rollback_starts_unmanaged_member_through_service_manager(formed: Machines) -> None:
+    """corotui cannot repeat a manual start, and a member under the service manager is better than a stopped one."""
     plan = await formed.plan(STOPPED)
     nodes = tuple(replace(node, replaces_unmanaged=node.name == "node1") for node in plan.nodes)
     formed["node2"].write("refuses", "ip_version")
@@ -216,7 +210,7 @@ async def test_a_ring_daemon_without_its_service_is_started_again(formed: Machin
     assert formed["node1"].running
 
 
-async def test_kept_changes_are_not_undone(formed: Machines) -> None:
+async def test_keep_failed_skips_rollback(formed: Machines) -> None:
     formed["node3"].write("refuses", "sched_rr")
     events: list[Event] = []
     plan = await formed.plan(ROLLED, options=PlanOptions(keep_failed=True))

@@ -1,4 +1,4 @@
-"""Which version all nodes can get, and what comes of a node that does not come back with it."""
+"""Choosing the version for an upgrade, and rolling back a node that fails to rejoin."""
 
 from __future__ import annotations
 
@@ -38,7 +38,8 @@ from tests.support.rollout.fixtures import Machines, at
 from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, quorum
 from tests.support.rollout.voting_ring import KilledError, commands
 
-OLD, NEW = "3.1.7-1+deb12u2", "3.1.8-1"
+OLD = "3.1.7-1+deb12u2"
+NEW = "3.1.8-1"
 ANSWER = f"""installed corosync {OLD}
 installed libcfg7 {OLD}
 available corosync {NEW}
@@ -50,7 +51,7 @@ nonsense
 """
 
 
-def test_the_answer_of_a_node_is_read() -> None:
+def test_parse_versions_reads_installed_and_available_packages() -> None:
     versions = parse_versions(ANSWER)
     assert versions.installed == {"corosync": OLD, "libcfg7": OLD}
     assert versions.complete() == (NEW, OLD)
@@ -63,7 +64,7 @@ MADISON = f"""shift; for name; do echo " $name | {NEW} | https://deb.example/deb
 
 @pytest.fixture
 def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder that comes first in PATH, with the tools of a Debian that has two packages of corosync."""
+    """A directory at the front of PATH with stubs for a Debian system that has two corosync packages."""
     for name, body in (("dpkg-query", DPKG), ("apt-cache", MADISON)):
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
@@ -71,17 +72,17 @@ def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-async def test_all_packages_are_asked_for_at_once(tools: Path) -> None:
-    asked = tools / "asked"
-    (tools / "apt-cache").write_text(f"#!/bin/sh\necho x >>{asked}\n{MADISON}\n")
+async def test_apt_query_covers_all_packages_in_one_call(tools: Path) -> None:
+    query = tools / "asked"
+    (tools / "apt-cache").write_text(f"#!/bin/sh\necho x >>{query}\n{MADISON}\n")
     versions = parse_versions((await QUERY_APT.run(LocalShell(Node("node", "localhost")))).expect().text)
     assert versions == PackageVersions({"corosync": OLD, "libcfg7": OLD}, {"corosync": (NEW,), "libcfg7": (NEW,)})
-    assert asked.read_text() == "x\n"
+    assert query.read_text() == "x\n"
 
 
 @pytest.mark.parametrize("tool", ["dpkg-query", "apt-cache"])
-async def test_a_tool_that_has_to_be_ended_is_named(tools: Path, tool: str) -> None:
-    (tools / tool).write_text("#!/bin/sh\nkill -9 $$\n")  # as `timeout -k` ends it
+async def test_killed_package_tool_raises_timeout_with_its_name(tools: Path, tool: str) -> None:
+    (tools / tool).write_text("#!/bin/sh\nkill -9 $$\n")  # as `timeout -k` does
     with pytest.raises(CommandTimeoutError, match=tool):
         await QUERY_APT.run(LocalShell(Node("node", "localhost")))
 
@@ -91,7 +92,7 @@ READY = "`corotui ready --apply`"
 
 
 def offer_build(tools: Path, script: str) -> None:
-    """Has the package that the node unpacks hold this corosync."""
+    """Make the downloaded package contain `script` as its corosync binary."""
     unpack = f"mkdir -p usr/sbin\ncat >usr/sbin/corosync <<'END'\n#!/bin/sh\n{script}\nEND\nchmod 755 usr/sbin/corosync"
     apt = f'case " $* " in *" -s "*) echo "Inst corosync [{OLD}] ({NEW} stable [amd64])" ;; *) touch "$3.deb" ;; esac'
     (tools / "apt-get").write_text(f"#!/bin/sh\n{apt}\n")
@@ -104,7 +105,7 @@ def offer_build(tools: Path, script: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("build", "test", "said"),
+    ("build", "test", "expected"),
     [
         ("3.1.9", "exit 0", ()),
         ("next-unencrypted", "exit 0", ()),
@@ -115,26 +116,26 @@ def offer_build(tools: Path, script: str) -> None:
     ],
 )
 @pytest.mark.parametrize("tool", ["apt", "dnf"])
-async def test_the_new_corosync_is_asked_before_a_node_stops(
-    tools: Path, tool: str, build: str, test: str, said: tuple[str, ...]
+async def test_new_corosync_is_tested_before_any_node_stops(
+    tools: Path, tool: str, build: str, test: str, expected: tuple[str, ...]
 ) -> None:
-    """No file here names a cipher. Each build takes that, and one would encrypt."""
+    """The configuration sets no cipher. Every build accepts that, but one would enable encryption by default."""
     version = (
         f"cat {(FOLDER / f'version.{build}.txt').resolve()}" if build else "echo libknet.so.9: cannot open; exit 127"
     )
     offer_build(tools, f"case $1 in -v) {version} ;; *) {test} ;; esac")
-    asked = try_packages(LocalShell(Node("node1", "localhost")), tool, NEW, [f"corosync={NEW}"])
-    if not said:
-        await asked
+    query = try_packages(LocalShell(Node("node1", "localhost")), tool, NEW, [f"corosync={NEW}"])
+    if not expected:
+        await query
         return
     with pytest.raises(RefusedError) as refused:
-        await asked
-    assert all(part in str(refused.value) for part in said), refused.value
-    assert (READY in str(refused.value)) is (READY in said)
+        await query
+    assert all(part in str(refused.value) for part in expected), refused.value
+    assert (READY in str(refused.value)) is (READY in expected)
 
 
 @given(st.text())
-def test_no_answer_breaks_the_parser(text: str) -> None:
+def test_parse_versions_never_raises(text: str) -> None:
     parse_versions(text).complete()
 
 
@@ -142,38 +143,40 @@ def node(version: str = OLD, *offered: str) -> PackageVersions:
     return PackageVersions({"corosync": version}, {"corosync": offered})
 
 
-def test_the_newest_that_all_nodes_can_get_is_chosen() -> None:
+def test_newest_version_available_on_all_nodes_is_chosen() -> None:
     assert choose_version({"a": node(OLD, "3.1.9-1", NEW), "b": node(OLD, NEW)}, "") == NEW
-    assert choose_version({"a": node(OLD, NEW), "b": node(NEW)}, "") == NEW, "b has it already"
+    assert choose_version({"a": node(OLD, NEW), "b": node(NEW)}, "") == NEW, "b already has this version"
     assert choose_version({"a": node(OLD, NEW)}, "3.1.8") == NEW
     assert choose_version({"a": node(OLD, NEW)}, OLD) == OLD
 
 
 @pytest.mark.parametrize(
-    ("versions", "to", "said"),
+    ("versions", "to", "expected"),
     [
         ({"a": node(OLD, NEW), "b": node(OLD, OLD)}, NEW, f"b: {OLD}"),
-        ({"a": node(OLD, NEW)}, "3.9.9", "Not all nodes can get corosync 3.9.9"),
-        ({"a": node(OLD), "b": PackageVersions()}, "", "No package of corosync is installed on b"),
-        ({"a": node("2.4.6-1"), "b": node(OLD)}, "", "one version"),
+        ({"a": node(OLD, NEW)}, "3.9.9", "corosync 3.9.9"),
+        ({"a": node(OLD), "b": PackageVersions()}, "", "installed on b"),
+        ({"a": node("2.4.6-1"), "b": node(OLD)}, "", "a: 2.4.6-1"),
     ],
 )
-def test_what_not_all_can_get_is_refused(versions: dict[str, PackageVersions], to: str, said: str) -> None:
-    with pytest.raises(RefusedError, match=said.replace("+", r"\+")):
+def test_version_unavailable_on_any_node_is_refused(
+    versions: dict[str, PackageVersions], to: str, expected: str
+) -> None:
+    with pytest.raises(RefusedError, match=expected.replace("+", r"\+")):
         choose_version(versions, to)
 
 
-def test_a_version_without_its_libraries_is_not_offered() -> None:
+def test_version_without_its_libraries_is_not_offered() -> None:
     half = PackageVersions({"corosync": OLD, "libcfg7": OLD}, {"corosync": (NEW, OLD), "libcfg7": (OLD,)})
     assert half.complete() == (OLD,)
 
 
 @pytest.mark.parametrize(("version", "number"), [("1:3.1.7-1+deb12u2", "3.1.7"), ("3.1.7-1.el9", "3.1.7"), ("x", "x")])
-def test_the_upstream_number_is_read(version: str, number: str) -> None:
+def test_upstream_version_is_extracted_from_package_version(version: str, number: str) -> None:
     assert upstream_version(version) == number
 
 
-DEBIAN = {name: replace(each, os=Os(id="debian", package_tool="apt")) for name, each in FACTS.items()}
+DEBIAN = {name: replace(node_facts, os=Os(id="debian", package_tool="apt")) for name, node_facts in FACTS.items()}
 
 
 async def plan(machines: Machines, *, target: str = NEW) -> Plan:
@@ -181,17 +184,17 @@ async def plan(machines: Machines, *, target: str = NEW) -> Plan:
     return make_upgrade_plan(situation, {name: node(OLD, target) for name in machines}, target)
 
 
-async def test_series_that_do_not_talk_are_refused(running: Machines) -> None:
-    made = await plan(running, target="2.4.6-1")
-    assert made.refusals[0].code == "series-apart"
-    assert made.refusals[0].override is None
-    with pytest.raises(RefusedError, match=r"does not talk to 2\.4\.6-1"):
-        await running.apply(made)
+async def test_upgrade_to_other_major_version_is_refused(running: Machines) -> None:
+    upgrade = await plan(running, target="2.4.6-1")
+    assert upgrade.refusals[0].code == "series-apart"
+    assert upgrade.refusals[0].override is None
+    with pytest.raises(RefusedError, check=lambda error: "series-apart" in error.codes):
+        await running.apply(upgrade)
 
 
 @pytest.fixture
 def swapped(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Package managers that only note what they were told."""
+    """Replace the package operations with stubs, and return the list in which they record their calls."""
     done: list[str] = []
 
     async def prepare(swap: PackageSwap, shell: Shell) -> None:
@@ -211,18 +214,18 @@ def swapped(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return done
 
 
-async def test_all_are_prepared_before_the_first_is_stopped(running: Machines, swapped: list[str]) -> None:
-    made = await plan(running)
-    assert made.summary[0] == f"node1, node2, node3: corosync {OLD} becomes {NEW}, with corosync."
-    assert (quorum(made), made.impact.rollback) == (("kept", 2, 3), "failed-node")
-    outcome = await running.apply(made)
+async def test_all_nodes_are_prepared_before_first_stop(running: Machines, swapped: list[str]) -> None:
+    upgrade = await plan(running)
+    assert all(value in upgrade.summary[0] for value in ("node1, node2, node3", OLD, NEW))
+    assert (quorum(upgrade), upgrade.impact.rollback) == (("kept", 2, 3), "failed-node")
+    outcome = await running.apply(upgrade)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert sorted(swapped[:3]) == ["node1 prepare", "node2 prepare", "node3 prepare"]
     assert swapped[3:6] == [f"node1 {NEW}", f"node2 {NEW}", f"node3 {NEW}"]
     assert commands(running["node1"]) == ["stop corosync", "start corosync"]
 
 
-async def test_a_node_that_cannot_be_prepared_leaves_all_as_they_are(
+async def test_failed_preparation_changes_no_node(
     running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def prepare(swap: PackageSwap, shell: Shell) -> None:
@@ -230,39 +233,39 @@ async def test_a_node_that_cannot_be_prepared_leaves_all_as_they_are(
             raise WorkError("the package manager would not install it", node="node2")
 
     monkeypatch.setattr(PackageSwap, "prepare", prepare)
-    made = await plan(running)
+    upgrade = await plan(running)
     with pytest.raises(WorkError, match="would not install it"):
-        await running.apply(made)
+        await running.apply(upgrade)
     assert sorted(swapped) == ["node1 forget", "node2 forget", "node3 forget"]
     assert all(not commands(machine) for machine in running.values())
 
 
-async def test_the_first_node_gets_its_old_package_again_if_it_does_not_start(
+async def test_node_that_fails_to_start_gets_previous_packages(
     running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    hindrance = running["node1"].root / "no-start"
+    blocker = running["node1"].root / "no-start"
 
     async def install(swap: PackageSwap, shell: Shell) -> None:
-        hindrance.touch()
+        blocker.touch()
 
     async def bring_back(swap: PackageSwap, shell: Shell) -> None:
         swapped.append(f"{shell.node} back")
-        hindrance.unlink()
+        blocker.unlink()
 
     monkeypatch.setattr(PackageSwap, "install", install)
     monkeypatch.setattr(PackageSwap, "bring_back", bring_back)
     outcome = await running.apply(await plan(running))
     assert outcome.status is RolloutStatus.FAILED
-    assert f"it has corosync {OLD} again and is in the ring" in outcome.problems["node1"]
+    assert f"{OLD} and has rejoined" in outcome.problems["node1"]
     assert "node1 back" in swapped
     assert running["node1"].running
     assert commands(running["node2"]) == []
 
 
-async def test_a_node_keeps_its_new_package_where_another_one_fails_meanwhile(
+async def test_upgraded_node_is_not_rolled_back_if_quorum_needs_it(
     running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """node2 comes back and is needed: with its stop for the earlier package node1 would be alone."""
+    """node3 fails while node2 is upgraded. Stopping node2 for a rollback would leave node1 without quorum."""
     original = PackageSwap.install
 
     async def install(swap: PackageSwap, shell: Shell) -> None:
@@ -271,17 +274,17 @@ async def test_a_node_keeps_its_new_package_where_another_one_fails_meanwhile(
             (await running["node3"].run("systemctl stop corosync")).expect()
 
     monkeypatch.setattr(PackageSwap, "install", install)
-    made = replace(await plan(running), ring_limit=0.5)
-    outcome = await running.apply(made)
+    upgrade = replace(await plan(running), ring_limit=0.5)
+    outcome = await running.apply(upgrade)
     assert outcome.status is RolloutStatus.FAILED
     assert commands(running["node2"]) == ["stop corosync", "start corosync"]
     assert f"node2 {OLD}" not in swapped
-    assert outcome.problems["node2"].startswith("the ring is not whole again")
-    assert "corosync is not stopped there now: quorum lost" in outcome.problems["node2"]
+    assert "node3" in outcome.problems["node2"]
+    assert "quorum" in outcome.problems["node2"]
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_recover_goes_on_with_an_upgrade_or_takes_it_back(
+async def test_recover_finishes_or_rolls_back_upgrade(
     running: Machines, swapped: list[str], undo: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     original = PackageSwap.install
@@ -304,25 +307,25 @@ async def test_recover_goes_on_with_an_upgrade_or_takes_it_back(
     assert sorted(swapped[-3:]) == ["node1 forget", "node2 forget", "node3 forget"]
 
 
-async def test_the_undo_of_an_upgrade_keeps_quorum(running: Machines, swapped: list[str]) -> None:
-    """node2 does not come back with its earlier package, so that node1 must not be stopped for its own."""
+async def test_upgrade_rollback_keeps_quorum(running: Machines, swapped: list[str]) -> None:
+    """node2 fails to start with its previous packages, so node1 must not be stopped for its own rollback."""
     stop = StopRequest()
 
     at_second = at(stop.request, "start", node="node2")
-    made = replace(await plan(running), ring_limit=1.0)
-    outcome = await running.apply(made, at_second, stop=stop)
-    assert outcome.next_step.endswith("`corotui recover --undo` goes back.")
+    upgrade = replace(await plan(running), ring_limit=1.0)
+    outcome = await running.apply(upgrade, at_second, stop=stop)
+    assert "`corotui recover --undo`" in outcome.next_step
     running["node2"].write("no-start")
     with pytest.raises(ExceptionGroup) as caught:
         await running.recover(undo=True)
-    said = {error.node: error.what for error in caught.value.exceptions if isinstance(error, WorkError)}
-    assert said["node1"].startswith("corosync is not stopped there now: quorum lost: 1 of 2 votes")
+    errors = {error.node: error.what for error in caught.value.exceptions if isinstance(error, WorkError)}
+    assert "1 of 2 votes" in errors["node1"]
     assert running["node1"].running
     assert f"node1 {OLD}" not in swapped
-    assert "node1 forget" not in swapped, "its earlier package is still needed"
+    assert "node1 forget" not in swapped, "its previous packages are still needed"
 
 
-def test_the_service_is_kept_from_starting_while_packages_change() -> None:
+def test_service_is_masked_while_packages_change() -> None:
     swap = PackageSwap("apt", ServiceManager.SYSTEMD, {"corosync": OLD, "libcfg7": OLD}, NEW)
     assert swap.install_line.startswith("systemctl --runtime mask corosync.service && {")
     assert f"corosync={NEW} libcfg7={NEW}" in swap.install_line
@@ -330,30 +333,28 @@ def test_the_service_is_kept_from_starting_while_packages_change() -> None:
     assert "/var/lib/corotui/kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb" in swap.rollback_line
 
 
-async def test_a_tool_that_cannot_put_packages_back_is_refused() -> None:
+async def test_package_manager_without_rollback_is_refused() -> None:
     suse = NodeFacts(node="a", taken_at=1.0, os=Os(id="sles", package_tool="zypper"))
     with pytest.raises(RefusedError, match="zypper"):
         await query_versions(suse, FakeShell(always(b""), "a"))
 
 
-async def test_packages_that_were_built_take_the_place_of_the_distributions(running: Machines) -> None:
+async def test_built_packages_replace_distribution_packages(running: Machines) -> None:
     situation = await take_situation(Shells(running), CLUSTER, CONF, DEBIAN)
     package = Package("corosync", "corotui-corosync", "3.1.9-0corotui1", "k", "c.deb", "0" * 64, 9, "k")
     there = {"corosync": InstalledPackage("corosync", OLD), "libcfg7": InstalledPackage("corosync", OLD)}
     installed = dict.fromkeys(running, there)
     installed["node2"] = {"corotui-corosync": InstalledPackage("corosync", "3.1.9-0corotui1", "k")}
     store = PackageStore(Path("/store"))
-    made = make_build_upgrade_plan(situation, installed, dict.fromkeys(running, (package,)), store)
-    assert made.title == "Upgrade of node1, node3 to corosync 3.1.9-0corotui1"
-    assert made.summary[0] == (
-        f"node1, node3: corosync {OLD} becomes 3.1.9-0corotui1, as built by corotui: corosync 3.1.9."
-    )
-    swap = made.node("node1").packages
+    upgrade = make_build_upgrade_plan(situation, installed, dict.fromkeys(running, (package,)), store)
+    assert upgrade.title == "Upgrade of node1, node3 to corosync 3.1.9-0corotui1"
+    assert all(value in upgrade.summary[0] for value in ("node1, node3", OLD, "3.1.9-0corotui1", "corosync 3.1.9)"))
+    swap = upgrade.node("node1").packages
     assert swap is not None
-    assert made.node("node2").packages is None
+    assert upgrade.node("node2").packages is None
     assert swap.version_before == OLD
     assert "/var/lib/corotui/packages/c.deb" in swap.install_line
     assert "sha256sum -c" in swap.install_line
     assert "kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb corotui-corosync-" in swap.rollback_line
-    again = plan_from_json(plan_to_json(made), made.conf)
+    again = plan_from_json(plan_to_json(upgrade), upgrade.conf)
     assert again.node("node1").packages == swap

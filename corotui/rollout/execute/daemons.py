@@ -507,13 +507,15 @@ def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
 
 
 async def _restore_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    return await run.run_part_on_nodes(UNDO, list(map(run.plan.undoing, nodes)), service.change, limit=service.LIMIT)
+    return await run.run_part_on_nodes(
+        UNDO, list(map(run.plan.rollback_plan, nodes)), service.change, limit=service.LIMIT
+    )
 
 
 async def _restore_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
     """Roll back one node at a time. A failure on one node does not stop the others."""
     results: dict[str, str | CorotuiError] = {}
-    async for node, before in _one_at_a_time(run, map(run.plan.undoing, nodes)):
+    async for node, before in _one_at_a_time(run, map(run.plan.rollback_plan, nodes)):
         results |= (await run.run_part_on_nodes(UNDO, [node], partial(_restore_and_rejoin, run, before))).by_node
     return NodeResults(results)
 
@@ -547,7 +549,7 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: S
         await service.set_boot(node, shell)
         return "restored the previous configuration"
 
-    return await _reload(run, UNDO, members, list(map(run.plan.undoing, nodes)), confirm)
+    return await _reload(run, UNDO, members, list(map(run.plan.rollback_plan, nodes)), confirm)
 
 
 async def _keeps_later_version(run: RolloutRun, members: Sequence[str]) -> bool:

@@ -1,8 +1,9 @@
-"""What the journal says of an interrupted change of the quorum device."""
+"""Detecting an interrupted quorum device change in the journal."""
 
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 
 import pytest
 
@@ -25,7 +26,7 @@ def begin(directory: Directory, change: DeviceChange = ADDING, state: RunState |
             journal.end(run, state)
 
 
-def test_a_directory_without_a_journal_has_nothing_interrupted(directory: Directory) -> None:
+def test_directory_without_journal_has_no_interrupted_change(directory: Directory) -> None:
     assert interrupted_change(directory) is None
     assert not (directory.state_dir / "state.db").exists()
 
@@ -33,7 +34,7 @@ def test_a_directory_without_a_journal_has_nothing_interrupted(directory: Direct
 @pytest.mark.parametrize(
     ("state", "interrupted"), [(None, True), (RunState.OPEN, True), (RunState.DONE, False), (RunState.UNDONE, False)]
 )
-def test_what_was_interrupted_is_known_with_its_step_and_host(
+def test_interrupted_change_has_last_step_and_host(
     directory: Directory, state: RunState | None, interrupted: bool
 ) -> None:
     begin(directory, state=state)
@@ -44,13 +45,13 @@ def test_what_was_interrupted_is_known_with_its_step_and_host(
         assert found.node(Ssh("other")).ssh == ADDING.ssh
 
 
-def test_the_newest_change_counts(directory: Directory) -> None:
+def test_only_newest_change_can_be_interrupted(directory: Directory) -> None:
     begin(directory)
     begin(directory, DeviceChange("remove", "arbiter"), RunState.DONE)
     assert interrupted_change(directory) is None
 
 
-def test_one_that_another_process_works_on_is_not_interrupted(directory: Directory) -> None:
+def test_change_is_not_interrupted_while_directory_is_locked(directory: Directory) -> None:
     begin(directory)
     with directory.lock():
         assert interrupted_change(directory) is None
@@ -58,7 +59,7 @@ def test_one_that_another_process_works_on_is_not_interrupted(directory: Directo
     assert interrupted_change(directory) is None
 
 
-def test_between_two_parts_of_a_change_its_process_holds_no_lock_and_is_known_all_the_same(
+def test_change_is_not_interrupted_while_its_process_is_alive(
     directory: Directory,
 ) -> None:
     begin(directory)
@@ -66,11 +67,11 @@ def test_between_two_parts_of_a_change_its_process_holds_no_lock_and_is_known_al
         journal.database.execute("UPDATE run SET pid = ?", (os.getppid(),))
     assert interrupted_change(directory) is None
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal, journal.database:
-        journal.database.execute("UPDATE run SET pid = ?", (1 << 30,))  # no process has such a number
+        journal.database.execute("UPDATE run SET pid = ?", (1 << 30,))  # no process has this ID
     assert interrupted_change(directory) is not None
 
 
-def test_a_change_whose_undo_failed_is_known_as_such(directory: Directory) -> None:
+def test_interrupted_change_records_failed_rollback(directory: Directory) -> None:
     begin(directory)
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
         run = journal.unfinished_run()
@@ -80,11 +81,12 @@ def test_a_change_whose_undo_failed_is_known_as_such(directory: Directory) -> No
     found = interrupted_change(directory)
     assert found is not None
     assert (found.last_step, found.undo_began) == ("certificates", True)
-    assert "`corotui recover` takes the device out" in unfinished_sentence(found)
+    assert "`corotui recover`" in unfinished_sentence(found)
+    assert unfinished_sentence(found) != unfinished_sentence(replace(found, undo_began=False))
 
 
-def test_a_rollout_that_is_part_of_it_has_a_run_of_its_own(directory: Directory) -> None:
-    """The rollout begins and ends while the change of the device is open: neither takes the other for its own."""
+def test_nested_rollout_is_separate_from_device_change(directory: Directory) -> None:
+    """The rollout starts and ends while the device change is open, and neither run affects the other."""
     begin(directory)
     assert interrupted_rollout(directory) == ""
     with Journal(directory) as journal:

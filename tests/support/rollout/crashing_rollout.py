@@ -1,4 +1,4 @@
-"""A process that rolls out to machines and dies at an event.
+"""A process that rolls out to fake machines and exits abruptly at a given event.
 
 python -m tests.support.rollout.crashing_rollout FOLDER STEP STATE NODE
 """

@@ -1,4 +1,4 @@
-"""A process that changes the members or goes back to an earlier file on machines, and dies at an event.
+"""A process that removes a member or restores a generation on fake machines, and exits at a given event.
 
 python -m tests.support.rollout.crashing_workflow FOLDER STEP STATE NODE remove|restore WHAT
 """
@@ -24,11 +24,11 @@ from tests.support.rollout.machines import Machine, ring_of
 from tests.support.states import facts
 
 
-def killed(directory: Directory, at: tuple[str, str, str], verb: str, what: str) -> None:
-    """Begins `verb` in another process, which dies at that step, state and node."""
+def killed(directory: Directory, at: tuple[str, str, str], command: str, argument: str) -> None:
+    """Run `command` in another process that exits abruptly at the given step, state and node."""
     folder = directory.path.parent
     done = subprocess.run(
-        [sys.executable, "-m", "tests.support.rollout.crashing_workflow", str(folder), *at, verb, what],
+        [sys.executable, "-m", "tests.support.rollout.crashing_workflow", str(folder), *at, command, argument],
         capture_output=True,
         check=False,
         timeout=120,
@@ -36,7 +36,7 @@ def killed(directory: Directory, at: tuple[str, str, str], verb: str, what: str)
     assert done.returncode == DEAD, done.stderr.decode()
 
 
-async def main(folder: Path, at: tuple[str, ...], verb: str, what: str) -> None:
+async def main(folder: Path, at: tuple[str, ...], command: str, argument: str) -> None:
     machines = {name: Machine(name, folder / name) for name in ("node1", "node2", "node3")}
 
     async def query_ring(*_: object, **__: object) -> Ring:
@@ -52,11 +52,11 @@ async def main(folder: Path, at: tuple[str, ...], verb: str, what: str) -> None:
     workflow = Workflow(Directory.open(folder / "db"), prompter=NonInteractive())
     workflow.load()
     workflow.subscribe(lambda _: None, die)
-    if verb == "remove":
-        workflow.members.propose_removal(what)
+    if command == "remove":
+        workflow.members.propose_removal(argument)
         await rolled_out(workflow)
     else:
-        await restored(workflow, int(what))
+        await restored(workflow, int(argument))
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ from tests.support.rollout.plan_builder import CONF, NAMES, plan_for, ring_conf
 
 
 class Machines(dict[str, Machine]):
-    """The machines by name, and the rollouts to them from their cluster directory."""
+    """The fake machines by name, with methods that roll out to them from their cluster directory."""
 
     directory: Directory
 
@@ -32,7 +32,7 @@ class Machines(dict[str, Machine]):
         return replace(await plan_for(self, self.directory, conf), **changes)
 
     async def apply(self, what: Plan | bytes = CONF, *report: EventSink, **options: Any) -> Outcome:
-        """Carries out a plan, or rolls out a file."""
+        """Run a plan, or roll out a file."""
         plan = what if isinstance(what, Plan) else await self.plan(what)
         return await apply(plan, Shells(self), self.directory, *report, **options)
 
@@ -45,7 +45,7 @@ class Machines(dict[str, Machine]):
 
     @property
     def confs(self) -> set[bytes]:
-        """Their corosync.conf, each different one once."""
+        """The distinct corosync.conf contents on the machines."""
         return {machine.conf for machine in self.values()}
 
     def files(self) -> dict[str, dict[str, bytes]]:
@@ -61,7 +61,7 @@ class Machines(dict[str, Machine]):
 
 
 def at(action: Callable[[], object], step: str, **fields: object) -> EventSink:
-    """Does something whenever a step changes, and its event has these values."""
+    """Return an event sink that calls `action` for each event of `step` that has the given field values."""
 
     def report(event: Event) -> None:
         if isinstance(event, StepChanged) and event == replace(event, step=step, **fields):
@@ -82,9 +82,9 @@ def conf() -> bytes:
 
 @pytest.fixture
 def machines(tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Machines:
-    """Machines whose ring is whole as soon as all of them run that are asked."""
+    """Three machines whose cluster is healthy as soon as all queried nodes are running."""
     made = Machines({name: Machine(name, tmp_path / name) for name in NAMES})
-    with suppress(pytest.FixtureLookupError):  # the tests of stored directories bring their own
+    with suppress(pytest.FixtureLookupError):  # tests of stored data provide their own directory
         made.directory = request.getfixturevalue("directory")
 
     async def query_ring(shells: Shells, *_: object, **__: object) -> Ring:
@@ -96,7 +96,7 @@ def machines(tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest
 
 @pytest.fixture
 async def formed(machines: Machines, conf: bytes) -> Machines:
-    """Machines on which the configuration was rolled out, with empty logs of their service managers."""
+    """Machines that run the rolled-out configuration, with empty service manager logs."""
     await machines.apply(conf)
     machines.clear_logs()
     return machines

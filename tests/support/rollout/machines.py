@@ -1,6 +1,6 @@
-"""Nodes that are folders: real sh runs the real scripts there, with small programs in the place of corosync's.
+"""Fake nodes backed by directories: sh runs the real scripts, with stubs in place of the corosync programs.
 
-For what cannot be had on a practice node at will: a failure at exactly one point, on exactly one node.
+They can fail at an exact point on an exact node, which practice nodes cannot do on demand.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ esac
 
 @dataclass(frozen=True)
 class _LocalLines:
-    """A session whose lines name the files of a machine."""
+    """A session that rewrites paths to the machine's root directory."""
 
     inner: LineSession
     local: Callable[[str], str]
@@ -90,11 +90,11 @@ class _LocalLines:
 
 
 class Machine(FakeShell):
-    """A node whose files are below the folder `root`.
+    """A fake node whose files are below the directory `root`.
 
-    `fail_put`: text in the path of a file that cannot be written. `lost`: the connection is gone. `lost_at`: text of
-    the command at which it is lost; `lost_after`: of one that still does its work. `slow`: seconds that each command
-    waits before it runs.
+    Writing fails for paths that contain `fail_put`. `lost` means that the connection is down. The connection drops
+    before a command that contains `lost_at`, or after a command that contains `lost_after`. Each command is delayed by
+    `slow` seconds.
     """
 
     def __init__(self, node: str, root: Path) -> None:
@@ -116,7 +116,7 @@ class Machine(FakeShell):
         return self.root / "etc" / "corosync"
 
     def files(self) -> dict[str, bytes]:
-        """All files and folders, as far as a rollout might touch them."""
+        """Return all files and directories that a rollout could touch."""
         content = {}
         for top in ("etc", "var"):
             for path in sorted((self.root / top).rglob("*")):
@@ -129,20 +129,20 @@ class Machine(FakeShell):
 
     @property
     def conf(self) -> bytes:
-        """Its corosync.conf."""
+        """The machine's corosync.conf."""
         return (self.etc / "corosync.conf").read_bytes()
 
     @property
     def log(self) -> str:
-        """What its service manager and corosync-cfgtool were told."""
+        """The commands that systemctl and corosync-cfgtool received."""
         return (self.root / "systemctl.log").read_text()
 
     def write(self, name: str, text: str = "") -> None:
-        """Writes a file that its programs look at, such as `no-start` or `journal`."""
+        """Write a file that controls the stubs, such as `no-start` or `journal`."""
         (self.root / name).write_text(text)
 
     def install(self, program: str, script: str) -> None:
-        """Puts a shell script in the place of a program."""
+        """Replace a program with a shell script."""
         path = self.root / "bin" / program
         path.write_text(f"#!/bin/sh\n{script}\n")
         path.chmod(0o755)
@@ -152,7 +152,7 @@ class Machine(FakeShell):
         return (self.root / "proc/8").exists()
 
     async def start_pacemaker(self) -> None:
-        """Runs Pacemaker until it or corosync is stopped."""
+        """Start the Pacemaker stub. It runs until it or corosync is stopped."""
         (await self.run("systemctl start pacemaker")).expect()
 
     def _local(self, text: str) -> str:
@@ -173,7 +173,7 @@ class Machine(FakeShell):
 
     @asynccontextmanager
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[LineSession]:
-        """The command runs in a process of its own, as the lock of a real node does."""
+        """Run the command in its own process, like the lock on a real node."""
         self._raise_if_lost()
         local = LocalShell(Node(self.node, "localhost", local=True))
         async with local.session(self._local(command)) as session:
@@ -210,8 +210,8 @@ class Machine(FakeShell):
 
 
 def view(machine: Machine, members: tuple[str, ...], *, quorate: bool = True) -> NodeView:
-    """What a machine would say of its ring."""
-    held = (machine.root / "running").read_bytes() if machine.running else b""
+    """Return the cluster state as the machine would report it."""
+    loaded = (machine.root / "running").read_bytes() if machine.running else b""
     return NodeView(
         name=machine.node,
         reachable=not machine.lost,
@@ -224,13 +224,13 @@ def view(machine: Machine, members: tuple[str, ...], *, quorate: bool = True) ->
         votes=1,
         total_votes=len(members),
         quorum=2,
-        settings=summarise(held, DEFAULT_RELEASE).cmap,
+        settings=summarise(loaded, DEFAULT_RELEASE).cmap,
     )
 
 
 def ring_of(machines: dict[str, Machine]) -> Ring:
-    """A ring of all machines that run."""
+    """Return a cluster whose members are the running machines."""
     up = tuple(name for name, machine in machines.items() if machine.running)
-    whole = len(up) == len(machines)
+    healthy = len(up) == len(machines)
     views = tuple(view(machine, up) for machine in machines.values())
-    return Ring(whole, bool(up), len(machines), up, views)
+    return Ring(healthy, bool(up), len(machines), up, views)

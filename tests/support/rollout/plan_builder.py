@@ -1,4 +1,4 @@
-"""Plans for machines, made by the real planner from what is on the machines."""
+"""Builds plans with the real planner, from test snapshots or from fake machines."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def facts(name: str, *, version: str = "3.1.7") -> NodeFacts:
 
 
 def addressed_facts(name: str) -> NodeFacts:
-    """The same node with the address that `ring_conf` gives it, so that `check` finds no error."""
+    """Return node facts with the address that `ring_conf` assigns, so that `check` reports no error."""
     address = Address(ip_address(f"10.0.0.{name.removeprefix('node')}"), 24)
     return replace(facts(name), interfaces=(Interface("eth0", up=True, addresses=(address,)),))
 
@@ -49,7 +49,7 @@ FACTS = {name: facts(name) for name in NAMES}
 
 
 def ring_conf(count: int = 3, *, version: int | None = 1, extra: str = "", after: str = "") -> bytes:
-    """The file of a ring of so many nodes. `extra` stands in its totem section, `after` at its end."""
+    """Return a corosync.conf for `count` nodes. `extra` goes into the totem section, and `after` at the end."""
     nodes = tuple(NodeSpec(f"node{number}", number, (f"10.0.0.{number}",)) for number in range(1, count + 1))
     line = "" if version is None else f"    config_version: {version}\n"
     text = generate_conf(RingSpec("db", nodes)).replace(b"    config_version: 1\n", (line + extra).encode())
@@ -58,18 +58,18 @@ def ring_conf(count: int = 3, *, version: int | None = 1, extra: str = "", after
 
 CONF = ring_conf()
 RELOADED = ring_conf(version=2)
-"""A change that a ring takes by a reload."""
+"""A change that needs a reload."""
 ROLLED = CONF.replace(b"quorum {", b"system {\n    sched_rr: no\n}\nquorum {")
-"""A change for which one node after another restarts."""
+"""A change that needs a rolling restart."""
 STOPPED = ring_conf(extra="    ip_version: ipv4\n")
-"""A change for which all nodes restart together."""
+"""A change that needs a simultaneous restart of all nodes."""
 TOKEN = "    token: 5000\n"
 
 
 def on_node(
     name: str, data: bytes, running: bytes | None = None, members: tuple[int, ...] = (1, 2, 3), **changes: Any
 ) -> NodeSnapshot:
-    """A node with a file, and a daemon that holds the values of another one (None: no daemon) and sees `members`."""
+    """Return a snapshot with the file `data` and a daemon that has loaded `running` (None if stopped)."""
     cmap: dict[str, str] = {}
     if running is not None:
         cmap = dict(summarise(running, DEFAULT_RELEASE).cmap)
@@ -102,7 +102,7 @@ def with_device(conf: bytes) -> bytes:
 def everywhere(
     data: bytes = CONF, running: bytes | None = None, names: Sequence[str] = NAMES, **changes: Any
 ) -> dict[str, NodeSnapshot]:
-    """A whole ring of nodes with this file. Its daemons hold the values of `running`, by default of the same file."""
+    """Return the snapshots of a healthy cluster with the file `data`. Its daemons have loaded `running` or `data`."""
     members = tuple(range(1, len(names) + 1))
     return {name: on_node(name, data, running or data, members, **changes) for name in names}
 
@@ -110,13 +110,13 @@ def everywhere(
 def inputs_of(
     target: bytes, nodes: Mapping[str, NodeSnapshot], other: Mapping[str, NodeFacts] | None = None, **more: Any
 ) -> PlanInputs:
-    """What a plan for a cluster of these nodes is made from. `other`: facts that are not the usual ones."""
+    """Return the plan inputs for these nodes. `other` overrides the default facts."""
     cluster = Cluster("db", tuple(Node(name, name) for name in nodes))
     return PlanInputs(cluster, target, {name: facts(name) for name in nodes} | dict(other or {}), nodes, **more)
 
 
 def planned(*arguments: Any, **more: Any) -> Plan:
-    """The plan that is made from `inputs_of`."""
+    """Return the plan for the arguments of `inputs_of`."""
     return make_plan(inputs_of(*arguments, **more))
 
 
@@ -130,12 +130,17 @@ def quorum(plan: Plan) -> tuple[object, ...]:
     return (impact.effect,) if impact.votes is None else (impact.effect, impact.votes.present, impact.votes.total)
 
 
+def setting_changes(plan: Plan) -> list[tuple[object, ...]]:
+    """Return each changed setting as (name, old value, new value)."""
+    return [(change["what"], change["old"], change["new"]) for change in plan.changes]
+
+
 def actions(plan: Plan) -> list[str]:
-    """What happens to the daemon of each node."""
+    """Return the service action of each node."""
     return [node.service_action for node in plan.nodes]
 
 
 async def plan_for(machines: Mapping[str, Machine], directory: Directory, conf: bytes) -> Plan:
-    """Returns the plan for the files and daemons of the machines."""
+    """Return the plan for the machines' current files and daemons."""
     snapshots = await take_snapshots(Shells(machines), key_path=AUTHKEY_PATH, directories=("/etc/corosync",))
     return make_plan(PlanInputs(directory.read_cluster(), conf, FACTS, snapshots))

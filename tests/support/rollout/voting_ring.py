@@ -1,4 +1,4 @@
-"""Machines with a ring that counts one vote for each of them that runs."""
+"""Fake machines whose cluster counts one vote for each running node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.rollout.machines import Machine, ring_of
 
 
 class KilledError(BaseException):
-    """In place of a kill between two nodes."""
+    """Simulates corotui being killed during a rollout."""
 
 
 def kill() -> None:
@@ -21,7 +21,7 @@ def kill() -> None:
 
 
 def commands(machine: Machine) -> list[str]:
-    """What the service manager of a machine was told about corosync."""
+    """Return the corosync commands that the machine's service manager received."""
     lines = machine.log.splitlines()
     return [line for line in lines if line.endswith(" corosync") and not line.startswith(("-q", "is-", "reset-failed"))]
 
@@ -30,7 +30,7 @@ def commands(machine: Machine) -> list[str]:
 async def running(
     formed: dict[str, Machine], directory: Directory, conf: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> dict[str, Machine]:
-    """Machines on which the configuration was rolled out. Their ring has one vote for each that runs."""
+    """Machines that run the rolled-out configuration, with one vote for each running node."""
     directory.write_conf(conf)
 
     async def query_ring(*_: object, **__: object) -> Ring:
