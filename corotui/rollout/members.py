@@ -19,7 +19,7 @@ from corotui.cluster.model import Node, Ssh
 from corotui.directory import Directory
 from corotui.directory.database import StateDatabase
 
-PARKED_SUFFIX = ".corotui-left"
+REMOVED_SUFFIX = ".corotui-left"
 """Appended, with the rollout ID, to the names of corosync.conf and the authkey on a removed node."""
 
 
@@ -50,7 +50,7 @@ class MemberRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class Debt:
+class PendingChange:
     """A configuration change that a node has not received, because rollouts skipped the node."""
 
     node: str
@@ -72,7 +72,7 @@ class MemberRequest:
     """Members that were removed as permanently dead."""
     absent: tuple[str, ...] = ()
     """Nodes in cluster.toml that the operator chose to skip."""
-    pending_changes: tuple[Debt, ...] = ()
+    pending_changes: tuple[PendingChange, ...] = ()
 
 
 NO_MEMBER_REQUEST = MemberRequest()
@@ -206,8 +206,8 @@ class MemberRegistry:
             for record in records:
                 _write(database, record)
 
-    def add_debts(self, nodes: Iterable[str], run: int, generation: int) -> None:
-        """Record that a rollout skips these nodes. `Debt.run` keeps the first rollout that skipped a node."""
+    def add_pending_changes(self, nodes: Iterable[str], run: int, generation: int) -> None:
+        """Record that a rollout skips these nodes. `PendingChange.run` keeps the first rollout that skipped a node."""
         with self._open() as database, database:
             for node in nodes:
                 database.execute(
@@ -216,13 +216,13 @@ class MemberRegistry:
                     (node, run, generation, time.time()),
                 )
 
-    def debts(self) -> tuple[Debt, ...]:
+    def pending_changes(self) -> tuple[PendingChange, ...]:
         """Return the pending changes, sorted by node."""
         with self._open() as database:
             rows = database.execute("SELECT node, run, generation, since FROM debt ORDER BY node").fetchall()
-        return tuple(Debt(*row) for row in rows)
+        return tuple(PendingChange(*row) for row in rows)
 
-    def settle(self, nodes: Iterable[str]) -> None:
+    def clear_pending_changes(self, nodes: Iterable[str]) -> None:
         """Delete the pending changes of nodes that are up to date or are no longer members."""
         with self._open() as database, database.lazily():
             database.executemany("DELETE FROM debt WHERE node = ?", [(node,) for node in nodes])

@@ -26,7 +26,14 @@ from corotui.conf.edit import (
 from corotui.directory import Directory
 from corotui.errors import UsageError
 from corotui.facts.model import NodeFacts
-from corotui.rollout.members import Debt, MemberRecord, MemberRegistry, MemberRequest, MemberState, is_same_host
+from corotui.rollout.members import (
+    MemberRecord,
+    MemberRegistry,
+    MemberRequest,
+    MemberState,
+    PendingChange,
+    is_same_host,
+)
 from corotui.rollout.model import Plan
 from corotui.rollout.qdevice.plan import device_host
 from corotui.workflow.earlier_files import read_files
@@ -221,7 +228,7 @@ class Members(Operations):
         ]
         former = tuple(record for record in others if record.state in (MemberState.MEMBER, MemberState.LISTED))
         dead = tuple(record for record in others if record.state is MemberState.DEAD)
-        return MemberRequest(former, dead, self.state.without, registry.debts())
+        return MemberRequest(former, dead, self.state.without, registry.pending_changes())
 
     async def record(self, plan: Plan, *, is_done: bool = False) -> None:
         """Record what a plan revealed: which nodes are members, which have left, and which are up to date again.
@@ -232,18 +239,18 @@ class Members(Operations):
         is_edited = self.state.member_edit is not None
         gone = (*plan.members.gone, *(plan.members.leaving_names if is_done else ()))
 
-        def save() -> tuple[Debt, ...]:
+        def save() -> tuple[PendingChange, ...]:
             registry = MemberRegistry(self.directory)
             if not is_edited:
                 foreign = {refusal.node for refusal in plan.refusals if refusal.code == "running-cluster"}
                 members = {node.name for node in plan.nodes if is_done or node.was_in_ring} - foreign
                 nodeids = {name: number for number, name in plan.node_names.items()}
                 registry.record_members([node for node in nodes if node.name in members], nodeids)
-                registry.settle([node.name for node in plan.nodes if is_done or node.is_noop])
+                registry.clear_pending_changes([node.name for node in plan.nodes if is_done or node.is_noop])
             for name in gone:
                 registry.mark(name, MemberState.LEFT)
-            registry.settle(gone)
-            return registry.debts()
+            registry.clear_pending_changes(gone)
+            return registry.pending_changes()
 
         # Use a thread, because writing state.db can take up to a second on a busy disk.
         self.store.update(debts=await asyncio.to_thread(save))

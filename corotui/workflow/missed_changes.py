@@ -24,6 +24,6 @@ def missed_change_findings(directory: Directory) -> tuple[Finding, ...]:
             why="The node's corosync.conf does not match the cluster. Run `corotui apply` when the node is reachable.",
             evidence=(Evidence(f"skipped {format_age(now - missed.since)} ago", None, "state.db"),),
         )
-        for missed in MemberRegistry(directory).debts()
+        for missed in MemberRegistry(directory).pending_changes()
         if missed.node in names
     )

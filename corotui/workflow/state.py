@@ -22,7 +22,7 @@ if TYPE_CHECKING:  # these imports would slow down the console's startup
     from corotui.network.probe_report import ProbeReport
     from corotui.ring.model import Ring, RingEvent
     from corotui.rollout.history.journal import RunState
-    from corotui.rollout.members import Debt, MemberRecord
+    from corotui.rollout.members import MemberRecord, PendingChange
     from corotui.rollout.model import Outcome, Plan
     from corotui.workflow.earlier_files import Files
 
@@ -244,7 +244,7 @@ class WorkflowState:
     """The proposed membership change, if any. `cluster` and `conf` then already include the change."""
     without: tuple[str, ...] = ()
     """The nodes in cluster.toml that the operator chose to skip. They are omitted from `cluster`."""
-    debts: tuple[Debt, ...] = ()
+    debts: tuple[PendingChange, ...] = ()
     """The changes that nodes have missed, as of the last plan."""
 
     @property
@@ -376,7 +376,7 @@ class StateChanges(TypedDict, total=False):
     no_earlier_conf: str
     member_edit: MemberEdit | None
     without: tuple[str, ...]
-    debts: tuple[Debt, ...]
+    debts: tuple[PendingChange, ...]
 
 
 class NodeChanges(TypedDict, total=False):

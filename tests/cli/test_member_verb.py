@@ -44,7 +44,7 @@ def test_the_list_says_who_is_and_was_a_member(directory: Directory, run: Comman
     registry = MemberRegistry(directory)
     registry.record_members([Node("node1", "10.0.0.1"), Node("node3", "10.0.0.3")], {"node1": 1, "node3": 3})
     registry.mark("node3", MemberState.LEFT)
-    registry.add_debts(["node1"], run=1, generation=4)
+    registry.add_pending_changes(["node1"], run=1, generation=4)
     rows = run.json("member", "list", directory.path)["members"]
     assert [(row["name"], row["nodeid"], row["state"], row["misses"]) for row in rows] == [
         ("node1", 1, "member", 4),

@@ -25,7 +25,7 @@ from corotui.console.dialogs.help import help_topic
 from corotui.directory import Directory
 from corotui.messages.glossary import load_glossary
 from corotui.practice.faults import FAULTS
-from corotui.rollout.members import PARKED_SUFFIX
+from corotui.rollout.members import REMOVED_SUFFIX
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 from corotui.workflow.state import Step
 from tests.support.command_line import CommandLine
@@ -267,7 +267,7 @@ def test_the_page_of_corosync_conf_has_all_that_a_machine_can_be_described_by() 
 def test_the_page_on_security_names_what_a_rollout_leaves_on_nodes() -> None:
     text = (CHECKOUT / "corotui/guide/security.md").read_text(encoding="utf-8")
     assert f"corosync.conf{PREVIOUS_SUFFIX}`" in text
-    assert all(f"{file}{PARKED_SUFFIX}-…`" in text for file in ("authkey", "corosync.conf"))
+    assert all(f"{file}{REMOVED_SUFFIX}-…`" in text for file in ("authkey", "corosync.conf"))
 
 
 def test_the_page_of_the_glossary_has_its_words() -> None:

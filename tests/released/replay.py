@@ -36,8 +36,8 @@ from corotui.rollout.members import MemberRequest
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.plan import key_rotation, planner
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.members import MemberJudgement
-from corotui.rollout.plan.refusals import find_link_refusals
+from corotui.rollout.plan.link_refusals import find_link_refusals
+from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation
 from corotui.rollout.plan.upgrade import make_upgrade_plan
@@ -68,8 +68,8 @@ def _member_refusals(given: Json) -> Iterable[Any]:
         node: _decode(NodeSnapshot, snapshot) if snapshot else NodeUnreachableError("down", node=node, stage="connect")
         for node, snapshot in given["former"].items()
     }
-    judgement = MemberJudgement(inputs, _decode(MemberRequest, given["request"]), NodeResults(former))
-    return judgement.complete(planner.make_plan(inputs)).refusals
+    member_planner = MemberPlanner(inputs, _decode(MemberRequest, given["request"]), NodeResults(former))
+    return member_planner.complete(planner.make_plan(inputs)).refusals
 
 
 def _key_refusals(given: Json) -> Iterable[Any]:
@@ -127,6 +127,7 @@ def _upgrade_plan_inputs(old: Json) -> Json:
 
 _UPGRADES: dict[type, Callable[[Json], Json]] = {
     PlanInputs: _upgrade_plan_inputs,
+    MemberRequest: lambda old: old | {"pending_changes": old.get("debts", [])},
     NodeSnapshot: _upgrade_snapshot,
     PairObservation: _upgrade_pair,
     Observations: _upgrade_observations,

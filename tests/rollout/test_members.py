@@ -361,14 +361,14 @@ def test_registry_stores_members_and_pending_changes(directory: Directory) -> No
     registry.mark("alpha", MemberState.LEFT)
     assert registry.records()[0].state is MemberState.LEFT
 
-    registry.add_debts(["node3"], run=7, generation=2)
-    registry.add_debts(["node3"], run=8, generation=3)
-    assert [(change.run, change.generation) for change in registry.debts()] == [(7, 3)]
+    registry.add_pending_changes(["node3"], run=7, generation=2)
+    registry.add_pending_changes(["node3"], run=8, generation=3)
+    assert [(change.run, change.generation) for change in registry.pending_changes()] == [(7, 3)]
     with Journal(directory) as journal:
         generations = GenerationStore(directory, journal)
         for conf in (b"first", b"second"):
             generations.add(conf)
     registry.cancel_pending_changes(8)
-    assert [(change.run, change.generation) for change in registry.debts()] == [(7, 2)]
-    registry.settle(["node3"])
-    assert not registry.debts()
+    assert [(change.run, change.generation) for change in registry.pending_changes()] == [(7, 2)]
+    registry.clear_pending_changes(["node3"])
+    assert not registry.pending_changes()

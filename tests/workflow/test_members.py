@@ -273,7 +273,7 @@ async def test_skipped_node_has_pending_change_until_next_rollout(
     outcome = await rolled_out(workflow)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert "node3" in outcome.what
-    pending = MemberRegistry(directory).debts()
+    pending = MemberRegistry(directory).pending_changes()
     assert [change.node for change in pending] == ["node3"]
     assert "not-up-to-date" in {finding.code for finding in (await workflow.ring.query()).findings}
 
@@ -283,7 +283,7 @@ async def test_skipped_node_has_pending_change_until_next_rollout(
     preview = await planned_setup(later)
     assert any("node3" in warning and "generation" in warning for warning in preview.rollout.warnings)
     assert (await rolled_out(opened(directory, machines))).status is RolloutStatus.DONE
-    assert not MemberRegistry(directory).debts()
+    assert not MemberRegistry(directory).pending_changes()
     assert (machines["node3"].etc / "corosync.conf").read_bytes() == directory.read_conf()
 
 

@@ -110,7 +110,7 @@ async def _rotate_key(gate: Gate, out: Output, removal: Outcome, removed: str) -
 
 def _list(args: argparse.Namespace, out: Output) -> int:
     registry = MemberRegistry(Directory.open(args.directory))
-    records, missed = registry.records(), {debt.node: debt.generation for debt in registry.debts()}
+    records, missed = registry.records(), {debt.node: debt.generation for debt in registry.pending_changes()}
     members = []
     for record in records:
         name, host, misses = record.node.name, record.node.host, missed.get(record.node.name)

@@ -22,7 +22,7 @@ from corotui.ring.membership import find_lack, forecast_stop
 from corotui.ring.model import NodeView, Ring
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.history.journal import LEAVE, RING, START, TEST, UNDO, JournalEntry
-from corotui.rollout.members import PARKED_SUFFIX, LeavingNode
+from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
@@ -33,7 +33,7 @@ from corotui.ssh.shell import Shell
 
 _PREAMBLE = f"""{file_scripts.PREAMBLE}\
 is_held "$1" || exit {file_scripts.EXIT_NOT_HELD}
-retired={PARKED_SUFFIX}-$2 mode=$3
+retired={REMOVED_SUFFIX}-$2 mode=$3
 shift 3
 """
 

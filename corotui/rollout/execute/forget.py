@@ -17,7 +17,7 @@ from corotui.rollout.history.journal import (
 )
 from corotui.rollout.history.plan_json import plan_from_json
 from corotui.rollout.impact import NO_IMPACT, Impact
-from corotui.rollout.members import PARKED_SUFFIX
+from corotui.rollout.members import REMOVED_SUFFIX
 from corotui.rollout.model import (
     Outcome,
     RolloutStatus,
@@ -56,7 +56,7 @@ _UNKNOWN = "the state is unknown, because another corotui version ran the rollou
 
 _LEAVING = (
     "the node was being removed, so corosync may be stopped and disabled, and its files may have the suffix "
-    f"{PARKED_SUFFIX}-…"
+    f"{REMOVED_SUFFIX}-…"
 )
 
 

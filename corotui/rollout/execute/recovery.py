@@ -121,7 +121,7 @@ async def recover(
     with directory.lock("recovery", report) as held, Journal(directory) as journal:
         record = journal.unfinished_run()
         if record is None:
-            pending = describe_pending_changes(MemberRegistry(directory).debts())
+            pending = describe_pending_changes(MemberRegistry(directory).pending_changes())
             outcome = nothing_interrupted(directory)
             return replace(outcome, next_step=f"{outcome.next_step} {pending}".strip())
         current = (record.id, _recovery_action(journal, record, undo=recovery.undo))
@@ -198,7 +198,10 @@ async def _run_recovery(run: RolloutRun, title: str, *, is_rollback: bool) -> Ou
     undone, remaining = await roll_back(run)
     for error in remaining.errors.values():
         error.changed = undone.what
-        error.next_step = "Fix the problem, then run `corotui recover --undo` again. If it cannot be fixed, run `corotui recover --forget`."
+        error.next_step = (
+            "Fix the problem, then run `corotui recover --undo` again. "
+            "If it cannot be fixed, run `corotui recover --forget`."
+        )
     remaining.raise_all()
     if not undone.problems:
         return undone

@@ -454,7 +454,7 @@ async def apply(
                     overrides=all_overrides(plan).checks,
                 )
                 run.run_id = journal.begin(part_title, run.to_json())
-                registry.add_debts(part.members.absent, run.run_id, number)
+                registry.add_pending_changes(part.members.absent, run.run_id, number)
                 try:
                     return await with_resources(run, run_transaction(run))
                 finally:

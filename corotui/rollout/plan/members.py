@@ -14,13 +14,13 @@ from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
 from corotui.ring import tools
 from corotui.rollout.impact import QuorumEffect, QuorumImpact
 from corotui.rollout.members import (
-    PARKED_SUFFIX,
-    Debt,
+    REMOVED_SUFFIX,
     LeavingNode,
     MemberChanges,
     MemberRecord,
     MemberRequest,
     MemberState,
+    PendingChange,
 )
 from corotui.rollout.model import Outcome, Plan, PlanStep, RolloutStatus, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -297,7 +297,7 @@ def leaving_sentences(
         yield (
             f"Remove {node.name} from the cluster before reconfiguring the other nodes. Stop corosync "
             f"(`{manager.command('stop')}`) and disable it at boot{disable}. Rename the node's corosync.conf and "
-            f"authkey with the suffix {PARKED_SUFFIX}-…, and make the authkey unreadable."
+            f"authkey with the suffix {REMOVED_SUFFIX}-…, and make the authkey unreadable."
         )
     if not leaving or now is None or remaining is None:
         return
@@ -345,7 +345,7 @@ def absent_sentences(absent: Sequence[str], votes: Votes | None, inputs: PlanInp
         )
 
 
-def pending_change_warnings(pending: Sequence[Debt], plan: Plan, absent: Sequence[str]) -> Iterator[str]:
+def pending_change_warnings(pending: Sequence[PendingChange], plan: Plan, absent: Sequence[str]) -> Iterator[str]:
     """Yield a warning for each node with a pending change that this rollout updates or skips again."""
     for change in pending:
         if change.node in absent:
@@ -376,7 +376,7 @@ def name_warnings(inputs: PlanInputs, absent: Sequence[str] = ()) -> Iterator[st
         yield f"cluster.toml lists {', '.join(only_in_toml)}, but the nodelist in corosync.conf does not."
 
 
-def describe_pending_changes(pending: Sequence[Debt]) -> str:
+def describe_pending_changes(pending: Sequence[PendingChange]) -> str:
     """Return a message that lists the pending changes and how to apply them, or "" if there are none."""
     if not pending:
         return ""
