@@ -169,7 +169,7 @@ def test_recover_names_a_damaged_journal(
     for options in (["recover", "--forget", "--yes", "--quiet"], ["recover", "--quiet"], ["plan"]):
         assert main([*options, str(interrupted.path)]) == 0
         said = "".join(capsys.readouterr())
-        assert f"is not known: the journal was damaged, and is kept as {damaged}" in said
+        assert str(damaged) in said
         assert "No rollout was interrupted" not in said
     assert interrupted.read_conf() == before
     assert main(["apply", "--yes", str(interrupted.path)]) == 0

@@ -135,7 +135,7 @@ async def test_it_is_asked_with_the_focus_on_no(
 
 
 LOST_JOURNAL = replace(console_states.planned(), lost_journal="That is not known.")
-FIRST = "There is no earlier corosync.conf to go back to."
+FIRST = "There is no earlier corosync.conf to restore."
 REASONS = {
     "There is no node yet.": (console_states.empty(), "x"),
     "There is no node yet. Add one.": (console_states.empty(), "enter"),

@@ -127,7 +127,7 @@ BUSY, INVALID = (
     f"echo 'Reloading corosync.conf...'; echo 'Could not reload configuration. Error {name}' >&2"
     for name in ("CS_ERR_TRY_AGAIN", "CS_ERR_INVALID_PARAM")
 )
-PARTLY_APPLIED = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(2) - see syslog for more information'
+PARTIAL = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(2) - see syslog for more information'
 echo 'Errors in applying config, corosync.conf might not match the running system' >&2; exit 1"""
 
 
@@ -141,7 +141,7 @@ async def test_busy_reload_with_exit_code_0_is_retried(formed: Machines) -> None
     ("answer", "reason"),
     [
         (INVALID, "CS_ERR_INVALID_PARAM.*Invalid hash type"),
-        (PARTLY_APPLIED, r"Failed to set knet ping timers\(2\)"),
+        (PARTIAL, r"Failed to set knet ping timers\(2\)"),
         (BUSY, "CS_ERR_TRY_AGAIN"),
     ],
 )

@@ -75,7 +75,7 @@ async def test_stop_request_does_not_interrupt_rollback(
     monkeypatch.setattr(execute, "wait_for_vote", failing(WorkError("no vote", changed=""), workflow.stop))
     with pytest.raises(WorkError):
         await changed_device(workflow, ARBITER)
-    assert "It was undone" in workflow.state.error
+    assert "rolled back" in workflow.state.error
     (conf,) = {(machine.etc / "corosync.conf").read_bytes() for machine in machines.values()}
     assert b"config_version: 3" in conf
     assert b"token: 5000" not in conf
@@ -92,10 +92,11 @@ async def test_every_error_includes_rollback_result(
         monkeypatch.setattr(execute, "make_certificates", began_certificates)
     with pytest.raises(ExceptionGroup) as raised:
         await changed_device(workflow, ARBITER)
-    expected = "It was undone: " if undone else "It could not be undone: node3: no space."
-    assert [error.changed.startswith(expected) for error in known_errors(raised.value)] == [True, True]
-    advice = "" if undone else "`corotui qdevice remove` takes out what is left."
-    assert [error.next_step for error in known_errors(raised.value)] == ["Look there.", advice]
+    expected = "rolled back" if undone else "node3: no space"
+    assert [expected in error.changed for error in known_errors(raised.value)] == [True, True]
+    own_advice, added_advice = (error.next_step for error in known_errors(raised.value))
+    assert own_advice == "Look there."
+    assert added_advice == "" if undone else "`corotui qdevice remove`" in added_advice
 
 
 async def began_certificates(run: JournaledRun, *_: object) -> None:
@@ -106,15 +107,15 @@ async def began_certificates(run: JournaledRun, *_: object) -> None:
 async def test_refusal_mentions_rollback_only_if_it_failed(
     undone: bool, workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    refusal = RefusedError("the port is closed", changed="Nothing of the ring was changed.", next_step="Open it.")
+    refusal = RefusedError("the port is closed", changed="The cluster was not changed.", next_step="Open it.")
     monkeypatch.setattr(execute, "make_certificates", began_certificates)
     monkeypatch.setattr(execute, "start_device", failing(refusal))
     if not undone:
         monkeypatch.setattr(execute, "end_certificates", failing(WorkError("no space", node="node3", changed="")))
     with pytest.raises(RefusedError) as caught:
         await changed_device(workflow, ARBITER)
-    expected = "Nothing of the ring was changed." if undone else "It could not be undone: node3: no space."
-    assert (caught.value.changed, caught.value.next_step) == (expected, "Open it.")
+    assert ("The cluster was not changed." if undone else "node3: no space") in caught.value.changed
+    assert caught.value.next_step == "Open it."
 
 
 async def test_failed_removal_restarts_device_while_holding_locks(

@@ -41,7 +41,7 @@ REENABLE_PACEMAKER = (
 """Shell code that reverts DISABLE_PACEMAKER. Further commands can be appended."""
 
 PACEMAKER_SECTIONS = f"""\
-if {_DISABLED_BY_COROTUI}; then section pacemaker-parked true; fi
+if {_DISABLED_BY_COROTUI}; then section pacemaker-disabled true; fi
 {STATUS}\
 if [ -n "$pacemaker_pids" ]; then
   section pacemaker-name limit 5 crm_node -n
@@ -107,7 +107,7 @@ def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
     local = [resource for resource in status.services if own in resource.nodes] if status else []
     return PacemakerState(
         running=bool(daemons.processes(text("processes"), "pacemakerd")),
-        follows=daemons.pacemaker_follows(text("service")) or "pacemaker-parked" in sections,
+        follows=daemons.pacemaker_follows(text("service")) or "pacemaker-disabled" in sections,
         resources=tuple(resource.name for resource in local),
         seconds=max((resource.seconds for resource in local), default=0.0),
         manages=not local or any(resource.managed for resource in local),

@@ -140,7 +140,7 @@ def _notes(action: ServiceAction, affected: Sequence[str], order: StartOrder) ->
     if action is ServiceAction.STOP and affected:
         yield "corosync will start again at the next boot if its service is enabled."
     if order is StartOrder.ROLLING and len(affected) > 1:
-        yield "Before cmap restart, wait until the previous node has rejoined the cluster on all links."
+        yield "Before each restart, wait until the previous node has rejoined the cluster on all links."
 
 
 def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterator[Refusal]:
