@@ -55,7 +55,7 @@ def test_the_list_says_who_is_and_was_a_member(directory: Directory, run: Comman
 
 def test_a_removal_is_asked_for_and_done(applied: Directory, machines: dict[str, Machine], run: CommandLine) -> None:
     before = applied.read_conf()
-    assert "node3 leaves the cluster first" in run("member", "remove", applied.path, "node3", code=4).out
+    assert "Remove node3" in run("member", "remove", applied.path, "node3", code=4).out
     assert "two_node is set" in run.out
     assert applied.read_conf() == before
     last = run.json("member", "remove", applied.path, "node3", "--yes")
@@ -67,7 +67,7 @@ def test_a_removal_is_asked_for_and_done(applied: Directory, machines: dict[str,
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        ("member remove DIR node3", "node3 leaves the cluster first"),
+        ("member remove DIR node3", "Remove node3"),
         ("member remove DIR node3 --json", '"refusals"'),
         ("restart DIR node3", "restart"),
         ("apply DIR", "Nothing to change."),

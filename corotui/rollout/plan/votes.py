@@ -16,7 +16,7 @@ class Votes:
     """The vote counts of a cluster."""
 
     members: Mapping[str, int]
-    """The votes of snapshot member, by node name."""
+    """The votes of each member, by node name."""
     device: int
     """The votes that a quorum device currently casts."""
     total: int
