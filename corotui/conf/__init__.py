@@ -1,4 +1,4 @@
-"""corosync.conf: read it, check it, predict what it does, change it. Pure: text in, values out.
+"""Parse, check, evaluate and edit corosync.conf. This package does no I/O.
 
 parse -> Document -> check, predict_verdict, compute_effects, diff_documents, edit.*
 """

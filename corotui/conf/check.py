@@ -1,4 +1,4 @@
-"""All diagnostics of a file: what the daemon refuses, and what it accepts although it is wrong."""
+"""Collect the diagnostics of a file: errors that corosync rejects, and problems that it silently accepts."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from corotui.conf import options
 from corotui.conf.cmap import DaemonError
 from corotui.conf.constants import DEFAULT_RELEASE, MAX_NODES
 from corotui.conf.damage import find_damage, foreign_lines
-from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Severity, Stage, add_below, take_out, write_value
+from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Severity, Stage, add_below, remove_line, write_value
 from corotui.conf.document import RING_ADDRESS, Document, conf_nodes, member_addresses, option_value, parse
-from corotui.conf.host import Host, meant_address, parse_address
+from corotui.conf.host import Host, intended_address, parse_address
 from corotui.conf.lint import logging, quorum, ring, structure, writing
 from corotui.conf.lint.context import Environment, build_context
 from corotui.conf.size import find_excess
@@ -29,16 +29,16 @@ from corotui.conf.syntax import (
 from corotui.conf.verdict import ERROR_PREFIX, predict_errors
 from corotui.conf.version import Version
 
-_WORDING: Mapping[str, Mapping[str, Any]] = tomllib.loads(Path(__file__).with_name("codes.toml").read_text("utf-8"))
-CODES: Final = {code: words["means"] for code, words in _WORDING.items()}
-"""Every code of a diagnostic with its meaning."""
-REASONS: Final = {code: words.get("why", "") for code, words in _WORDING.items()}
-"""Every code with what follows from the mistake and what to do; "" where that depends on the file."""
+_CODE_INFO: Mapping[str, Mapping[str, Any]] = tomllib.loads(Path(__file__).with_name("codes.toml").read_text("utf-8"))
+CODES: Final = {code: info["description"] for code, info in _CODE_INFO.items()}
+"""The description of each diagnostic code."""
+REASONS: Final = {code: info.get("why", "") for code, info in _CODE_INFO.items()}
+"""The consequence and advice for each diagnostic code, or "" if they depend on the file."""
 
-_STAGES = {"parser": 0, "start": 1, "wrong": 2}  # the order of diagnostics about the same line
+_STAGES = {"parser": 0, "start": 1, "wrong": 2}  # sort order of diagnostics on the same line
 NO_ENVIRONMENT = Environment()
-_MANY = 200  # findings or fixes, of which nobody reads the last
-_MAX_TRIED = 15  # findings that are fixed on trial, to see which others are their consequences
+_MAX_DIAGNOSTICS = 200  # limits the work on a file with more diagnostics or fixes than a user would read
+_MAX_TRIAL_FIXES = 15  # fixes that are tried out to find the diagnostics that are only consequences
 _BAD_VALUE = ("number", "choice", "logging")
 _RESTATES = {
     "empty-value": _BAD_VALUE,
@@ -47,7 +47,7 @@ _RESTATES = {
     "address-is-name": ("node-address",),
     "bindnet-address": ("node-address",),
 }
-"""Code -> the refusals of the same line that already say the same."""
+"""For each code, the codes of daemon errors that already report the same problem on the same line."""
 _LINTS = (
     writing.lint_names,
     writing.lint_values,
@@ -65,28 +65,32 @@ _LINTS = (
 def check(
     document: Document, *, release: Version = DEFAULT_RELEASE, environment: Environment = NO_ENVIRONMENT
 ) -> tuple[Diagnostic, ...]:
-    """Every diagnostic, in the order of the file. Never raises, whatever the bytes.
+    """Return the diagnostics in file order. Never raises, for any input.
 
-    `environment` is what is known beside the file; without it nothing that depends on a host is checked.
+    `environment` describes the hosts and the network. Without it, checks that depend on a host are skipped.
     """
     if excess := find_excess(document.data):
-        message = f"The file has more than {excess.limit}, and was not checked."
+        message = f"The file was not checked, because it has more than {excess.limit}."
         return (Place(document, excess.line).error("file-too-large", message, REASONS["file-too-large"]),)
     refused = refusals(document, release, environment.host)
-    cause = find_whole_cause(document, release, refused[0].stage if refused else "wrong")
-    if cause is not None and cause.stage != "wrong":  # corosync refuses the file because of this damage
-        mended = parse(cause.fix.apply(document.data)) if cause.fix else document
-        rest = check(mended, release=release) if cause.fix else ()
-        errors = [item for item in rest if item.severity is Severity.ERROR][:_MANY]
-        return (cause, *(_at_origin(document, mended, item) for item in errors))
-    fine_in_older = [item for item in refused if "older" in _WORDING[item.code]]
-    if fine_in_older and release.grammar >= 3 and (older := older_release(document)):
+    cause = diagnose_damage(document, release, refused[0].stage if refused else "wrong")
+    if cause is not None and cause.stage != "wrong":  # corosync rejects the file because of this damage
+        repaired = parse(cause.fix.apply(document.data)) if cause.fix else document
+        rest = check(repaired, release=release) if cause.fix else ()
+        errors = [item for item in rest if item.severity is Severity.ERROR][:_MAX_DIAGNOSTICS]
+        return (cause, *(_at_original_line(document, repaired, item) for item in errors))
+    valid_in_older = [item for item in refused if "older" in _CODE_INFO[item.code]]
+    if valid_in_older and release.grammar >= 3 and (older := older_release(document)):
         return (
-            _for_older(document, older, min(fine_in_older, key=lambda item: item.line)),
-            *(item for item in refused if item not in fine_in_older),
+            _older_release_diagnostic(document, older, min(valid_in_older, key=lambda item: item.line)),
+            *(item for item in refused if item not in valid_in_older),
         )
     found = _sorted([*([cause] if cause else []), *_find(document, release, environment, refused)])
-    return found if not refused or len(found) > _MANY else _without_consequences(document, found, release, environment)
+    return (
+        found
+        if not refused or len(found) > _MAX_DIAGNOSTICS
+        else _without_consequences(document, found, release, environment)
+    )
 
 
 def secondary_diagnostics(
@@ -118,11 +122,14 @@ def secondary_diagnostics(
 def apply_fixes(
     document: Document, *, release: Version = DEFAULT_RELEASE, environment: Environment = NO_ENVIRONMENT
 ) -> tuple[Document, list[Diagnostic]]:
-    """The file with all fixes of errors and warnings, and what they fixed. What is a matter of choice stays."""
+    """Apply the fixes for errors and warnings, and return the new document and the fixed diagnostics.
+
+    Fixes that need a decision by the operator are skipped.
+    """
     fixed: list[Diagnostic] = []
-    while len(fixed) < _MANY:
+    while len(fixed) < _MAX_DIAGNOSTICS:
         for item in check(document, release=release, environment=environment):
-            if item.fix and item.severity is not Severity.INFO and "choice" not in _WORDING[item.code]:
+            if item.fix and item.severity is not Severity.INFO and "choice" not in _CODE_INFO[item.code]:
                 document = parse(item.fix.apply(document.data))
                 fixed.append(item)
                 break
@@ -139,78 +146,83 @@ def _lint(document: Document, release: Version, environment: Environment) -> lis
 def _find(
     document: Document, release: Version, environment: Environment, refused: list[Diagnostic]
 ) -> list[Diagnostic]:
-    """What is refused and what is wrong, without what changed the file as a whole."""
+    """Return the daemon errors and lint diagnostics. File-wide damage is not included."""
     linted = _lint(document, release, environment)
     if any(item.code == "link-count" and item.stage == "start" for item in linted):
-        # The lint reports it for each node. The daemon's own messages are about one node and mislead.
+        # The lint reports each affected node. The daemon's own messages cover only one node and are misleading.
         refused = [item for item in refused if item.code not in ("link-count", "port-missing")]
     found = refused + linted
     if foreign := foreign_lines(document):
         found = [item for item in found if item.line not in foreign]
         for number, code in foreign.items():
             stage: Stage = next((item.stage for item in refused if item.line == number), "wrong")
-            found.append(Place(document, number).error(code, _WORDING[code]["says"], REASONS[code], stage=stage))
-    is_read = not foreign and all(item.stage != "parser" for item in found)
-    # What seems missing may be in a line that was not read. A missing nodelist explains what else is missing.
-    root = "nodelist-missing" if is_read else ""
-    if not is_read or root in {item.code for item in found}:
-        found = [item for item in found if item.code == root or _WORDING[item.code].get("about") != "absence"]
+            found.append(Place(document, number).error(code, _CODE_INFO[code]["message"], REASONS[code], stage=stage))
+    is_parsed = not foreign and all(item.stage != "parser" for item in found)
+    # An option that seems missing may be on a line that failed to parse. A missing nodelist also explains other missing
+    # options.
+    root = "nodelist-missing" if is_parsed else ""
+    if not is_parsed or root in {item.code for item in found}:
+        found = [item for item in found if item.code == root or _CODE_INFO[item.code].get("about") != "absence"]
     return found
 
 
 def _without_consequences(
     document: Document, found: tuple[Diagnostic, ...], release: Version, environment: Environment
 ) -> tuple[Diagnostic, ...]:
-    """Leaves out each diagnostic that is gone as soon as another one is fixed.
+    """Drop each diagnostic that disappears when another diagnostic, its cause, is fixed.
 
-    The other one becomes an error if corosync refuses the file for what is gone.
+    The cause is raised to an error if corosync rejects the file because of a dropped diagnostic.
     """
-    for cause in sorted(found, key=lambda item: item.severity.rank)[:_MAX_TRIED]:
+    for cause in sorted(found, key=lambda item: item.severity.rank)[:_MAX_TRIAL_FIXES]:
         if cause.fix is None or cause not in found:
             continue
-        mended = parse(cause.fix.apply(document.data))
-        after = _find(mended, release, environment, refusals(mended, release, environment.host))
-        left = {(item.code, item.message) for item in after}
-        gone = [item for item in found if item is not cause and (item.code, item.message) not in left]
-        severity = Severity.ERROR if any(item.stage != "wrong" for item in gone) else cause.severity
-        found = tuple(replace(item, severity=severity) if item is cause else item for item in found if item not in gone)
+        repaired = parse(cause.fix.apply(document.data))
+        after = _find(repaired, release, environment, refusals(repaired, release, environment.host))
+        remaining = {(item.code, item.message) for item in after}
+        resolved = [item for item in found if item is not cause and (item.code, item.message) not in remaining]
+        severity = Severity.ERROR if any(item.stage != "wrong" for item in resolved) else cause.severity
+        found = tuple(
+            replace(item, severity=severity) if item is cause else item for item in found if item not in resolved
+        )
     return found
 
 
-def find_whole_cause(document: Document, release: Version, stage: Stage) -> Diagnostic | None:
-    """The one diagnostic of all that changed the file as a whole on its way; None for a file that is as it was.
+def diagnose_damage(document: Document, release: Version, stage: Stage) -> Diagnostic | None:
+    """Return one diagnostic for all file-wide damage, or None if the file is undamaged.
 
-    `stage`: who objects to the file, "wrong" if corosync takes it.
+    `stage` is the stage at which corosync rejects the file, or "wrong" if corosync accepts it.
     """
     damage = find_damage(document, release, is_refused=stage != "wrong")
     if damage is None:
         return None
-    words = [_WORDING[code] for code in damage.codes]
+    infos = [_CODE_INFO[code] for code in damage.codes]
     pairs = zip(document.text.split("\n"), damage.text.split("\n"), strict=False)
     line = next((number for number, (before, after) in enumerate(pairs, 1) if before != after), 1)
-    title = ", ".join(each["fix"] for each in words if "fix" in each)
+    title = ", ".join(info["fix"] for info in infos if "fix" in info)
     return Place(document, line).diagnostic(
         Severity.ERROR if damage.is_refused else Severity.WARNING,
         damage.codes[0],
-        " ".join(each["says"] for each in words),
-        " ".join(each["why"] for each in words if "why" in each),
+        " ".join(info["message"] for info in infos),
+        " ".join(info["why"] for info in infos if "why" in info),
         stage=stage if damage.is_refused else "wrong",
         fix=Fix(title, (TextEdit(0, len(document.text), to_utf8(damage.text)),)) if title else None,
     )
 
 
-def _at_origin(document: Document, mended: Document, item: Diagnostic) -> Diagnostic:
-    """A diagnostic of the mended text, at the line of the file that it comes from. It has no fix: that would fit only
-    the mended text."""
-    text = mended.line_text(item.line).strip()
+def _at_original_line(document: Document, repaired: Document, item: Diagnostic) -> Diagnostic:
+    """Map a diagnostic of the repaired text to its line in the original file.
+
+    The fix is dropped, because its offsets are valid only in the repaired text.
+    """
+    text = repaired.line_text(item.line).strip()
     origin = (line.number for line in document.lines if text and text in document.line_text(line.number))
     return Place(document, next(origin, item.line)).error(item.code, item.message, item.why, stage=item.stage)
 
 
 def older_release(document: Document) -> Version | None:
-    """The older release that a file is for: it has options that only 1.x or 2.x reads, and none that only 3.x reads.
+    """Return the 1.x or 2.x release that the file was written for, or None.
 
-    None for any other file.
+    Such a file uses options that only 1.x or 2.x reads, and no options that only 3.x reads.
     """
     known = [option for key in document.options_by_key if (option := options.find(key))]
     if find_line_for_3(document) is not None:
@@ -224,7 +236,7 @@ def older_release(document: Document) -> Version | None:
 
 
 def find_line_for_3(document: Document) -> ConfLine | None:
-    """The first line that only corosync 3 reads: `transport: knet`, or an option that older releases do not have."""
+    """Return the first line that requires corosync 3: `transport: knet`, or an option that was added in 3.x."""
     for key, line in document.options_by_key.items():
         option = options.find(key)
         if (key == "totem.transport" and line.value == "knet") or (option and option.since.grammar >= 3):
@@ -232,27 +244,29 @@ def find_line_for_3(document: Document) -> ConfLine | None:
     return None
 
 
-def _for_older(document: Document, older: Version, refused: Diagnostic) -> Diagnostic:
-    """The one diagnostic of a good file that is for an older release."""
+def _older_release_diagnostic(document: Document, older: Version, refused: Diagnostic) -> Diagnostic:
+    """Return the single diagnostic for a file that is valid for an older release."""
     nodes = "" if conf_nodes(document) or any(member_addresses(document)) else " NAME=ADDRESS NAME=ADDRESS…"
-    why = f"corosync 3 refuses it: {refused.message} `corotui conf convert FILE{nodes}` writes one for corosync 3. "
-    why += f"`--corosync {older}` checks it for that release."
-    message = f"This file is for corosync {older.major}.x."
+    why = (
+        f"corosync 3 rejects the file. {refused.message} Run `corotui conf convert FILE{nodes}` to convert it for "
+        f"corosync 3, or use `--corosync {older}` to check it for the older release."
+    )
+    message = f"This file was written for corosync {older.major}.x."
     return Place(document, refused.line).error("older-release", message, why, stage="start")
 
 
 def _sorted(found: list[Diagnostic]) -> tuple[Diagnostic, ...]:
-    """In the order of the file, each once. Where corosync refuses a line, nothing else is told of it."""
+    """Sort diagnostics by line and remove duplicates. Lint diagnostics on a line that corosync rejects are dropped."""
     refused = {item.line for item in found if item.stage != "wrong"}
-    twice = {item.line for item in found if item.code == "node-address"}
+    unresolved = {item.line for item in found if item.code == "node-address"}
     found = [item for item in found if item.stage != "wrong" or item.line not in refused]
-    found = [item for item in found if item.code != "bindnet-address" or item.line not in twice]
+    found = [item for item in found if item.code != "bindnet-address" or item.line not in unresolved]
     found.sort(key=lambda item: (item.line, _STAGES[item.stage], item.severity.rank, item.column))
     return tuple({(item.line, item.code, item.message): item for item in reversed(found)}.values())[::-1]
 
 
 def refusals(document: Document, release: Version, host: Host | None = None) -> list[Diagnostic]:
-    """Everything that the parser and a start of that release refuse."""
+    """Return a diagnostic for each error that this release reports while parsing or starting."""
     predicted = predict_errors(document, release, host)
     started = (*predicted.test_errors, *predicted.startup_errors)
     return [to_diagnostic(document, error, "parser", release) for error in predicted.parse_errors] + [
@@ -261,47 +275,48 @@ def refusals(document: Document, release: Version, host: Host | None = None) -> 
 
 
 def to_diagnostic(document: Document, error: DaemonError, stage: Stage, release: Version) -> Diagnostic:
-    """An error of the daemon as a diagnostic: `message` for people, `why` with the daemon's own words."""
+    """Convert a daemon error to a diagnostic. If `message` is reworded for users, `why` quotes the daemon's text."""
     code = error.code
-    words = _WORDING[error.code]
-    daemon_says = error.text.removeprefix(ERROR_PREFIX).removeprefix("configuration error: ").rstrip("!.")
+    info = _CODE_INFO[error.code]
+    daemon_text = error.text.removeprefix(ERROR_PREFIX).removeprefix("configuration error: ").rstrip("!.")
     line = document.lines[error.line - 1] if 1 <= error.line <= len(document.lines) else document.root.head
-    says = words.get("says", "")
+    template = info.get("message", "")
     fix = _fix(document, line, code, release) if line.number else None
-    if "{value}" in says and not line.value:
-        says = "{key} has no value." if line.kind == "item" else ""
+    if "{value}" in template and not line.value:
+        template = "{key} has no value." if line.kind == "item" else ""
     elif code in ("node-address", "bindnet-address") and parse_address(line.value):
-        says = "{value} is of another IP family than ip_version asks for."
+        template = "The IP family of {value} does not match ip_version."
     elif code == "after-open-brace" and ":" in line.key:
-        says = "No value can have a brace: corosync takes the line for the beginning of a section."
+        template = "A value cannot contain an opening brace, because corosync reads the line as the start of a section."
     elif line.value.startswith("~"):
-        says = "corosync knows no ~. Write the whole path."
-    message = says.format(
-        text=_short(document.text[line.start : line.end].strip()),
-        key=_short(line.key) or "This",
-        value=_short(line.value),
+        template = "corosync does not expand ~. Use an absolute path."
+    message = template.format(
+        text=_truncate(document.text[line.start : line.end].strip()),
+        key=_truncate(line.key) or "This",
+        value=_truncate(line.value),
     )
-    why = " ".join(filter(None, (words.get("why"), f"corosync says: {daemon_says}." if says else "")))
+    quote = f"corosync reports: {daemon_text}." if template else ""
+    why = " ".join(filter(None, (info.get("why"), quote)))
     part: Part = "line"
     if code == "name-refused":
         part = "key"
     elif line.kind == "item" and line.value:
         part = "value"
     return Place(document, line if line.number else 0, part).error(
-        code, message or f"{daemon_says}.", why, stage=stage, fix=fix
+        code, message or f"{daemon_text}.", why, stage=stage, fix=fix
     )
 
 
-def _short(text: str) -> str:
+def _truncate(text: str) -> str:
     text = to_display(text)
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 
 def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix | None:
-    """The fix of what the daemon refuses in a line, None where none is certain."""
+    """Return the fix for a line that the daemon rejects, or None if there is no certain fix."""
     match code:
-        case _ if "fix" in _WORDING[code]:
-            return take_out(line)
+        case _ if "fix" in _CODE_INFO[code]:
+            return remove_line(line)
         case "brace-missing":
             return _close_section(document, line)
         case "bare-word":
@@ -310,31 +325,34 @@ def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix
             return write_value(line, "knet")
         case "nodeid-missing":
             free = sorted(set(range(1, MAX_NODES + 1)) - {node.nodeid for node in conf_nodes(document)})
-            above = [each for each in document.sections("nodelist.node") if each.head.number < line.number]
-            index = sum(each.option("nodeid") is None for each in above) - 1  # each node gets another free number
+            above = [node for node in document.sections("nodelist.node") if node.head.number < line.number]
+            index = sum(node.option("nodeid") is None for node in above) - 1  # each node gets a different free ID
             return add_below(document, line, f"nodeid: {free[index]}") if index < len(free) else None
         case "node-address" | "bindnet-address" | "mcast-address":
-            meant = meant_address(to_display(line.value))
-            return write_value(line, meant) if meant not in ("", line.value) else None
-        case _ if "{value}" in _WORDING[code].get("says", "") and line.value:
+            intended = intended_address(to_display(line.value))
+            return write_value(line, intended) if intended not in ("", line.value) else None
+        case _ if "{value}" in _CODE_INFO[code].get("message", "") and line.value:
             return _value_fix(line, release, is_number=code == "number")
     return None
 
 
 def _complete_statement(document: Document, line: ConfLine) -> Fix | None:
-    """A line that lacks its colon."""
+    """Return the fix for an option without a colon, or None if the line is not an option."""
     name, _, value = document.text[line.start : line.end].expandtabs(1).strip().partition(" ")
     if not value[:1].isalnum() or not (options.find_by_name(name) or RING_ADDRESS(name)):
         return None
     start = document.text.index(name, line.start) + len(name)
-    return Fix("write a colon", (TextEdit(start, start, ":"),))
+    return Fix("add a colon", (TextEdit(start, start, ":"),))
 
 
 def _close_section(document: Document, last: ConfLine) -> Fix:
-    """Closes a section before the first one that belongs outside of it: inside, it would have no effect."""
+    """Return the fix for a missing closing brace.
+
+    The brace goes before the first section that belongs outside, because that section has no effect while it is nested.
+    """
     above = next(filter(None, (writing.close_above(document, section) for section in document.root.walk())), None)
     gap = "" if last.next_start > last.end else "\n"
-    return above or Fix("close the section at the end", (TextEdit(last.next_start, last.next_start, f"{gap}}}\n"),))
+    return above or Fix("add the closing brace", (TextEdit(last.next_start, last.next_start, f"{gap}}}\n"),))
 
 
 _SAME_MEANING = (("1", "yes", "on", "true"), ("0", "no", "off", "false"))
@@ -342,16 +360,16 @@ _QUANTITY = re.compile(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECAS
 
 
 def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | None:
-    """The value that was meant, where that is certain."""
+    """Return a fix that sets the intended value, or None if that value is uncertain."""
     known = [option for option in options.find_by_name(line.key) if option.is_known(release)]
     word = line.value.lower()
     values = ["1", "0"] if is_number else [value for option in known for value in option.values_in(release)]
-    near = values if len(values) == 1 else difflib.get_close_matches(word, values, 1, 0.75)
-    near += [value for group in _SAME_MEANING if word in group for value in group if value in values]
+    candidates = values if len(values) == 1 else difflib.get_close_matches(word, values, 1, 0.75)
+    candidates += [value for group in _SAME_MEANING if word in group for value in group if value in values]
     if is_number and (quantity := _QUANTITY(line.value)):
-        # A number in the unit of the option, or in seconds where that takes milliseconds.
+        # Accept a number in the option's unit, or in seconds if the option is in milliseconds.
         units = {option.unit for option in known}
         given = quantity[2].lower()
-        near += [quantity[1]] if units == {given} or (not given and len(units) == 1) else []
-        near += [f"{quantity[1]}000"] if (given, units) == ("s", {"ms"}) else []
-    return write_value(line, near[0]) if near else None
+        candidates += [quantity[1]] if units == {given} or (not given and len(units) == 1) else []
+        candidates += [f"{quantity[1]}000"] if (given, units) == ("s", {"ms"}) else []
+    return write_value(line, candidates[0]) if candidates else None

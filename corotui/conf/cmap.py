@@ -1,7 +1,7 @@
-"""The flat map of typed values that corosync makes of its file (exec/coroparse.c, exec/icmap.c).
+"""The flat map of typed values that corosync builds from its configuration (exec/coroparse.c, exec/icmap.c).
 
-The daemon stops at the first line that it refuses. Here reading goes on, in the way that gives the fewest errors for
-one mistake.
+The daemon stops at the first line that it rejects. This loader continues, and recovers so that one problem causes as
+few errors as possible.
 """
 
 from __future__ import annotations
@@ -21,75 +21,73 @@ _KEY = re.compile(r"[A-Za-z0-9._/:-]{3,255}").fullmatch
 _NUMBER = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,400})").fullmatch
 _LEADING = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]{1,18})").match
 
-# Exit codes that a shell reports for a process that a signal ended: 128 plus the signal's number.
+# Exit codes that a shell reports for a process killed by a signal: 128 plus the signal number.
 SIGABRT_EXIT: Final = 134
 SIGFPE_EXIT: Final = 136
 SIGSEGV_EXIT: Final = 139
 
 _INVALID_ID: Final = 0xFFFFFFFF
-"""A uid or gid of -1, which the parser takes for a failed lookup."""
+"""A uid or gid of -1, which the parser treats as a failed lookup."""
 
 
 class CmapEntry(NamedTuple):
-    """A value in the map."""
+    """A value in the map, with the line that set it."""
 
     value: str | int
-    """An int where corosync keeps a number."""
+    """An int if corosync stores the value as a number."""
     line: int
-    """Number of the line that set it."""
 
 
 class DaemonError(NamedTuple):
-    """Why the daemon stops."""
+    """An error that makes the daemon exit."""
 
     code: str
-    """Code of the diagnostic."""
+    """The diagnostic code."""
     text: str
     """The daemon's message."""
     line: int
-    """Line of the file that causes it, 0 for none."""
+    """The line that causes the error, or 0."""
     exit_code: int = 8
-    """What the daemon ends with."""
 
     @property
     def is_crash(self) -> bool:
-        """Whether a signal ends the daemon."""
+        """True if the daemon is killed by a signal."""
         return self.exit_code > 128
 
 
 class Cmap:
-    """The map of one file, and the errors found while it was filled."""
+    """The map of one file, and the errors that occurred while loading it."""
 
     __slots__ = ("duplicates", "entries", "errors", "node_count")
 
     def __init__(self, running: Mapping[str, str] = MappingProxyType({})) -> None:
-        """`running`: what a daemon holds, as text."""
+        """`running` holds initial values, as text, from the map of a running daemon."""
         self.entries = {key: CmapEntry(value, 0) for key, value in running.items()}
-        """Full key names and their values; the last write wins."""
+        """Values by full key. The last assignment wins."""
         self.errors: list[DaemonError] = []
-        """In the daemon's order. It stops at the first; the others are what it reports once that one is fixed."""
+        """Errors in the daemon's order. The daemon reports only the first one per run."""
         self.duplicates: list[tuple[str, int, int]] = []
-        """Keys that were set twice: key, line of the overwritten value, line of the later one."""
+        """Keys that were set twice, as (key, line of the overwritten value, line of the effective value)."""
         self.node_count = 0
         """Number of nodes in the nodelist."""
 
     def text(self, key: str) -> str | None:
-        """The string at a key, None if there is none or it is a number."""
+        """Return the string value of a key, or None if the key is missing or holds a number."""
         entry = self.entries.get(key)
         return entry.value if entry is not None and isinstance(entry.value, str) else None
 
     def number(self, key: str, default: int = 0) -> int:
-        """The number at a key; `default` if there is none or it is a string, as the daemon's getters do."""
+        """Return the numeric value of a key. Like the daemon, use `default` if the key is missing or holds a string."""
         entry = self.entries.get(key)
         return entry.value if entry is not None and isinstance(entry.value, int) else default
 
     def line(self, *keys: str) -> int:
-        """Number of the line that set the first of these keys that is there, 0 if none is."""
+        """Return the line that set the first of these keys that exists, or 0."""
         return next((self.entries[key].line for key in keys if key in self.entries), 0)
 
 
 def parse_integer(text: str, type_: NumberType = "u32") -> int | None:
-    """A number as strtoll and a range check read it, None if it is none. u64 is read as by strtoull: -1 is 2^64-1."""
+    """Parse a number like strtoll with a range check, or return None. u64 follows strtoull, so -1 is 2^64-1."""
     match = _NUMBER(text)
     if match is None:
         return None
@@ -101,26 +99,26 @@ def parse_integer(text: str, type_: NumberType = "u32") -> int | None:
 
 
 def leading_integer(text: str) -> int:
-    """A text as C's atoi reads it: its leading digits, 0 if there are none. Never raises."""
+    """Parse the leading digits like C's atoi, or return 0 if there are none. Never raises."""
     match = _LEADING(text)
     return int(match[1]) if match else 0
 
 
-# Sections with rules of their own for what is stored where.
+# Sections with special storage rules.
 _NODE: Final = "nodelist.node"
 _INTERFACE: Final = "totem.interface"
 _MEMBER: Final = "totem.interface.member"
 _SUBSYS: Final = "logging.logger_subsys"
 _DAEMON: Final = "logging.logging_daemon"
 _UIDGID: Final = "uidgid"
-_KEPT_TO_THE_END = (_INTERFACE, _SUBSYS, _DAEMON)
-"""Their options are stored at the closing brace, under the number or name that stands among them."""
+_DEFERRED_SECTIONS = (_INTERFACE, _SUBSYS, _DAEMON)
+"""Sections whose options are stored at the closing brace, under the number or name that the section sets."""
 _SINGLE_POINTERS = frozenset({"knet_transport", "subsys", "name"})
-"""Kept options that the parser holds in a variable of their own. It holds members and logging options in a list."""
+"""Deferred options that the parser holds in separate variables. It holds members and logging options in a list."""
 REPEATABLE_SECTIONS_V1: Final = ("service", "uidgid")
-"""Sections that 1.x reads each time they occur; of any other it reads only the first."""
+"""Sections that may be repeated in 1.x. For all other sections, 1.x reads only the first occurrence."""
 
-# Choices that the parser itself refuses, and what it calls them. What else is refused is `verdict`'s matter.
+# Choices that the parser validates, with their names in its messages. `verdict` covers the other choices.
 _CHOICES = {
     "totem.ip_version": "ip_version type",
     "totem.crypto_type": "crypto type",
@@ -135,11 +133,11 @@ _CHOICES = {
     "system.allow_knet_handle_fallback": "system.allow_knet_handle_fallback",
 }
 FULL_PATH_SINCE = Version(3, 1, 10)
-"""Earlier releases apply the rules of a section also to an unknown section inside it, even at its closing brace."""
+"""Earlier releases also apply a section's rules to an unknown nested section, including its closing brace."""
 
 
 def load_map(lines: Iterable[ConfLine], release: Version) -> Cmap:
-    """The map that corosync of that release makes of these lines."""
+    """Return the map that this corosync release builds from the lines."""
     loader = _Loader(release)
     number = 0
     for line in lines:
@@ -158,7 +156,10 @@ def load_map(lines: Iterable[ConfLine], release: Version) -> Cmap:
 
 
 class _Loader:
-    """Fills a map. `path`: of the open section. `rules`: path of the section whose rules for storing apply, or ""."""
+    """Builds a map line by line.
+
+    `path` is the path of the current section. `rules` is the path of the section whose storage rules apply, or "".
+    """
 
     def __init__(self, release: Version) -> None:
         self.release = release
@@ -166,15 +167,15 @@ class _Loader:
         self.path = ""
         self.rules = ""
         self.stack: list[tuple[str, str]] = []
-        self.kept: list[tuple[str, str | int, int]] = []  # name, value and line of options in _KEPT_TO_THE_END
+        self.deferred: list[tuple[str, str | int, int]] = []  # name, value and line of each deferred option
         self.node_has_address = False
         self.members = 0
         self.opened: set[str] = set()
         self.has_interface = False
-        self.freed: set[str] = set()  # names in `kept` whose memory the daemon has freed and will free again
+        self.freed: set[str] = set()  # deferred options that the daemon has freed and will free again
 
     def refuse(self, code: str, text: str, line: int) -> None:
-        """Notes why the daemon stops."""
+        """Record an error that makes the daemon exit."""
         self.cmap.errors.append(DaemonError(code, text, line))
 
     def crash(self, line: int, *, is_double_free: bool = False) -> None:
@@ -185,23 +186,23 @@ class _Loader:
             self.cmap.errors.append(DaemonError("crash", "Segmentation fault", line, SIGSEGV_EXIT))
 
     def open_section(self, line: ConfLine) -> None:
-        """An opening brace."""
+        """Handle an opening brace."""
         name = line.key
         if self.release.grammar > 1:
             if len(self.path) + len(name) + 1 >= MAX_CMAP_KEY:
                 self.refuse("path-too-long", "Start of section makes total cmap path too long", line.number)
         elif not self.stack:
-            again = name in self.opened and name not in REPEATABLE_SECTIONS_V1
+            is_repeated = name in self.opened and name not in REPEATABLE_SECTIONS_V1
             self.opened.add(name)
-            name += "+" if again else ""  # a name that nothing reads
+            name += "+" if is_repeated else ""  # rename the section so that it is ignored
         self.stack.append((self.path, self.rules))
         self.path = child_path(self.path, name)
         if self.path == "nodelist":
             self.cmap.node_count = 0
-        if self.path in (_MEMBER, *_KEPT_TO_THE_END, *((_NODE, _UIDGID) if self.release.grammar > 1 else ())):
+        if self.path in (_MEMBER, *_DEFERRED_SECTIONS, *((_NODE, _UIDGID) if self.release.grammar > 1 else ())):
             self.rules = self.path
             if self.path != _MEMBER:
-                self.kept = []
+                self.deferred = []
                 self.freed = set()
             self.has_interface |= self.path == _INTERFACE
             self.node_has_address = False
@@ -212,7 +213,7 @@ class _Loader:
             self.rules = ""
 
     def close_section(self, line: ConfLine) -> None:
-        """A closing brace: stores the options that were kept until the end of their section."""
+        """Handle a closing brace, and store the deferred options of the section."""
         if not self.stack:
             self.refuse("brace-extra", "Unexpected closing brace", line.number)
             return
@@ -220,28 +221,32 @@ class _Loader:
             if self.release.grammar < 3 and not self.node_has_address:
                 self.refuse("node-address-missing", "No ring0_addr specified for node", line.number)
             self.cmap.node_count += 1
-        elif self.rules in _KEPT_TO_THE_END:
-            self._store_kept(line.number)
+        elif self.rules in _DEFERRED_SECTIONS:
+            self._store_deferred(line.number)
         self.path, self.rules = self.stack.pop()
 
-    def _store_kept(self, number: int) -> None:
-        """Before 3.1.10 the brace of a nested section also frees the kept values, and the next brace reuses them."""
+    def _store_deferred(self, number: int) -> None:
+        """Store the deferred options.
+
+        Before 3.1.10, the closing brace of a nested section also frees them, and the next closing brace uses them
+        again.
+        """
         if self.freed:
             self.crash(number, is_double_free=self.freed <= _SINGLE_POINTERS)
             return
         if self.path != self.rules and self.release.grammar > 1:
-            self.freed = {name for name, _, _ in self.kept if self._stays_referenced(name)}
+            self.freed = {name for name, _, _ in self.deferred if self._stays_referenced(name)}
         if self.rules == _INTERFACE:
             self._store_interface()
         else:
             self._store_logger(number)
 
     def _stays_referenced(self, name: str) -> bool:
-        """Whether the parser keeps its pointer to a value after freeing the value."""
+        """True if the parser keeps its pointer to a value after freeing the value."""
         return self.rules != _INTERFACE or name == "knet_transport" or name.startswith("member.")
 
     def add_option(self, line: ConfLine) -> None:
-        """An option: it is stored at once, or kept until its section closes."""
+        """Store an option immediately, or defer it until its section closes."""
         name = line.key
         number = line.number
         if len(self.path) + len(name) + 1 >= MAX_CMAP_KEY and self.release.grammar > 1:
@@ -261,12 +266,12 @@ class _Loader:
             if name == "memberaddr" and not self.has_interface and Version(2) <= self.release < FULL_PATH_SINCE:
                 self.crash(number)  # only an interface section initializes the list of members
             elif name == "memberaddr":
-                self.kept.append((f"member.{self.members}", value, number))
+                self.deferred.append((f"member.{self.members}", value, number))
                 self.members += 1
             elif self.release.grammar > 1:
                 self.refuse("member-option", "Only memberaddr is allowed in member section", number)
         elif self.rules in (_SUBSYS, _DAEMON) or (self.rules == _INTERFACE and self._is_known(key)):
-            self.kept.append((name, value, number))
+            self.deferred.append((name, value, number))
             self.freed -= {name} & _SINGLE_POINTERS
         elif self.rules == _NODE:
             self.node_has_address |= name == "ring0_addr"
@@ -279,7 +284,7 @@ class _Loader:
         return option is not None and option.is_known(self.release)
 
     def _is_parsed(self, option: Option) -> bool:
-        """Whether the parser validates the option. corosync 3 still validates some numbers that it does not use."""
+        """True if the parser validates the option. corosync 3 still validates some numbers that it does not use."""
         if option.is_known(self.release):
             return True
         if self.release.grammar < 3 or option.kind != "number":
@@ -289,13 +294,13 @@ class _Loader:
         return option.key in ("totem.nodeid", "totem.threads")
 
     def _typed(self, key: str, line: ConfLine) -> str | int | None:
-        """The value as corosync keeps it; None, with an error noted, for one that the parser refuses."""
+        """Return the stored form of a value. Record an error if it is invalid, and return None for a bad number."""
         text = line.value
         option = options.find(key)
         if option is None or not option.strict or (option.kind != "number" and key not in _CHOICES):
             return text
         if "." in line.key or not self._is_parsed(option):
-            return text  # a name with dots reaches into other sections, without their checks
+            return text  # a dotted name sets a key in another section and bypasses validation
         if key in _CHOICES and text not in (values := option.values_in(self.release)):
             message = f"Invalid {_CHOICES[key]}"
             if key.startswith(("totem.crypto", "totem.knet")) and self.release >= Version(3, 0, 2):
@@ -325,16 +330,16 @@ class _Loader:
 
     def _store_interface(self) -> None:
         key = "linknumber" if self.release.grammar >= 3 else "ringnumber"
-        link = next((value for name, value, _ in reversed(self.kept) if name == key), 0)
-        for name, value, line in self.kept:
+        link = next((value for name, value, _ in reversed(self.deferred) if name == key), 0)
+        for name, value, line in self.deferred:
             if name != key:
                 self._put(f"{_INTERFACE}.{link}.{name}", value, line)
-        self.kept = []
+        self.deferred = []
         self.members = 0
 
     def _store_logger(self, number: int) -> None:
-        """If an option stands twice, its first line holds; of `subsys` and `name` the last one does."""
-        names = {name: str(value) for name, value, _ in self.kept}
+        """Store a logger section. If an option is repeated, the first line wins, except for `subsys` and `name`."""
+        names = {name: str(value) for name, value, _ in self.deferred}
         subsys = names.get("subsys")
         daemon = "corosync" if self.rules == _SUBSYS else names.get("name")
         if self.rules == _SUBSYS and subsys is None:
@@ -349,16 +354,16 @@ class _Loader:
             else:
                 base = _SUBSYS
             base += "" if subsys is None else f".{subsys}"
-            for name, value, line in reversed(self.kept):
+            for name, value, line in reversed(self.deferred):
                 if name in ("subsys", "name"):
                     value = names[name]
                     line = number
                 if (name, daemon) != ("name", "corosync"):
                     self._put(f"{base}.{name}", value, line)
-        self.kept = []
+        self.deferred = []
 
     def _put(self, key: str, value: str | int, line: int) -> None:
-        """Stores a value. A name that the map refuses is an error in 3.x and left out in 2.x."""
+        """Store a value. An invalid key is an error in 3.x and is ignored in 2.x."""
         entries = self.cmap.entries
         if self.release.grammar > 1 and not _KEY(key):
             if self.release.grammar >= 3:

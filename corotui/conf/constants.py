@@ -1,4 +1,4 @@
-"""Paths and numbers of corosync that several packages need."""
+"""corosync paths and limits that several packages use."""
 
 from __future__ import annotations
 
@@ -7,35 +7,37 @@ from typing import Final
 from corotui.conf.version import Version
 
 CONF_DIR: Final = "/etc/corosync"
-"""Directory of the configuration and the key."""
+"""The directory that holds the configuration and the authkey."""
 
 CONF_PATH: Final = "/etc/corosync/corosync.conf"
-"""Where corosync reads its configuration (man corosync, all releases)."""
+"""The default configuration file (man corosync, all releases)."""
 
 AUTHKEY_PATH: Final = "/etc/corosync/authkey"
-"""Where corosync reads its key unless `totem.keyfile` says otherwise (man corosync.conf, all releases)."""
+"""The default of `totem.keyfile` (man corosync.conf, all releases)."""
 
 STATE_DIR: Final = "/var/lib/corosync"
-"""Directory of the ring's state unless `system.state_dir` says otherwise (man corosync.conf, all releases)."""
+"""The default of `system.state_dir` (man corosync.conf, all releases)."""
 
 BASE_PORT: Final = 5405
-"""UDP port of link 0 (man corosync.conf, `mcastport`, all releases). Link N of knet has BASE_PORT + N."""
+"""The UDP port of link 0 (man corosync.conf, `mcastport`, all releases). knet link N uses BASE_PORT + N."""
 
 QNETD_PORT: Final = 5403
 """TCP port of corosync-qnetd (corosync-qnetd(8))."""
 
 MIN_KEY_SIZE: Final = 128
-"""Bytes of the shortest key: corosync reads at least 1024 bits (exec/totemconfig.c)."""
+"""The minimum key size in bytes. corosync requires 1024 bits (exec/totemconfig.c)."""
 
 DEFAULT_RELEASE: Final = Version(3, 1, 7)
-"""The corosync that is assumed where none is known: that of the current stable distributions."""
+"""The release to assume if the actual release is unknown. Current stable distributions ship it."""
 
 MAX_NODES: Final = 384
-"""Members that a ring can have: PROCESSOR_COUNT_MAX (include/corosync/totem/totem.h, 2.4 and 3.1; exec/coroapi.h, 1.4).
-Vendors support 16 to 32."""
+"""The maximum cluster size. Vendors support 16 to 32 nodes.
+
+This is PROCESSOR_COUNT_MAX (include/corosync/totem/totem.h, 2.4 and 3.1; exec/coroapi.h, 1.4).
+"""
 
 MAX_LINKS: Final = 8
-"""Links between two nodes, numbered from 0: INTERFACE_MAX (include/corosync/totem/totem.h, 3.1), 2 in 1.4 and 2.4."""
+"""The maximum number of links: INTERFACE_MAX (include/corosync/totem/totem.h, 3.1). It is 2 in 1.4 and 2.4."""
 
 MAX_CMAP_KEY: Final = 255
-"""Characters of a cmap key: ICMAP_KEYNAME_MAXLEN (include/corosync/icmap.h, 2.4 and 3.1)."""
+"""The maximum length of a cmap key: ICMAP_KEYNAME_MAXLEN (include/corosync/icmap.h, 2.4 and 3.1)."""

@@ -1,4 +1,4 @@
-"""Converts a file of corosync 1.x or 2.x for corosync 3, with a report of what was dropped and why."""
+"""Convert a corosync 1.x or 2.x file for corosync 3, and report each change with its reason."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from corotui.conf.edit import (
     indent_of,
     indent_unit,
     line_ending,
-    mend_document,
+    repair_document,
     section_span,
     set_option,
     splice,
@@ -38,41 +38,41 @@ from corotui.conf.syntax import ConfLine, TextEdit, to_display, to_utf8
 from corotui.conf.version import Version
 
 _DROPPED = {
-    "rrp_mode": "Two rings become two links of knet.",
-    "bindnetaddr": "The nodelist gives the addresses.",
-    "mcastaddr": "knet needs no multicast.",
-    "broadcast": "knet needs no broadcast.",
-    "ttl": "knet needs no multicast.",
-    "nodeid": "Each node has its number in the nodelist.",
-    "secauth": "crypto_cipher and crypto_hash replace it.",
-    "clear_node_high_bit": "The nodelist has the numbers of the nodes now.",
-    "netmtu": "knet measures the path MTU itself.",
-    "threads": "corosync 3 uses none.",
-    "crypto_type": "It had no effect.",
-    "crypto_accept": "There is only one format.",
+    "rrp_mode": "knet links replace redundant rings.",
+    "bindnetaddr": "corosync 3 takes the addresses from the nodelist.",
+    "mcastaddr": "knet does not use multicast.",
+    "broadcast": "knet does not use broadcast.",
+    "ttl": "knet does not use multicast.",
+    "nodeid": "Node IDs are set in the nodelist.",
+    "secauth": "crypto_cipher and crypto_hash replace this option.",
+    "clear_node_high_bit": "Node IDs are now set in the nodelist.",
+    "netmtu": "knet discovers the path MTU automatically.",
+    "threads": "corosync 3 does not use encryption threads.",
+    "crypto_type": "This option had no effect.",
+    "crypto_accept": "corosync 3 has only one packet format.",
 }
 _SECTIONS = {
-    "service": "corosync 3 loads no plug-ins. Pacemaker starts by itself.",
-    **dict.fromkeys(("aisexec", "amf", "event"), "corosync 3 does not read it."),
+    "service": "corosync 3 does not load plugins. Pacemaker runs as a separate service.",
+    **dict.fromkeys(("aisexec", "amf", "event"), "corosync 3 ignores this section."),
 }
 _NAME_NEEDED = (
-    "With several links every node needs a name. Say it with --name ADDRESS=NAME, as `uname -n` prints it there: "
-    "Pacemaker knows the node by that."
+    "Every node needs a name if there are several links. Use --name ADDRESS=NAME with the output of `uname -n` on "
+    "the node, because Pacemaker identifies the node by that name."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class ConversionEntry:
-    """One thing that the conversion did."""
+    """One entry of a conversion report."""
 
     what: str
-    """`"dropped"`, `"changed"`, `"added"`, `"kept"`, or `"refused"` for what corosync 3 refuses in the new file."""
+    """`"dropped"`, `"changed"`, `"added"`, `"kept"`, or `"refused"` for a line that corosync 3 still rejects."""
     text: str
     """The option or section."""
     why: str
-    """The reason."""
+    """The reason for the entry."""
     line: int = 0
-    """Its line in the old file, 0 for what was added or is refused."""
+    """The line in the old file, or 0 for added and refused entries."""
 
 
 @dataclass(slots=True)
@@ -82,10 +82,10 @@ class Conversion:
     document: Document
     """The new file."""
     report: list[ConversionEntry] = field(default_factory=list)
-    """What was done, in the order of the old file; additions come last."""
+    """The entries in the order of the old file, followed by the additions."""
 
     def note(self, what: str, text: str | ConfLine, why: str) -> None:
-        """Adds to the report what was done with an option, or with another part of the file."""
+        """Add a report entry for a line or for another part of the file."""
         if isinstance(text, str):
             self.report.append(ConversionEntry(what, text, why))
         else:
@@ -102,14 +102,17 @@ class Conversion:
 
 
 def find_refusals(document: Document, release: Version | None = None) -> tuple[Diagnostic, ...]:
-    """What corosync of that release refuses in a file. Without a release: nothing if an older corosync takes it."""
+    """Return the errors for which `release` rejects the file.
+
+    Without a release, a file that an older corosync accepts has no errors.
+    """
     if release is None and find_line_for_3(document) is None and not refusals(document, _older_release(document)):
         return ()
     return tuple(item for item in check(document, release=release or DEFAULT_RELEASE) if item.stage != "wrong")
 
 
 def _older_release(document: Document) -> Version:
-    """The release of a file that is not for corosync 3."""
+    """Return the release to assume for a file that predates corosync 3."""
     return Version(2, 4, 6) if document.sections("nodelist") else Version(1, 4, 10)
 
 
@@ -120,23 +123,25 @@ def convert(
     names: Mapping[str, str] | None = None,
     nodes: Sequence[NodeSpec] = (),
 ) -> Conversion:
-    """Converts a file for corosync 3 with the transport knet. Comments stay where they are.
+    """Convert a file for corosync 3 with the knet transport. Comments are preserved.
 
-    `names` maps addresses to the nodes' names. A node without a name gets the one by which Pacemaker knows it, or none
-    where only the machine itself knows that name. `nodes`: the nodes of a file that does not list them, such as one for
-    multicast. UsageError if they are missing there, or given for a file that lists its nodes.
+    `names` maps addresses to node names. A node without a name gets the name that Pacemaker uses for it, if the file
+    determines that name.
+
+    `nodes` is required for a file that does not list its nodes, such as a multicast configuration. Raises UsageError if
+    `nodes` is missing for such a file, or given for any other file.
     """
     line_for_3 = find_line_for_3(document)
-    mended = EditResult(document) if line_for_3 else mend_document(document)
-    document = mended.document
+    repaired = EditResult(document) if line_for_3 else repair_document(document)
+    document = repaired.document
     out = Conversion(document)
-    for note in mended.notes:
+    for note in repaired.notes:
         out.note("changed", "text", note)
     if nodes and (conf_nodes(document) or any(member_addresses(document))):
-        raise edit_error("The file lists its nodes", "Leave those behind the file out.")
+        raise edit_error("The file already lists its nodes", "Omit the NAME=ADDRESS arguments.")
     line_for_3 = line_for_3 or find_line_for_3(document)
     if line_for_3 is not None:
-        out.note("kept", line_for_3, "The file is already for corosync 3.")
+        out.note("kept", line_for_3, "The file is already in the corosync 3 format.")
     else:
         edits = [*_old_options(document, out, release)]
         if conf_nodes(document):
@@ -151,13 +156,13 @@ def convert(
         why = _NAME_NEEDED if item.code == "name-missing" else f"{item.message} {item.why}".rstrip()
         out.note("refused", out.document.line_text(item.line).strip(), why)
     out.report.sort(key=lambda entry: (entry.line == 0, entry.line))
-    if mended.notes:  # the lines are those of the mended text
+    if repaired.notes:  # line numbers refer to the repaired text, not to the original file
         out.report = [replace(entry, line=0) for entry in out.report]
     return out
 
 
 def _old_options(document: Document, out: Conversion, release: Version) -> Iterator[TextEdit]:
-    """Drops or renames what corosync 3 does not read."""
+    """Yield edits that remove or rename the options that corosync 3 ignores."""
     for section in document.root.walk():
         path = section.path
         head = section.head
@@ -165,7 +170,7 @@ def _old_options(document: Document, out: Conversion, release: Version) -> Itera
             out.note("dropped", head, _SECTIONS[path])
             yield _replace_by_comments(document, section)
         elif path == "qb":
-            out.note("changed", head, "The section is called system now.")
+            out.note("changed", head, "The section was renamed to system.")
             yield head.with_key("system")
             yield from (line.with_key("qb_ipc_type") for line in section.options if line.key == "ipc_type")
         elif path == "totem.interface":
@@ -180,21 +185,21 @@ def _option(line: ConfLine, key: str, out: Conversion, release: Version) -> Iter
     if key in ("totem.crypto_cipher", "totem.crypto_hash"):
         return
     if key == "totem.transport":
-        out.note("changed", line, "knet is the transport of corosync 3: several links, encryption.")
+        out.note("changed", line, "In corosync 3, only knet supports multiple links and encryption.")
         yield line.with_value("knet")
     elif key == "totem.rrp_mode" and line.value in ("active", "passive"):
-        out.note("changed", line, "It is called link_mode now.")
+        out.note("changed", line, "The option was renamed to link_mode.")
         yield line.with_key("link_mode")
     elif key == f"totem.{line.key}" and line.key in _DROPPED:
         out.note("dropped", line, _DROPPED[line.key])
         yield line.without()
     elif option is not None and not option.is_known(release):
-        out.note("dropped", line, "corosync 3 does not read it.")
+        out.note("dropped", line, "corosync 3 ignores this option.")
         yield line.without()
 
 
 def _interface(document: Document, section: Section, out: Conversion) -> Iterator[TextEdit]:
-    """An interface section keeps only its port; without one it is removed."""
+    """Yield edits that reduce an interface section to its port, or remove the section if it uses the default port."""
     port = section.option("mcastport")
     ring = section.option("linknumber") or section.option("ringnumber")
     for line in section.options:
@@ -202,12 +207,12 @@ def _interface(document: Document, section: Section, out: Conversion) -> Iterato
             out.note("dropped", line, _DROPPED[line.key])
     link = 0 if ring is None else parse_integer(ring.value) or 0
     if port is None or port.value == str(BASE_PORT + link):
-        out.note("dropped", section.head, "corosync 3 needs no section for a link.")
+        out.note("dropped", section.head, "corosync 3 does not need an interface section for this link.")
         yield _replace_by_comments(document, section)
         return
     for line in section.options:
         if line is ring and line.key == "ringnumber":
-            out.note("changed", line, "It is called linknumber now.")
+            out.note("changed", line, "The option was renamed to linknumber.")
             yield line.with_key("linknumber")
         elif line is not port and line is not ring:
             yield line.without()
@@ -215,8 +220,8 @@ def _interface(document: Document, section: Section, out: Conversion) -> Iterato
 
 
 def _replace_by_comments(document: Document, section: Section) -> TextEdit:
-    """Removes a section; the comments in it stay in its place."""
-    (start, end) = section_span(section)
+    """Return an edit that removes a section but keeps its comments."""
+    start, end = section_span(section)
     indent = indent_of(document, section.head)
     inside = (line for line in document.lines if start <= line.start < end and line.kind == "comment")
     comments = (document.text[line.start : line.next_start].lstrip(" \t") for line in inside)
@@ -226,17 +231,19 @@ def _replace_by_comments(document: Document, section: Section) -> TextEdit:
 def _new_nodelist(
     document: Document, out: Conversion, names: Mapping[str, str], nodes: Sequence[NodeSpec]
 ) -> Iterator[TextEdit]:
-    """Members of the rings, or the nodes that were given, become nodes with numbers."""
+    """Yield an edit that adds a nodelist, built from `nodes` or from the member sections."""
     rings = member_addresses(document)
     if not nodes and not any(rings):
-        step = "Name all nodes behind the file: NAME=ADDRESS, with an address for each ring after commas."
+        step = (
+            "List all nodes after the file name as NAME=ADDRESS. Separate the addresses of several rings with commas."
+        )
         raise edit_error("The file does not list the nodes", step)
     if len({len(ring) for ring in rings}) > 1:
         raise edit_error("The rings have different numbers of members", "Every node needs an address on each ring.")
     for number, addresses in enumerate(() if nodes else zip(*rings, strict=True), 1):
         known = pacemaker_name(ConfNode("", number, dict(enumerate(addresses)), number - 1))
         nodes = (*nodes, NodeSpec(names.get(addresses[0]) or known, number, addresses))
-    out.note("added", "nodelist", "corosync 3 needs it: all nodes, with numbers.")
+    out.note("added", "nodelist", "corosync 3 requires a nodelist with all nodes and their IDs.")
     size = len(document.text)
     end = line_ending(document)
     text = f"\n{nodelist_text(nodes)}".replace("    ", indent_unit(document)).replace("\n", end)
@@ -244,7 +251,7 @@ def _new_nodelist(
 
 
 def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str]) -> Iterator[TextEdit]:
-    """Adds missing names and numbers of nodes; numbers beyond 65535 are replaced by small ones."""
+    """Yield edits that add missing node names and IDs, and that replace IDs above 65535."""
     nodes = conf_nodes(document)
     free = iter(sorted(set(range(1, 65536)) - {node.nodeid for node in nodes}))
     several = len({link for node in nodes for link in node.addresses}) > 1
@@ -255,13 +262,13 @@ def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str
         indent = indent_of(document, first)
         name = names.get(node.addresses.get(0, "")) or (pacemaker_name(node) if several else "")
         if name and not node.name:
-            why = "With several links every node needs a name; Pacemaker knows it by this one."
+            why = "Every node needs a name if there are several links. Pacemaker already uses this name."
             out.note("added", f"name: {name}", why)
             yield TextEdit(first.start, first.start, format_line(document, indent, "name", name))
         if node.nodeid is None or not 0 < node.nodeid < 65536:
             number = str(next(free))
             old = section.option("nodeid")
-            why = "knet needs a number from 1 to 65535 for each node."
+            why = "knet requires a node ID from 1 to 65535 for each node."
             out.report.append(ConversionEntry("added", f"nodeid: {number}", why, old.number if old else 0))
             if old is not None:
                 yield old.with_value(number)
@@ -270,9 +277,9 @@ def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str
 
 
 def _add_crypto(old: Document, out: Conversion) -> None:
-    """Keeps the encryption of the old ring, or writes that there is none, since corosync 3.2 encrypts by default.
+    """Write the old cipher and hash explicitly, even if they are none, because corosync 3.2 encrypts by default.
 
-    A cipher or hash that is too weak or gone is replaced.
+    A weak or unsupported cipher or hash is replaced.
     """
     release = _older_release(old)
     given = effective_crypto(old.cmap(release), release)
@@ -280,32 +287,34 @@ def _add_crypto(old: Document, out: Conversion) -> None:
         new = best if value in ("3des", "md5", "sha1") else value
         if option_value(out.document, f"totem.{key}") != new:
             out.document = set_option(out.document, f"totem.{key}", new).document
-            why = f"{value} is too weak or no longer available; all nodes change together."
-            out.note("added", f"{key}: {new}", f"The old ring used {value}." if value == new else why)
+            why = f"{value} is weak or no longer supported. All nodes must switch at the same time."
+            out.note("added", f"{key}: {new}", f"The old configuration used {value}." if value == new else why)
     if given != ("none", "none"):
-        out.note("changed", "authkey", "The key file stays; corosync 3 takes keys of 128 to 4096 bytes.")
+        out.note("changed", "authkey", "The key file can be reused. corosync 3 accepts keys of 128 to 4096 bytes.")
 
 
 def _add_totem(out: Conversion) -> None:
     if option_value(out.document, "totem.token") is None:
-        out.note("changed", "token", "The default is 3000 ms now, it was 1000 ms.")
+        out.note("changed", "token", "The default changed from 1000 ms to 3000 ms.")
     if option_value(out.document, "totem.version") is None:
         out.document = set_option(out.document, "totem.version", "2").document
     if option_value(out.document, "totem.transport") is None:
-        out.note("changed", "transport", "The default is knet now, it was udp.")
+        out.note("changed", "transport", "The default changed from udp to knet.")
 
 
 def _add_quorum(old: Document, out: Conversion) -> None:
-    """In 1.x the plug-in of Pacemaker counted quorum; from 2.x on votequorum does.
+    """Enable votequorum, which replaces the quorum calculation of Pacemaker's plugin for corosync 1.x.
 
-    The plug-in may be named in the file, or in another one in service.d that only a ring of 1.x reads.
+    The plugin may be loaded by this file, or by a file in service.d, which only 1.x reads.
     """
     plugins = [line.value for section in old.sections("service") if (line := section.option("name"))]
-    is_counted = "pacemaker" in plugins or _older_release(old).major == 1
-    if not is_counted or option_value(out.document, "quorum.provider") is not None:
+    needs_votequorum = "pacemaker" in plugins or _older_release(old).major == 1
+    if not needs_votequorum or option_value(out.document, "quorum.provider") is not None:
         return
     out.document = set_option(out.document, "quorum.provider", "corosync_votequorum").document
     if len(conf_nodes(out.document)) == 2:
         out.document = set_option(out.document, "quorum.two_node", "1").document
-    why = "Pacemaker's plug-in counted the votes. Now corosync does, and Pacemaker does nothing without quorum."
+    why = (
+        "corosync now calculates quorum instead of Pacemaker's plugin. Pacemaker does not run resources without quorum."
+    )
     out.note("added", "quorum", why)

@@ -36,7 +36,10 @@ def flow_control_crashes(cmap: Cmap, release: Version) -> Iterator[DaemonError]:
 
 
 def _netmtu(cmap: Cmap, release: Version) -> Iterator[DaemonError]:
-    """The daemon divides its send queue by the payload of a frame, and needs room for at least two frames."""
+    """Yield the crashes that netmtu causes.
+
+    The daemon divides its send queue by the payload size of a frame, and needs room for at least two frames.
+    """
     mtu = cmap.number("totem.netmtu")
     line = cmap.line("totem.netmtu")
     is_v1 = release.grammar == 1
@@ -54,7 +57,10 @@ def _netmtu(cmap: Cmap, release: Version) -> Iterator[DaemonError]:
 
 
 def nodelist_crashes(cmap: Cmap, release: Version) -> Iterator[DaemonError]:
-    """corosync 3 ignores a nodelist whose first node has no name and no ring0_addr, and then has no node ID."""
+    """Yield the crash that occurs if the first node has no name and no ring0_addr.
+
+    corosync 3 then ignores the nodelist and has no node ID.
+    """
     first = "nodelist.node.0"
     is_identified = f"{first}.name" in cmap.entries or f"{first}.ring0_addr" in cmap.entries
     if release.grammar >= 3 and cmap.node_count and not is_identified:

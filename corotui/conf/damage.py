@@ -1,7 +1,7 @@
-"""Files that changed on their way: saved in another encoding, quoted, numbered, folded into one line, half filled in.
+"""Detect and repair damage from copying a file: wrong encoding, quoting, line numbers, joined lines, placeholders.
 
-What changed a file as a whole is one cause, and its fix is the whole text as it was. Texts here have one character per
-byte of the file (latin-1), so UTF-8 characters appear as their bytes.
+File-wide damage is reported as one cause, and its fix replaces the whole text. Strings in this module have one
+character per byte (latin-1), so a UTF-8 character appears as its bytes.
 """
 
 from __future__ import annotations
@@ -23,40 +23,40 @@ from corotui.conf.version import Version
 
 
 class Damage(NamedTuple):
-    """What changed a file as a whole."""
+    """Damage that affects the whole file."""
 
     codes: tuple[str, ...]
-    """Codes of diagnostics, one for each thing that happened to the file."""
+    """One diagnostic code for each kind of damage."""
     text: str
     """The whole text with the damage repaired."""
     is_refused: bool
-    """Whether corosync refuses the file because of the damage."""
+    """True if corosync rejects the file because of the damage."""
 
 
 _ENCODINGS = ("utf-16", "byte-order-mark")
-"""Damage that is certain by itself: its repair is kept, whatever else is wrong."""
-_NEVER_MEANT = ("odd-blank", "invisible", "quotes", "trailing-comment")
-"""Damage that corosync may accept, as a part of a name or value, but that nobody writes on purpose."""
+"""Unambiguous damage. Its repair is always kept."""
+_NEVER_INTENDED = ("odd-blank", "invisible", "quotes", "trailing-comment")
+"""Damage that corosync may accept as part of a name or value, but that is never intentional."""
 
 
 def find_damage(document: Document, release: Version, *, is_refused: bool) -> Damage | None:
-    """What changed the file as a whole, None for nothing. `is_refused`: whether corosync refuses the file.
+    """Return the file-wide damage, or None. `is_refused` is true if corosync rejects the file.
 
-    A repair is kept if corosync then refuses less of the file. Repairs in `_NEVER_MEANT` are also kept if it refuses as
-    much as before.
+    A repair is kept if it reduces the number of daemon errors. Repairs in `_NEVER_INTENDED` are also kept if that
+    number stays the same.
     """
     text = document.text
     codes = []
     is_cause = False
     refusals = _count_refusals(text, release) if is_refused else 0
-    for code, mend in _DAMAGES.items():
-        may_be_meant = code not in _NEVER_MEANT
-        if (may_be_meant and not refusals) or (mended := mend(text)) == text:
+    for code, repair in _REPAIRS.items():
+        may_be_intended = code not in _NEVER_INTENDED
+        if (may_be_intended and not refusals) or (repaired := repair(text)) == text:
             continue
-        refusals_after = _count_refusals(mended, release)
+        refusals_after = _count_refusals(repaired, release)
         is_better = refusals_after < refusals or code in _ENCODINGS
-        if is_better or (refusals_after == refusals and not may_be_meant):
-            text = mended
+        if is_better or (refusals_after == refusals and not may_be_intended):
+            text = repaired
             refusals = refusals_after
             is_cause = is_cause or is_better
             codes.append(code)
@@ -71,7 +71,7 @@ def _count_refusals(text: str, release: Version) -> int:
 
 
 def _from_utf_16(text: str) -> str:
-    if text.startswith(("\xff\xfe", "\xfe\xff")):  # as Windows writes it, and big-endian
+    if text.startswith(("\xff\xfe", "\xfe\xff")):  # little-endian (Windows) or big-endian byte order mark
         with suppress(UnicodeDecodeError):
             return to_latin1(text.encode("latin-1").decode("utf-16"))
     return text
@@ -82,9 +82,9 @@ def _from_mail(text: str) -> str:
 
 
 def _without_line_marks(text: str) -> str:
-    """Takes out what precedes each line: a number, or a text that all lines begin with."""
+    """Remove line numbers, or a prefix that all lines share."""
     lines = [line for line in text.split("\n") if line.strip()]
-    mark = commonprefix(lines)  # noqa: RUF071 - of texts, not of paths
+    mark = commonprefix(lines)  # noqa: RUF071 - compares text, not paths
     if len(lines) > 2 and mark.strip():
         return re.sub(f"(?m)^{re.escape(mark)}", "", text)
     return _NUMBER.sub("", text) if len(lines) > 2 and all(map(_NUMBER.match, lines)) else text
@@ -97,9 +97,9 @@ _FOLDED_WORD = re.compile(r"[{}]|[^\s{}]+")
 
 
 def _unfolded(text: str) -> str:
-    """Gives each brace and each option a line of its own, if many share a line, or a whole section is on one line.
+    """Put each brace and option on a separate line, if many of them or a whole section share one line.
 
-    A text with a comment is not unfolded as a whole: nobody knows where the comment ended.
+    If the text has a comment, only one-line sections are split, because the end of the comment is unknown.
     """
     lines, option_count = _statements(text)
     if option_count > 2 * len([line for line in text.split("\n") if line.strip()]) and "#" not in text:
@@ -108,7 +108,7 @@ def _unfolded(text: str) -> str:
 
 
 def _statements(text: str) -> tuple[list[str], int]:
-    """The statements of a text (options and braces), each as a line, and how many of them are options."""
+    """Return the options and braces of a text as separate lines, and the number of options."""
     lines: list[str] = []
     depth = 0
     option_count = 0
@@ -127,7 +127,7 @@ def _statements(text: str) -> tuple[list[str], int]:
 
 
 def _with_braces(text: str) -> str:
-    """Sections that only their indent marks, as in YAML."""
+    """Add braces to sections that are marked only by indentation, as in YAML."""
     if "{" in text or "}" in text or not text.strip():
         return text
     lines = [line for line in text.split("\n") if line.strip()]
@@ -145,22 +145,22 @@ def _with_braces(text: str) -> str:
 
 
 def _replace(pattern: str, new: str) -> Callable[[str], str]:
-    """Replaces a pattern everywhere but in comments."""
+    """Return a function that replaces a pattern outside comments."""
     find = re.compile(f"(?m)^[ \t]*#.*|{pattern}")
     return partial(find.sub, lambda match: match[0] if match[0].lstrip()[:1] == "#" else match.expand(new))
 
 
 _CAPITALIZED_NAME = re.compile(r"(?m)^[ \t]*(?=\w*[A-Z])\w+(?=[ \t]*[:{])")
-_QUOTE = "(?:[\"'`]|\xe2\x80[\x98-\x9f]|\xc2[\xab\xbb])"  # and the curly ones of a word processor, in UTF-8
+_QUOTE = "(?:[\"'`]|\xe2\x80[\x98-\x9f]|\xc2[\xab\xbb])"  # includes typographic quotes in UTF-8
 _SHELL = re.compile(
     r"(?m)^[ \t]*(?:"
-    r"(?:\[?[\w.-]+@[\w.-]+[^#$\n]*[#$]|\$|(?:sudo )?(?:cat|tee|vi|vim|nano)) .*|EOF"  # a prompt, a command, its end
-    r"|```.*|\[/?(?:code|quote)[^\]]*\]|==> .* <=="  # a forum, and `tail` with several files
+    r"(?:\[?[\w.-]+@[\w.-]+[^#$\n]*[#$]|\$|(?:sudo )?(?:cat|tee|vi|vim|nano)) .*|EOF"  # prompt, command, heredoc
+    r"|```.*|\[/?(?:code|quote)[^\]]*\]|==> .* <=="  # forum markup, and the headers that `tail` prints
     r")[ \t\r]*(?:\n|$)",
     re.IGNORECASE,
 )
 
-_DAMAGES: dict[str, Callable[[str], str]] = {
+_REPAIRS: dict[str, Callable[[str], str]] = {
     "utf-16": _from_utf_16,
     "byte-order-mark": lambda text: re.sub(r"\A\s*\xef\xbb\xbf", "", text),
     "line-ends": lambda text: re.sub("\r+\n?|\xe2\x80[\xa8\xa9]", "\n", text),
@@ -168,7 +168,7 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "html": lambda text: to_latin1(html.unescape(re.sub(r"</?(?:pre|code|p|br|div|span)\b[^<>]*>", "", to_utf8(text)))),
     "shell-line": lambda text: _SHELL.sub("", text),
     "line-marks": _without_line_marks,
-    # In UTF-8, or in latin-1. The byte A0 is also the end of letters.
+    # Match UTF-8 and latin-1 spaces. The byte A0 also occurs as the last byte of UTF-8 letters.
     "odd-blank": _replace("\xc2\xa0|(?<![\x80-\xff])\xa0+|\xe2\x80[\x80-\x8a\xaf]|\xe3\x80\x80", " "),
     "invisible": _replace("\xe2\x80[\x8b-\x8f]|\xc2\xad|\xef\xbb\xbf", ""),
     "quotes": _replace(rf"^([ \t]*(?!exec_)\w+:[ \t]*){_QUOTE}(.*?){_QUOTE}(?=[ \t\r;,]*$)", r"\1\2"),
@@ -181,21 +181,20 @@ _DAMAGES: dict[str, Callable[[str], str]] = {
     "one-line": _unfolded,
     "trailing-comment": _replace(r"^([ \t]*)(\S.*?)(?<![ \t])[ \t]+((?:#|//).*)$", r"\1\3\n\1\2"),
 }
-"""Code of the diagnostic -> the repair, which returns a text without this damage unchanged. They are tried in this
-order."""
+"""The repair for each diagnostic code, in the order they are tried. A repair leaves undamaged text unchanged."""
 _FOREIGN = {
     "merge-conflict": re.compile(r"(?m)^(?:<{7}|={7}|>{7})(?= |$)"),
     "template-variable": re.compile(
         r"(?mi)\{\{.{1,200}?\}\}|\{%.{1,200}?%\}|<%.{1,200}?%>"  # Jinja, ERB
         r"|(?<![^\s:])(?:\$[({]?[a-z_]|<[a-z][\w -]*>|@[a-z_]{2,}@|%\w+%)"  # shell, howtos, autoconf, Windows
-        # Words and an x that stand for an address.
+        # Placeholder words and "x" in addresses.
         r"|addr:[ \t]*(?:\S*(?:_ip\b|ip_?addr|your)|[\d.]*x+\.[\dx.]+[ \t\r]*$|[\d.]+\.x+[ \t\r]*$)"
     ),
 }
 
 
 def foreign_lines(document: Document) -> Mapping[int, str]:
-    """Numbers of lines that no corosync.conf has, each with the code of its diagnostic."""
+    """Return the diagnostic code for each line number that has a merge conflict marker or a template variable."""
     found = {}
     for code, pattern in _FOREIGN.items():
         for match in pattern.finditer(document.text):

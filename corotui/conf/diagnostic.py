@@ -1,4 +1,4 @@
-"""A diagnostic: what is wrong at a place of the file, whether corosync refuses it, and how to fix it."""
+"""Diagnostics: a problem at a position in the file, whether corosync rejects it, and how to fix it."""
 
 from __future__ import annotations
 
@@ -11,43 +11,43 @@ from corotui.conf.syntax import ConfLine, TextEdit, to_display, to_latin1
 
 
 class Severity(StrEnum):
-    """How grave a finding is, gravest first: one scale for the file and for the nodes."""
+    """The severity of a diagnostic or finding, most severe first."""
 
     ERROR = "error"
-    """The ring does not work, or will not."""
+    """The cluster is not working, or will not work."""
     WARNING = "warning"
-    """The ring works, with trouble ahead."""
+    """The cluster works, but problems are likely."""
     INFO = "info"
-    """Worth knowing."""
+    """For information only."""
     OK = "ok"
-    """Checked, and good. Diagnostics of a file never have it."""
+    """The check passed. Diagnostics of a file never have this severity."""
 
     @property
     def rank(self) -> int:
-        """Sorts by gravity: 0 for ERROR to 3 for OK."""
+        """The sort key, from 0 for ERROR to 3 for OK."""
         return _RANKS[self]
 
 
 _RANKS = {severity: rank for rank, severity in enumerate(Severity)}
 
 Stage = Literal["parser", "start", "wrong"]
-"""Who objects: the daemon's "parser"; the daemon at its "start"; or nobody, although something is "wrong"."""
+"""When corosync rejects the file: in the "parser", at "start", or never, although the setting is "wrong"."""
 
 Part = Literal["line", "key", "value"]
-"""Which part of a line a diagnostic is about."""
+"""The part of a line that a diagnostic refers to."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fix:
-    """A fix that is certainly right."""
+    """An automatic fix that is known to be correct."""
 
     title: str
-    """A verb phrase: "write a colon"."""
+    """An imperative phrase, such as "add a colon"."""
     edits: tuple[TextEdit, ...]
-    """Edits in the order of the file; they do not overlap."""
+    """Non-overlapping edits in file order."""
 
     def apply(self, data: bytes) -> bytes:
-        """Returns the file with the edits made."""
+        """Return the file content with the edits applied."""
         for edit in reversed(self.edits):
             data = data[: edit.start] + to_latin1(edit.text).encode("latin-1") + data[edit.end :]
         return data
@@ -56,80 +56,76 @@ class Fix:
         return {"title": self.title, "changes": [edit.to_json() for edit in self.edits]}
 
 
-def take_out(line: ConfLine) -> Fix:
-    """The fix that takes a line out."""
-    return Fix("take the line out", (line.without(),))
+def remove_line(line: ConfLine) -> Fix:
+    """Return a fix that removes a line."""
+    return Fix("remove the line", (line.without(),))
 
 
 def write_value(line: ConfLine, value: str) -> Fix:
-    """The fix that gives an option another value."""
-    return Fix(f"write {value}", (line.with_value(value),))
+    """Return a fix that changes the value of an option."""
+    return Fix(f"change to {value}", (line.with_value(value),))
 
 
 def write_key(line: ConfLine, key: str) -> Fix:
-    """The fix that gives an option or a section another name."""
-    return Fix(f"write {key}", (line.with_key(key),))
+    """Return a fix that renames an option or section."""
+    return Fix(f"rename to {key}", (line.with_key(key),))
 
 
 def add_below(document: Document, line: ConfLine, option: str) -> Fix:
-    """The fix that adds an option ("votes: 1") below another one, or at the top of the section that a line opens."""
+    """Return a fix that adds an option, such as "votes: 1", below another option or a section's opening line."""
     indent = document.text[line.start : line.key_start] + ("    " if line.kind == "open" else "")
     return Fix(f"add {option}", (TextEdit(line.next_start, line.next_start, f"{indent}{option}\n"),))
 
 
 @dataclass(frozen=True, slots=True)
 class Diagnostic:
-    """Something that is wrong in the file. What is missing is reported at line 1 or at the section that lacks it."""
+    """A problem in the file. A missing option is reported at line 1 or at its section."""
 
     code: str
-    """Stable kebab-case name of the kind of diagnostic, explained in `codes.toml`."""
+    """The stable kebab-case code, described in `codes.toml`."""
     severity: Severity
-    """How bad it is."""
+    """How severe the problem is."""
     line: int
-    """Line of the file, from 1."""
+    """The line number, starting at 1."""
     column: int
-    """Column in characters as an editor shows them, from 1."""
+    """The column in characters, starting at 1."""
     length: int
-    """Number of characters concerned, 0 for a position between two characters."""
+    """The number of affected characters, or 0 for a position between two characters."""
     message: str
-    """A short sentence that says what is wrong."""
+    """A short sentence that describes the problem."""
     why: str
-    """What follows from it and what to do, "" where the message says it all."""
+    """The consequence and what to do, or "" if the message is sufficient."""
     stage: Stage
-    """Who objects: the parser, a start, or nobody although it is wrong."""
+    """When corosync rejects the file: "parser", "start", or "wrong" if corosync accepts it."""
     fix: Fix | None = None
-    """The fix, None where none is certain."""
+    """The automatic fix, or None if there is no certain fix."""
     secondary: bool = False
     """True if it follows from another diagnostic, or is unreliable until that one is fixed."""
 
     def to_json(self) -> dict[str, object]:
-        """All fields; `fix` as an object or null."""
+        """Return all fields, with `fix` as an object or null."""
         return {**asdict(self), "fix": self.fix.to_json() if self.fix else None}
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A place of the file, and the diagnostics that are made there."""
+    """A position in the file, with methods that create diagnostics for it."""
 
     document: Document
-    """The document."""
     line: ConfLine | int
-    """The line or its number; 0 means the file as a whole."""
+    """The line or its number. 0 refers to the whole file."""
     part: Part = "line"
-    """Which part of the line a diagnostic underlines."""
+    """The part of the line that a diagnostic underlines."""
 
     def error(
         self, code: str, message: str, why: str = "", *, stage: Stage = "wrong", fix: Fix | None = None
     ) -> Diagnostic:
-        """Returns a diagnostic of severity error."""
         return self.diagnostic(Severity.ERROR, code, message, why, stage=stage, fix=fix)
 
     def warning(self, code: str, message: str, why: str = "", *, fix: Fix | None = None) -> Diagnostic:
-        """Returns a diagnostic of severity warning."""
         return self.diagnostic(Severity.WARNING, code, message, why, fix=fix)
 
     def info(self, code: str, message: str, why: str = "", *, fix: Fix | None = None) -> Diagnostic:
-        """Returns a diagnostic of severity info."""
         return self.diagnostic(Severity.INFO, code, message, why, fix=fix)
 
     def diagnostic(
@@ -142,7 +138,7 @@ class Place:
         stage: Stage = "wrong",
         fix: Fix | None = None,
     ) -> Diagnostic:
-        """Returns a diagnostic; characters of the file that a terminal would obey become U+FFFD in its sentences."""
+        """Return a diagnostic. Control characters in its text are replaced by U+FFFD to protect the terminal."""
         message = _printable(message)
         why = _printable(why)
         lines = self.document.lines
@@ -164,12 +160,12 @@ def _printable(text: str) -> str:
 
 
 def _span(document: Document, line: ConfLine, part: Part) -> tuple[int, int]:
-    """The byte offsets of the line's text without its indent, of its key, or of its value."""
+    """Return the byte offsets of the line's key, its value, or its text without indentation."""
     if part == "key" and line.key:
         return line.key_start, line.key_start + len(line.key)
     if part == "value" and line.value:
         return line.value_start, line.value_start + len(line.value)
     text = document.text[line.start : line.end]
-    naked = text.strip(" \t\r")
-    start = line.start + (text.index(naked) if naked else 0)
-    return start, start + len(naked)
+    stripped = text.strip(" \t\r")
+    start = line.start + (text.index(stripped) if stripped else 0)
+    return start, start + len(stripped)

@@ -1,4 +1,4 @@
-"""A corosync.conf as it was read: its lines and sections, its nodes and options, and the daemon's map of it."""
+"""A parsed corosync.conf: its lines, sections, nodes and options, and the daemon's map of it."""
 
 from __future__ import annotations
 
@@ -18,23 +18,23 @@ _NBSP_IS_BLANK = Version(3, 1, 8)
 
 @dataclass(slots=True)
 class Section:
-    """A section of the file, or the file as a whole (`Document.root`)."""
+    """A section, or the whole file (`Document.root`)."""
 
     name: str
-    """Name of the section, "" for the file as a whole."""
+    """The section name, or "" for the root."""
     path: str
-    """The names of this section and those around it, joined by dots; "" for the root."""
+    """The dotted path of the section, or "" for the root."""
     head: ConfLine
-    """The line with the opening brace; for the root one with the number 0."""
+    """The line with the opening brace. For the root, a placeholder with line number 0."""
     end: ConfLine | None = None
-    """The line with the closing brace, None if it is missing."""
+    """The line with the closing brace, or None if the brace is missing."""
     options: list[ConfLine] = field(default_factory=list)
     """The options directly in this section."""
     sections: list[Section] = field(default_factory=list)
-    """The sections directly in this one."""
+    """The direct subsections."""
 
     def walk(self) -> Iterator[Section]:
-        """This section and all inside it, in the order of the file."""
+        """Yield this section and all nested sections in file order."""
         pending = [self]
         while pending:
             section = pending.pop()
@@ -42,15 +42,15 @@ class Section:
             pending += reversed(section.sections)
 
     def option(self, name: str) -> ConfLine | None:
-        """The last line directly in this section that sets an option, None if none does."""
+        """Return the last line directly in this section that sets the option, or None."""
         return next((line for line in reversed(self.options) if line.key == name), None)
 
 
 class Document:
-    """A file as it was read. It never changes; edits make a new one. Reading never raises, whatever the bytes.
+    """An immutable parsed file. Edits return a new document. Parsing never raises, for any input.
 
-    Properties are computed when they are first used. Offsets are those of `text`, the file decoded as latin-1, so they
-    count bytes.
+    Properties are computed on first use. Offsets refer to `text`, which is the file decoded as latin-1, so they are
+    byte offsets.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -60,12 +60,12 @@ class Document:
 
     @cached_property
     def lines(self) -> tuple[ConfLine, ...]:
-        """All lines, in the order of the file; together they hold every byte."""
+        """All lines in file order. Together they cover every byte."""
         return tuple(split_lines(self.text))
 
     @cached_property
     def root(self) -> Section:
-        """The tree of sections. A brace that closes nothing is ignored, a section that is not closed ends the file."""
+        """The section tree. An unmatched closing brace is ignored. An unclosed section extends to the last line."""
         root = Section("", "", ConfLine(0, 0, 0, 0, "blank"))
         stack = [root]
         for line in self.lines:
@@ -75,7 +75,7 @@ class Document:
                 section = Section(line.key, child_path(stack[-1].path, line.key), line)
                 stack[-1].sections.append(section)
                 if line.problem and line.value.endswith("}"):
-                    section.end = line  # a section on one line, which no release reads
+                    section.end = line  # a one-line section, which no release supports
                 else:
                     stack.append(section)
             elif line.kind == "close" and len(stack) > 1:
@@ -83,24 +83,24 @@ class Document:
         return root
 
     def sections(self, path: str) -> list[Section]:
-        """All sections of that path ("nodelist.node"), in the order of the file."""
+        """Return all sections with this path, such as "nodelist.node", in file order."""
         return [section for section in self.root.walk() if section.path == path]
 
     @cached_property
     def options_by_key(self) -> dict[str, ConfLine]:
-        """Full key of an option ("totem.token") -> the last line that sets it, in any section of that path."""
+        """The last line that sets each option, by full key such as "totem.token"."""
         found = ((child_path(section.path, line.key), line) for section in self.root.walk() for line in section.options)
         return dict(sorted(found, key=lambda option: option[1].number))
 
     def line_text(self, number: int) -> str:
-        """The text of a line (counted from 1) for people, without its ending; "" beyond the end."""
+        """Return a line (numbered from 1) for display, without its line ending. Return "" if there is no such line."""
         if not 1 <= number <= len(self.lines):
             return ""
         line = self.lines[number - 1]
         return to_display(self.text[line.start : line.end])
 
     def cmap(self, release: Version = DEFAULT_RELEASE) -> Cmap:
-        """The map that corosync of that release makes of the file."""
+        """Return the map that this corosync release builds from the file."""
         if release not in self._cmaps:
             lines: Sequence[ConfLine] = self.lines
             if release.grammar < 3:
@@ -117,43 +117,43 @@ class Document:
         return hash(self.data)
 
 
-@lru_cache(maxsize=8)  # the nodes of a cluster have the same file: a plan for 16 of them parsed it 87 times, 0.1 s
+@lru_cache(maxsize=8)  # nodes usually have the same file, and a plan parses it several times per node
 def parse(data: bytes) -> Document:
-    """Read a file. Never raises; the time is linear in its size."""
+    """Parse a file in linear time. Never raises."""
     return Document(data)
 
 
 RING_ADDRESS = re.compile(r"ring([0-9]{1,9})_addr").fullmatch
 _NODE_KEY = re.compile(r"nodelist\.node\.(\d{1,9})\.([^.]+)").fullmatch
-_LEAST_MADE_NODEID = 1 << 24  # corosync makes a missing nodeid of the IPv4 address; this is 1.0.0.0 as a number
+_MIN_DERIVED_NODEID = 1 << 24  # corosync derives a missing nodeid from the IPv4 address; this is 1.0.0.0
 
 
 @dataclass(frozen=True, slots=True)
 class ConfNode:
-    """A node of the nodelist."""
+    """A node in the nodelist."""
 
     name: str
-    """Its name, "" if the file gives none."""
+    """The node name, or "" if it is not set."""
     nodeid: int | None
-    """Its number, None if the file gives none or no number."""
+    """The node ID, or None if it is missing or not a number."""
     addresses: Mapping[int, str]
-    """Number of the link -> the address as written."""
+    """The address as written in the file, by link number."""
     position: int
-    """Position in the nodelist, from 0."""
+    """The index in the nodelist, starting at 0."""
     votes: int = 1
-    """quorum_votes of the node."""
+    """The node's quorum_votes."""
     line: int = 0
-    """Line that opens its section."""
+    """The first line of the node's section."""
 
     @property
     def label(self) -> str:
-        """What people know the node by: its name, else its first address, else its position in the nodelist."""
+        """The display name: the node's name, or else its first address, or else its position in the nodelist."""
         return self.name or next(iter(self.addresses.values()), f"number {self.position + 1}")
 
     def is_same_machine(self, other: ConfNode) -> bool:
-        """Whether a node of another file is this one, which may have got another number, name or address since.
+        """True if a node from another file is the same machine, even if its ID, name or address has changed.
 
-        A machine that took over only the address of another one is not the same.
+        A node with a different ID and name that only reuses the address is a different machine.
         """
         pairs = ((self.nodeid, other.nodeid), (self.name, other.name))
         matches = [one == another for one, another in pairs if one and another]
@@ -162,9 +162,9 @@ class ConfNode:
         return any(matches) or (shares_address and not is_other_machine)
 
 
-@lru_cache(maxsize=8)  # the console asks with each key: 0.5 ms with 32 nodes
+@lru_cache(maxsize=8)  # the console calls this on every key press; it takes 0.5 ms with 32 nodes
 def conf_nodes(document: Document) -> tuple[ConfNode, ...]:
-    """The nodes of the file, in its order. A file of 1.x has none; see `member_addresses`."""
+    """Return the nodes in file order. A 1.x file has no nodelist; see `member_addresses`."""
     return tuple(
         _node({line.key: to_display(line.value) for line in section.options}, position, section.head.number)
         for position, section in enumerate(document.sections("nodelist.node"))
@@ -184,26 +184,26 @@ def _node(options: Mapping[str, str], position: int, line: int = 0) -> ConfNode:
 
 
 def numbered_nodes(document: Document) -> dict[int, ConfNode]:
-    """The nodes by their number. A node without a nodeid has the number that corosync makes of its address on link 0.
+    """Return the nodes by node ID. A missing nodeid is derived from the address on link 0, as corosync does.
 
-    corosync does so with udp and udpu, for IPv4 (exec/totemip.c, 2.4.6; exec/totemconfig.c, 3.1.7); with knet it
-    refuses such a file. If one of these nodes has a name instead of an address, its number is not known. Then all nodes
-    without a nodeid are left out, since a part of them would look like all.
+    corosync derives IDs for udp and udpu over IPv4 (exec/totemip.c, 2.4.6; exec/totemconfig.c, 3.1.7). With knet it
+    rejects such a file. If one of these nodes has a host name instead of an address, its ID is unknown. All nodes
+    without a nodeid are then omitted, because a partial list would look complete.
     """
     nodes = conf_nodes(document)
     unnumbered = [node for node in nodes if node.nodeid is None]
     mask = 0x7FFFFFFF if option_value(document, "totem.clear_node_high_bit") == "yes" else 0xFFFFFFFF
-    made: dict[int, ConfNode] = {}
+    derived: dict[int, ConfNode] = {}
     for node in unnumbered:
         address = parse_address(to_latin1(node.addresses.get(0, "")))
         if address is not None and address.version == 4:
-            made[int(address) & mask] = node
+            derived[int(address) & mask] = node
     numbered = {node.nodeid: node for node in nodes if node.nodeid is not None}
-    return numbered | (made if len(made) == len(unnumbered) else {})
+    return numbered | (derived if len(derived) == len(unnumbered) else {})
 
 
 def nodes_in_map(values: Mapping[str, str]) -> list[ConfNode]:
-    """The nodelist of a daemon's map, in its order."""
+    """Return the nodelist in a daemon's map, in order."""
     by_position: dict[int, dict[str, str]] = {}
     for key, value in values.items():
         if match := _NODE_KEY(key):
@@ -212,29 +212,32 @@ def nodes_in_map(values: Mapping[str, str]) -> list[ConfNode]:
 
 
 def running_nodes(running: Mapping[str, str], written: Sequence[ConfNode]) -> tuple[ConfNode, ...]:
-    """The nodelist that a daemon holds, in its order. `written`: the nodelist of a file.
+    """Return the nodelist of a running daemon, in order. `written` is the nodelist of a file.
 
-    With udp and udpu the daemon makes a missing nodeid of the IPv4 address and puts it into its map
-    (exec/totemconfig.c, 3.1.7). Such a nodeid is left out where the file has none either.
+    With udp and udpu, the daemon derives a missing nodeid from the IPv4 address and stores it in its map
+    (exec/totemconfig.c, 3.1.7). Such a nodeid is dropped if the file has no nodeid for that node.
     """
     unnumbered = [node for node in written if node.nodeid is None]
     return tuple(
         replace(node, nodeid=None)
-        if (node.nodeid or 0) >= _LEAST_MADE_NODEID and any(node.is_same_machine(other) for other in unnumbered)
+        if (node.nodeid or 0) >= _MIN_DERIVED_NODEID and any(node.is_same_machine(other) for other in unnumbered)
         else node
         for node in nodes_in_map(running)
     )
 
 
 def pacemaker_name(node: ConfNode, uname: str = "") -> str:
-    """The name by which Pacemaker knows a node: its `name`, else a ring0_addr that is no IP address, else `uname -n` of
-    the machine (lib/cluster/corosync.c, pcmk__corosync_name). `uname`: what `uname -n` prints, "" if not known."""
+    """Return the name that Pacemaker uses for a node (lib/cluster/corosync.c, pcmk__corosync_name).
+
+    This is the node's `name`, or else its ring0_addr if that is a host name, or else `uname`. Pass the output of `uname
+    -n` on the node as `uname`, or "" if it is unknown.
+    """
     first = node.addresses.get(0, "")
     return node.name or (first if first and parse_address(to_latin1(first)) is None else uname)
 
 
 def member_addresses(document: Document) -> tuple[tuple[str, ...], ...]:
-    """Addresses of the `member` blocks of 1.x, one tuple for each interface."""
+    """Return the addresses in the `member` sections of a 1.x file, with one tuple per interface."""
     return tuple(
         tuple(
             to_display(line.value)
@@ -248,28 +251,28 @@ def member_addresses(document: Document) -> tuple[tuple[str, ...], ...]:
 
 
 def ring_addresses(document: Document) -> tuple[str, ...]:
-    """Every address of the nodelist as written, once; names in place of addresses, too."""
+    """Return the distinct addresses and host names in the nodelist, as written."""
     given = [address for node in conf_nodes(document) for address in node.addresses.values()]
     return tuple(dict.fromkeys(address for address in given if address))
 
 
 def names_to_resolve(document: Document) -> tuple[str, ...]:
-    """Every name that the nodelist has in place of an address, once."""
+    """Return the distinct host names that the nodelist uses instead of IP addresses."""
     return tuple(address for address in ring_addresses(document) if parse_address(to_latin1(address)) is None)
 
 
 def cluster_name(document: Document) -> str | None:
-    """`totem.cluster_name`, None if the file has none."""
+    """Return `totem.cluster_name`, or None if it is not set."""
     return option_value(document, "totem.cluster_name")
 
 
 def config_version(document: Document) -> int | None:
-    """`totem.config_version`, None if there is none or it is no number."""
+    """Return `totem.config_version`, or None if it is missing or not a number."""
     text = option_value(document, "totem.config_version")
     return None if text is None else parse_integer(text, "u64")
 
 
 def option_value(document: Document, key: str) -> str | None:
-    """The value of an option ("totem.token") of a section that occurs once, None if absent. The last line holds."""
+    """Return the value of an option in a non-repeating section, such as "totem.token", or None. The last line wins."""
     line = document.options_by_key.get(key)
     return None if line is None else to_display(line.value)

@@ -1,7 +1,6 @@
-"""Edits of a file: what was asked changes, and every other byte stays. New lines look like the lines around them.
+"""Edit a corosync.conf while preserving all unrelated bytes. New lines match the style of the surrounding lines.
 
-What cannot be edited is a UsageError: a section that is not closed, or stands on one line, which corosync does not
-read; a value that would break its line.
+An edit raises UsageError if a section is unclosed or written on one line, or if a value would break its line.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from corotui.conf.check import find_whole_cause
+from corotui.conf.check import diagnose_damage
 from corotui.conf.cmap import leading_integer
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.diagnostic import Fix
@@ -24,6 +23,7 @@ from corotui.conf.document import (
     option_value,
     parse,
 )
+from corotui.conf.generate import TWO_NODE_COMMENT
 from corotui.conf.host import address_fault
 from corotui.conf.syntax import MAX_LINE_LENGTH, ConfLine, TextEdit, to_display, to_latin1, to_utf8
 from corotui.conf.version import Version
@@ -32,92 +32,96 @@ from corotui.errors import UsageError
 
 @dataclass(frozen=True, slots=True)
 class EditResult:
-    """A file after an edit."""
+    """The result of an edit."""
 
     document: Document
     """The new file."""
     notes: tuple[str, ...] = ()
-    """Sentences on what else was done, or has to be done."""
+    """Sentences about related changes, or about steps that the operator still has to take."""
 
 
 def splice(document: Document, edits: Iterable[TextEdit]) -> EditResult:
-    """The document with the edits made; every other byte is as it was."""
+    """Apply text edits to the document. All other bytes are preserved."""
     ordered = tuple(sorted(edits, key=lambda edit: (edit.start, edit.end)))
     return EditResult(parse(Fix("", ordered).apply(document.data)))
 
 
 def edit_error(what: str, next_step: str) -> UsageError:
-    """The error for an edit that is not possible; nothing was edited."""
+    """Return the error for an edit that cannot be made."""
     return UsageError(what, next_step=next_step)
 
 
 def _checked(text: str, what: str = "A value") -> str:
-    """The text, if it may be written as a name or value."""
+    """Return the text if it is valid as a name or value. Raise UsageError otherwise."""
     if any(character in text for character in "{\n\r\0"):
-        raise edit_error(f"{what} may not hold an opening brace or a line break", "Leave it out.")
+        raise edit_error(f"{what} cannot contain an opening brace or a line break", "Remove that character.")
     if text != text.strip(" \t"):
-        raise edit_error(f"{what} may not begin or end with a blank", "Leave it out.")
+        raise edit_error(f"{what} cannot begin or end with whitespace", "Remove the whitespace.")
     return text
 
 
-# How the file is written.
+# Formatting style of the file.
 
 
 def line_ending(document: Document) -> str:
-    """The line ending of the file: that of its first line."""
+    """Return the line ending of the file's first line."""
     first = document.text.find("\n")
     return "\r\n" if first > 0 and document.text[first - 1] == "\r" else "\n"
 
 
 def format_line(document: Document, indent: str, key: str, value: str) -> str:
-    """A new line with an option, with the line ending of the file."""
+    """Return a new option line with the file's line ending."""
     out = f"{indent}{key}: {value}".rstrip()
     if len(to_latin1(out)) > MAX_LINE_LENGTH:
         raise edit_error(
-            f"{key} would make a line of more than {MAX_LINE_LENGTH} bytes", "corosync does not read such a line."
+            f"The line for {key} would exceed corosync's limit of {MAX_LINE_LENGTH} bytes", "Use a shorter value."
         )
     return out + line_ending(document)
 
 
 def indent_of(document: Document, line: ConfLine) -> str:
-    """The blanks at the start of a line."""
+    """Return the indentation of a line."""
     return document.text[line.start : line.key_start] if line.key_start else ""
 
 
 def indent_unit(document: Document) -> str:
-    """The indent of one level: that of the first indented line (one tab if it begins with a tab), else four spaces."""
+    """Return one level of indentation, taken from the first indented line. The default is four spaces."""
     indents = (indent_of(document, line) for line in document.lines if line.kind in ("item", "open"))
     first = next(filter(None, indents), "    ")
     return "\t" if first[0] == "\t" else first
 
 
 def _newline_before(document: Document, offset: int) -> str:
-    """The line ending that is missing before a new line at an offset, else ""."""
+    """Return a line ending if the text before the offset lacks one, otherwise ""."""
     return line_ending(document) if offset and document.text[offset - 1] != "\n" else ""
 
 
 def section_span(section: Section) -> tuple[int, int]:
-    """Start and end of a section with its braces."""
-    _refuse_folded(section)
+    """Return the start and end offsets of a section, including its braces."""
+    _reject_one_line_section(section)
     if section.end is None:
-        raise edit_error(f"The section in line {section.head.number} is not closed", "Close it first.")
+        raise edit_error(f"The section at line {section.head.number} is not closed", "Add the closing brace first.")
     return section.head.start, section.end.next_start
 
 
-def _refuse_folded(section: Section) -> None:
-    """Raises UsageError for a section that is folded into one line."""
+def _reject_one_line_section(section: Section) -> None:
+    """Raise UsageError if the section is written on one line."""
     if section.end is section.head:
         number = section.head.number
-        raise edit_error(f"The section in line {number} is on one line", "Write it on lines of its own first.")
+        raise edit_error(
+            f"The section at line {number} is written on one line",
+            "Put each brace and option on a separate line first.",
+        )
 
 
 # Options and sections.
 
 
 def set_option(document: Document, key: str, value: str) -> EditResult:
-    """Sets an option (`"totem.token"`): in the line that has it, or after the last option of its section.
+    """Set an option such as `"totem.token"`.
 
-    A missing section is added.
+    An existing line is changed in place. Otherwise a line is added after the last option of the section, and the
+    section is created if it is missing.
     """
     line = document.options_by_key.get(key)
     value = _checked(value)
@@ -138,8 +142,8 @@ def set_option(document: Document, key: str, value: str) -> EditResult:
 def _new_options(
     document: Document, section: Section, values: Mapping[str, str], after: ConfLine | None = None
 ) -> TextEdit:
-    """New lines in a section, after one of its options or the last."""
-    _refuse_folded(section)
+    """Return an edit that adds options to a section, after the line `after` or after the last option."""
+    _reject_one_line_section(section)
     last = after or (section.options[-1] if section.options else section.head)
     indent = indent_of(document, last)
     if last is section.head and last.number:
@@ -149,7 +153,7 @@ def _new_options(
 
 
 def _new_section(document: Document, path: str, values: Mapping[str, str]) -> TextEdit:
-    """A section, with the missing ones around it."""
+    """Return an edit that adds a section and any missing parent sections."""
     outer, _, last = path.rpartition(".")
     names = [last]
     while outer and not document.sections(outer):
@@ -165,7 +169,7 @@ def _new_section(document: Document, path: str, values: Mapping[str, str]) -> Te
         text = ""
     else:
         for other in document.root.sections:
-            section_span(other)  # the same: the new section would end up inside it
+            section_span(other)  # otherwise the new section would end up inside the unclosed section
         offset = len(document.text)
         indent = ""
         text = _newline_before(document, offset) + (end if offset else "")
@@ -179,53 +183,53 @@ def _new_section(document: Document, path: str, values: Mapping[str, str]) -> Te
 
 
 def remove_option(document: Document, key: str) -> EditResult:
-    """Removes every line that sets an option ("quorum.two_node"); a file without one stays as it is."""
+    """Remove every line that sets an option such as "quorum.two_node". Does nothing if the option is not set."""
     path, _, name = key.rpartition(".")
     sections = document.sections(path)
     return splice(document, [line.without() for section in sections for line in section.options if line.key == name])
 
 
 def remove_sections(document: Document, path: str) -> EditResult:
-    """Removes every section of a path ("quorum.device") with what is in it; a file without one stays as it is."""
+    """Remove every section with a path such as "quorum.device", including its content."""
     return splice(document, [TextEdit(*section_span(section), "") for section in document.sections(path)])
 
 
-# Edits by keys of the daemon's map, in which each link, node and subsystem has its number or name.
+# Edits by cmap key. Such a key includes the number of the link or node, or the name of the subsystem.
 
 _MAP_KEY = re.compile(r"(totem\.interface|nodelist\.node|logging\.logger_subsys)\.([^.]+)\.([^.]+)").fullmatch
 
 
 def set_key(document: Document, key: str, value: str, release: Version = DEFAULT_RELEASE) -> EditResult:
-    """Sets an option by its key in the map of that release (`"totem.interface.1.mcastport"`).
+    """Set an option by its cmap key in this release, such as `"totem.interface.1.mcastport"`.
 
-    The line whose value is in effect changes. Without such a line one is added, if need be with its section.
+    The line with the effective value is changed. If there is no such line, it is added, with its section if necessary.
     """
     entry = document.cmap(release).entries.get(key)
     match = _MAP_KEY(key)
     if entry is not None:
         line = document.lines[entry.line - 1]
         if line.key != key.rpartition(".")[2]:
-            raise edit_error(f"{key} is not the name of an option", f"Edit line {line.number} by hand.")
+            raise edit_error(f"{key} is not the name of an option", f"Edit line {line.number} manually.")
         return splice(document, [line.with_value(_checked(value))])
     if match is None:
         return set_option(document, key, value)
-    path, which, name = match.groups()
+    path, identifier, name = match.groups()
     sections = document.sections(path)
     if path == "nodelist.node":
-        if not which.isdecimal() or int(which) >= len(sections):
-            raise edit_error(f"The nodelist has no node {which}", "Nodes are counted from 0.")
-        return splice(document, [_new_options(document, sections[int(which)], {name: value})])
+        if not identifier.isdecimal() or int(identifier) >= len(sections):
+            raise edit_error(f"The nodelist has no node {identifier}", "Node positions start at 0.")
+        return splice(document, [_new_options(document, sections[int(identifier)], {name: value})])
     link_label = "linknumber" if release.grammar >= 3 else "ringnumber"
     label = link_label if path == "totem.interface" else "subsys"
     for section in sections:
         line_of_label = section.option(label)
-        if which == (line_of_label.value if line_of_label else "0"):
+        if identifier == (line_of_label.value if line_of_label else "0"):
             return splice(document, [_new_options(document, section, {name: value})])
-    return splice(document, [_new_section(document, path, {label: which, name: value})])
+    return splice(document, [_new_section(document, path, {label: identifier, name: value})])
 
 
 def unset_key(document: Document, key: str, release: Version = DEFAULT_RELEASE) -> EditResult:
-    """Removes every line that sets an option, by its key in the map of that release."""
+    """Remove every line that sets the option with this cmap key."""
     result = EditResult(document)
     while entry := result.document.cmap(release).entries.get(key):
         result = splice(result.document, [result.document.lines[entry.line - 1].without()])
@@ -236,16 +240,16 @@ def unset_key(document: Document, key: str, release: Version = DEFAULT_RELEASE) 
 
 
 def set_links(document: Document, addresses: Sequence[Mapping[int, str]]) -> EditResult:
-    """Sets the addresses of all nodes; every other byte stays.
+    """Set the addresses of all nodes.
 
-    `addresses`: link -> address, for each node in the order of the nodelist. If no node has an address on a link any
-    more, the `interface` sections of that link are removed: corosync refuses them without an address.
+    `addresses` has one mapping from link to address for each node, in nodelist order. The `interface` sections of links
+    that are no longer used are removed, because corosync rejects a link without an address.
     """
     edits: list[TextEdit] = []
-    gone: set[int] = set()
+    unused: set[int] = set()
     for section, wanted in zip(document.sections("nodelist.node"), addresses, strict=True):
         present = {int(ring[1]): line for line in section.options if (ring := RING_ADDRESS(line.key))}
-        gone |= present.keys()
+        unused |= present.keys()
         edits += [
             present[link].with_value(_checked(address, "An address"))
             for link, address in wanted.items()
@@ -254,12 +258,12 @@ def set_links(document: Document, addresses: Sequence[Mapping[int, str]]) -> Edi
         new = {f"ring{link}_addr": address for link, address in sorted(wanted.items()) if link not in present}
         if new:
             edits.append(_new_options(document, section, new, after=max(present.values(), default=None)))
-    gone -= {link for wanted in addresses for link in wanted}
-    return splice(document, [*edits, *_without_links(document, gone)])
+    unused -= {link for wanted in addresses for link in wanted}
+    return splice(document, [*edits, *_without_links(document, unused)])
 
 
 def remove_links(document: Document, links: Collection[int]) -> EditResult:
-    """Removes the addresses of these links from all nodes, and their `interface` sections."""
+    """Remove the addresses and `interface` sections of these links."""
     return splice(document, _without_links(document, links))
 
 
@@ -274,48 +278,54 @@ def _without_links(document: Document, links: Collection[int]) -> Iterator[TextE
             yield TextEdit(*section_span(section), "")
 
 
-# Nodes, and what depends on their number.
+# Nodes, and the settings that depend on the number of nodes.
 
-_TWO_NODE_COMMENT = "# Either node goes on alone if the other fails; the first start needs both."
+_TWO_NODE_COMMENTS = (TWO_NODE_COMMENT, "# Either node goes on alone if the other fails; the first start needs both.")
+"""The comment that corotui generates above two_node, in its current wording and in that of earlier versions."""
 
 
 def remove_listed_node(document: Document, node: ConfNode) -> EditResult:
-    """Removes a node's section, and adapts votes and version. UsageError if it is the only node."""
+    """Remove a node's section, and update the votes and config_version. Raises UsageError for the only node."""
     sections = document.sections("nodelist.node")
     if len(sections) < 2:
-        raise edit_error("The nodelist has no other node", "A cluster keeps at least one node.")
-    return _with_other_nodes(document, [TextEdit(*section_span(sections[node.position]), "")])
+        raise edit_error("The only node in the nodelist cannot be removed", "Add another node first.")
+    return _edit_nodelist(document, [TextEdit(*section_span(sections[node.position]), "")])
 
 
 def add_listed_node(
     document: Document, name: str, nodeid: int, addresses: Sequence[str], replaced: ConfNode | None = None
 ) -> EditResult:
-    """Adds a node's section after the others, with its address on each link, and adapts votes and version.
+    """Append a node with one address per link, and update the votes and config_version.
 
-    If it replaces the node `replaced`, it takes over that node's section with the other options there. UsageError
-    without a nodelist, or for a name, number or address that is taken.
+    If `replaced` is given, the new node reuses that node's section and keeps its other options. Raises UsageError if
+    there is no nodelist, or if the name, ID or an address is already in use.
     """
     nodes = conf_nodes(document)
     if not nodes:
-        raise edit_error("The file has no nodelist", "Write one with all nodes first.")
+        raise edit_error("The file has no nodelist", "Add a nodelist with all nodes first.")
     links = sorted({link for node in nodes for link in node.addresses})
     if len(addresses) != len(links):
-        raise edit_error(f"{name} needs an address on each of {len(links)} links", "Say each with --address.")
+        raise edit_error(f"{name} needs one address per link ({len(links)} in total)", "Use --address for each link.")
     for address in addresses:
         if fault := address_fault(address):
-            raise edit_error(f"{address} {fault}", "Say the address that the node has on the link.")
-    for other in (each for each in nodes if each != replaced):
+            raise edit_error(f"{address} {fault}", "Specify the node's address on that link.")
+    for other in (node for node in nodes if node != replaced):
         taken = {address for address in other.addresses.values() if address in addresses}
         if other.name == name or other.nodeid == nodeid or taken:
-            what = f"the name {name}" if other.name == name else next(iter(taken), f"the number {nodeid}")
-            raise edit_error(f"{what} is in the nodelist already", "Choose another.")
+            if other.name == name:
+                what = f"The name {name}"
+            elif taken:
+                what = f"The address {next(iter(taken))}"
+            else:
+                what = f"Node ID {nodeid}"
+            raise edit_error(f"{what} is already in the nodelist", "Choose a different value.")
     rings = {f"ring{link}_addr": address for link, address in zip(links, addresses, strict=True)}
     options = {"name": name, "nodeid": str(nodeid), **rings}
     if replaced is not None:
         section = document.sections("nodelist.node")[replaced.position]
         edits = [line.with_value(_checked(options[line.key])) for line in section.options if line.key in options]
         new = {key: value for key, value in options.items() if section.option(key) is None}
-        return _with_other_nodes(document, [*edits, *([_new_options(document, section, new)] if new else ())])
+        return _edit_nodelist(document, [*edits, *([_new_options(document, section, new)] if new else ())])
     last = document.sections("nodelist.node")[-1]
     _, offset = section_span(last)
     indent = indent_of(document, last.head)
@@ -323,20 +333,20 @@ def add_listed_node(
     end = line_ending(document)
     text = "".join(format_line(document, indent + unit, key, _checked(value)) for key, value in options.items())
     edit = TextEdit(offset, offset, f"{indent}node {{{end}{text}{indent}}}{end}")
-    return _with_other_nodes(document, [edit])
+    return _edit_nodelist(document, [edit])
 
 
 def rename_listed_node(document: Document, node: ConfNode, name: str) -> EditResult:
-    """Gives a node another name; its number stays. UsageError for a name that is taken."""
+    """Rename a node and keep its ID. Raises UsageError if the name is already in use."""
     if any(other.name == name for other in conf_nodes(document)):
-        raise edit_error(f"The name {name} is in the nodelist already", "Choose another.")
+        raise edit_error(f"The name {name} is already in the nodelist", "Choose a different name.")
     section = document.sections("nodelist.node")[node.position]
     edits = [line.with_value(_checked(name, "A name")) for line in section.options if line.key == "name"]
-    return _with_other_nodes(document, edits or [_new_options(document, section, {"name": name})])
+    return _edit_nodelist(document, edits or [_new_options(document, section, {"name": name})])
 
 
 def name_nodes(document: Document, names: Sequence[str]) -> EditResult:
-    """Names the nodes that have no name. `names`: for each node in the order of the nodelist; "" leaves it nameless."""
+    """Add names to unnamed nodes. `names` has one entry per node in nodelist order; "" leaves a node unnamed."""
     named = zip(document.sections("nodelist.node"), conf_nodes(document), names, strict=True)
     return splice(
         document,
@@ -344,13 +354,14 @@ def name_nodes(document: Document, names: Sequence[str]) -> EditResult:
     )
 
 
-def _with_other_nodes(before: Document, edits: Iterable[TextEdit]) -> EditResult:
-    """Makes edits of the nodelist, and adapts two_node, expected_votes and config_version to the nodes then."""
+def _edit_nodelist(before: Document, edits: Iterable[TextEdit]) -> EditResult:
+    """Apply nodelist edits, and update two_node, expected_votes and config_version to match."""
     document = _with_two_node(splice(before, edits).document)
     written = option_value(document, "quorum.expected_votes") or ""
-    votes = [sum(node.votes for node in conf_nodes(each)) for each in (before, document)]
-    if written.isdecimal() and len(written) < 10 and int(written) and votes[0] != votes[1]:
-        expected = max(1, int(written) + votes[1] - votes[0])
+    votes_before = sum(node.votes for node in conf_nodes(before))
+    votes_after = sum(node.votes for node in conf_nodes(document))
+    if written.isdecimal() and len(written) < 10 and int(written) and votes_before != votes_after:
+        expected = max(1, int(written) + votes_after - votes_before)
         document = set_option(document, "quorum.expected_votes", str(expected)).document
     version = config_version(document)
     if version is not None:
@@ -359,66 +370,68 @@ def _with_other_nodes(before: Document, edits: Iterable[TextEdit]) -> EditResult
 
 
 def adapted_to_nodes(before: Document, after: Document) -> tuple[str, ...]:
-    """Says what changes of two_node and expected_votes came with a change of the nodes, a sentence each."""
+    """Return one sentence for each change of two_node or expected_votes that accompanies a nodelist change."""
     notes = []
     was = option_value(before, "quorum.two_node")
     now = option_value(after, "quorum.two_node")
     if now == "1" != was:
         notes.append(
-            "two_node is set: of two nodes either goes on alone if the other fails, and fencing must decide a split."
+            "two_node will be enabled, so either node keeps quorum if the other fails. "
+            "Fencing is required to resolve a network split."
         )
     elif was != now:
-        notes.append(f"two_node is removed: it is for two nodes, not {len(conf_nodes(after))}.")
+        notes.append(f"two_node will be removed, because it requires 2 nodes, not {len(conf_nodes(after))}.")
     was = option_value(before, "quorum.expected_votes")
     now = option_value(after, "quorum.expected_votes")
     if was != now:
-        notes.append(f"expected_votes becomes {now}, it was {was}.")
+        notes.append(f"expected_votes will change from {was} to {now}.")
     return tuple(notes)
 
 
 def _with_two_node(document: Document) -> Document:
-    """Sets two_node for two nodes, and removes it for any other number.
+    """Set two_node if there are exactly two nodes, and remove it otherwise.
 
-    It is not set beside a tie breaker or a quorum device, which decide when the ring splits.
+    It is not set if a tie breaker or a quorum device already resolves a network split.
     """
     if option_value(document, "quorum.provider") != "corosync_votequorum":
         return document
     nodes = conf_nodes(document)
     line = document.options_by_key.get("quorum.two_node")
-    decided = option_value(document, "quorum.device.model") or option_value(document, "quorum.auto_tie_breaker") == "1"
+    has_tie_breaker = option_value(document, "quorum.auto_tie_breaker") == "1"
+    resolves_split = has_tie_breaker or option_value(document, "quorum.device.model")
     if len(nodes) == 2:
-        if decided or any(node.votes != 1 for node in nodes) or (line is not None and line.value == "1"):
+        if resolves_split or any(node.votes != 1 for node in nodes) or (line is not None and line.value == "1"):
             return document
         return set_option(document, "quorum.two_node", "1").document
     if line is None or line.value in ("", "0"):
         return document
-    if document.line_text(line.number - 1).strip() == _TWO_NODE_COMMENT:
+    if document.line_text(line.number - 1).strip() in _TWO_NODE_COMMENTS:
         document = splice(document, [document.lines[line.number - 2].without()]).document
     return remove_option(document, "quorum.two_node").document
 
 
-def mend_document(document: Document) -> EditResult:
-    """Repairs a file that corosync refuses because it was changed as a whole on its way. Any other stays as it is."""
-    cause = find_whole_cause(document, DEFAULT_RELEASE, "parser")
+def repair_document(document: Document) -> EditResult:
+    """Repair file-wide damage that makes corosync reject the file. Any other file is returned unchanged."""
+    cause = diagnose_damage(document, DEFAULT_RELEASE, "parser")
     if cause is None or cause.fix is None or cause.stage == "wrong":
         return EditResult(document)
-    mended = parse(cause.fix.apply(document.data))
-    return EditResult(mended, (f"{cause.message} That is mended.",))
+    repaired = parse(cause.fix.apply(document.data))
+    return EditResult(repaired, (f"{cause.message} This was repaired.",))
 
 
-# One layout for the whole file.
+# Formatting the whole file.
 
 _INDENT = "    "
 
 
 def format_document(document: Document) -> EditResult:
-    """Formats the file: four blanks a level, one blank line between sections. Comments and their order stay.
+    """Format the file with four spaces per level and one blank line between sections.
 
-    A line that corosync would refuse is left as it is, and so is the whole file if corosync would read it differently.
-    Damage to the file as a whole is repaired first, as by `mend_document`.
+    Comments are preserved. A line that corosync would reject is left unchanged. The whole file is left unchanged if
+    formatting would change its meaning. File-wide damage is repaired first, as in `repair_document`.
     """
-    mended = mend_document(document)
-    document = mended.document
+    repaired = repair_document(document)
+    document = repaired.document
     text = ""
     depth = 0
     previous = "open"
@@ -439,16 +452,16 @@ def format_document(document: Document) -> EditResult:
         after_blank_line = False
     new = parse(to_latin1(text).encode("latin-1"))
     if _meaning(new) != _meaning(document):
-        note = "The file was left as it is: formatted, corosync would read it differently."
-        return EditResult(document, (*mended.notes, note))
-    return EditResult(new, mended.notes)
+        note = "The file was not formatted, because formatting would change how corosync reads it."
+        return EditResult(document, (*repaired.notes, note))
+    return EditResult(new, repaired.notes)
 
 
 def _begins_section(document: Document, line: ConfLine, depth: int, previous: str) -> bool:
-    """Whether a line is the first of a section at the top of the file, or of the comments above one."""
+    """True if the line starts a top-level section, or starts the comments above such a section."""
     if depth or previous == "comment" or line.kind not in ("open", "comment"):
         return False
-    after = (each.kind for each in document.lines[line.number - 1 :] if each.kind not in ("comment", "blank"))
+    after = (later.kind for later in document.lines[line.number - 1 :] if later.kind not in ("comment", "blank"))
     return next(after, "") == "open"
 
 

@@ -1,6 +1,6 @@
-"""What a file means once it runs: transport, encryption, timers, links and votes in effect.
+"""The effective settings of a configuration: transport, encryption, timers, links and votes.
 
-All is computed as the daemon does (exec/totemconfig.c, exec/votequorum.c). Times are in milliseconds.
+The calculations follow the daemon (exec/totemconfig.c, exec/votequorum.c). Times are in milliseconds.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from corotui.conf.options import Option
 from corotui.conf.version import Version
 
 LONGER_TOKEN_SINCE: Final = Version(3, 1, 0)
-"""First release whose default token timeout is 3000 ms; before it was 1000 ms."""
+"""The first release with a default token timeout of 3000 ms instead of 1000 ms."""
 CRYPTO_RELOADS_SINCE: Final = Version(3, 1)
-"""First release that takes over encryption by a reload; earlier ones read it only at the start."""
+"""The first release that applies encryption settings on reload. Earlier releases read them only at startup."""
 DEFAULT_EXPECTED_VOTES_V1: Final = 1024
-"""Votes that 1.x expects unless the file says otherwise."""
+"""The default of expected_votes in 1.x."""
 _SECAUTH_READ_SINCE = Version(3, 0, 2)
 _ADDRESS = re.compile(r"nodelist\.node\.\d+\.ring(\d+)_addr").fullmatch
 _MEMBER = re.compile(r"totem\.interface\.(\d+)\.member\.\d+").fullmatch
 
 
 def effective_transport(cmap: Cmap, release: Version) -> str:
-    """The transport in effect, also where the file leaves it to the release."""
+    """Return the configured transport, or the default of the release."""
     default = "knet" if release.grammar >= 3 else "udp"
     transport = cmap.text("totem.transport") or default
     if release.grammar >= 3:
@@ -38,7 +38,7 @@ def effective_transport(cmap: Cmap, release: Version) -> str:
 
 
 def effective_ip_version(cmap: Cmap, release: Version) -> str:
-    """Which addresses of a name corosync takes: "ipv4", "ipv6", or both with the preferred one first, as "ipv6-4"."""
+    """Return the IP families used to resolve names: "ipv4", "ipv6", or both in order of preference ("ipv6-4")."""
     given = cmap.text("totem.ip_version")
     if given in ("ipv4", "ipv6", "ipv6-4", "ipv4-6"):
         return given
@@ -48,7 +48,7 @@ def effective_ip_version(cmap: Cmap, release: Version) -> str:
 
 
 def effective_crypto(cmap: Cmap, release: Version) -> tuple[str, str]:
-    """The cipher and hash in effect: the release's defaults, then secauth, then the options themselves."""
+    """Return the effective cipher and hash. Explicit options override secauth, which overrides the defaults."""
     secauth = cmap.text("totem.secauth")
     cipher = "none"
     digest = "none"
@@ -65,14 +65,14 @@ def effective_crypto(cmap: Cmap, release: Version) -> tuple[str, str]:
 
 
 def is_encrypted(cmap: Cmap, release: Version) -> bool:
-    """Whether the traffic of the ring is encrypted, or at least signed with the authkey."""
+    """True if cluster traffic is encrypted, or at least authenticated with the authkey."""
     return effective_crypto(cmap, release) != ("none", "none")
 
 
 def value_in_effect(key: str, option: Option, cmap: Cmap, release: Version) -> str:
-    """The value of an option as text, or the default, which may depend on others; "" if there is neither.
+    """Return the value of an option as text, or its default, or "" if it has neither.
 
-    `key` is that of the map, with the number of the link.
+    `key` is the cmap key, including the link number. The default may depend on other options.
     """
     entry = cmap.entries.get(key)
     if entry is not None and not (option.zero_means and entry.value == 0):
@@ -90,41 +90,41 @@ def value_in_effect(key: str, option: Option, cmap: Cmap, release: Version) -> s
 
 @dataclass(frozen=True, slots=True)
 class Timers:
-    """Times in ms. Those that the file leaves out or sets to 0 have their defaults."""
+    """The effective totem timers in ms. A timer that is missing or 0 has its default value."""
 
     token: int
-    """Time after which the token is lost, with the addition for every node beyond the second."""
+    """The token timeout, including the coefficient for each node beyond the second."""
     token_retransmit: int
-    """Time after which the token is sent again, in ms."""
+    """The time after which the token is retransmitted."""
     hold: int
-    """How long the representative holds the token on an idle ring, in ms."""
+    """How long the representative holds the token while the cluster is idle."""
     join: int
-    """How long to wait for join messages, in ms."""
+    """How long to wait for join messages."""
     consensus: int
-    """How long nodes try to agree on a new ring."""
+    """How long nodes try to agree on a new membership."""
     merge: int
-    """How long to wait before looking for another partition, in ms."""
+    """How long to wait before checking for another partition."""
     downcheck: int
-    """How often a network interface that is down is checked, in ms."""
+    """The interval between checks of a network interface that is down."""
     max_network_delay: int
-    """Longest delay of the network, in ms."""
+    """The maximum network delay."""
     token_warning: int
-    """Percent of `token` after which corosync logs a warning."""
+    """The percentage of `token` after which corosync logs a warning."""
     retransmits: int
-    """How often the token is sent again before it is lost."""
+    """The number of retransmits before the token is declared lost."""
     coefficient: int
-    """Addition to `token` for every node beyond the second; 0 where the release has none."""
+    """The time added to `token` for each node beyond the second, or 0 if the release does not support this."""
 
 
 def effective_timers(cmap: Cmap, release: Version, members: int) -> Timers:
-    """The timers of a ring whose first link has `members` nodes."""
+    """Return the timers of a cluster with `members` nodes on its first link."""
 
     def number(key: str, default: int) -> int:
         return cmap.number(f"totem.{key}") or default
 
     token = number("token", 3000 if release >= LONGER_TOKEN_SINCE else 1000)
     coefficient = cmap.number("totem.token_coefficient", 650) if release.grammar > 1 else 0
-    token = (token + max(members - 2, 0) * coefficient) & 0xFFFFFFFF  # the daemon adds in 32 bits
+    token = (token + max(members - 2, 0) * coefficient) & 0xFFFFFFFF  # the daemon uses 32-bit arithmetic
     retransmits = number("token_retransmits_before_loss_const", 4)
     retransmit = number("token_retransmit", int(token / (retransmits + 0.2)))
     return Timers(
@@ -144,38 +144,37 @@ def effective_timers(cmap: Cmap, release: Version, members: int) -> Timers:
 
 @dataclass(frozen=True, slots=True)
 class ConfLink:
-    """A link (a ring, in 1.x and 2.x)."""
+    """A link (called a ring in 1.x and 2.x)."""
 
     number: int
-    """Number of the link."""
     member_count: int
-    """Number of nodes that have an address on it."""
+    """The number of nodes with an address on this link."""
     interval: int = 0
-    """Time between knet's pings in ms, 0 where the file leaves it to the token."""
+    """The knet ping interval in ms, or 0 if it is derived from the token timeout."""
     timeout: int = 0
-    """Time in ms after which knet gives up waiting for a pong, 0 where the file leaves it to the token."""
+    """The knet ping timeout in ms, or 0 if it is derived from the token timeout."""
     pong_count: int = 2
-    """Pongs after which knet calls the link up."""
+    """The number of pongs that knet requires to mark the link up."""
 
     def ping_timeout_ms(self, times: Timers) -> int:
-        """Time in ms after which knet calls the link down if no pong comes."""
+        """Return the time in ms without a pong after which knet marks the link down."""
         return self.timeout or default_pings(times.token, self.pong_count)[0]
 
     def ping_interval_ms(self, times: Timers) -> int:
-        """Time between knet's pings in ms."""
+        """Return the effective knet ping interval in ms."""
         return self.interval or default_pings(times.token, self.pong_count)[1]
 
 
 def default_pings(token: int, pong_count: int) -> tuple[int, int]:
-    """knet's timeout and interval in ms where the file does not set them (calc_knet_ping_timers).
+    """Return knet's default ping timeout and interval in ms (calc_knet_ping_timers).
 
-    If the file sets one of the two, the other keeps this default.
+    If the file sets only one of the two values, the other keeps this default.
     """
     return token // pong_count, token // (pong_count * 2)
 
 
 def conf_links(cmap: Cmap, release: Version) -> tuple[ConfLink, ...]:
-    """The links in order of their number."""
+    """Return the links, sorted by number."""
     pattern = _ADDRESS if cmap.node_count else _MEMBER
     members: Mapping[int, int] = Counter(int(match[1]) for key in cmap.entries if (match := pattern(key)))
     if not members and release.grammar < 3:
@@ -195,10 +194,10 @@ def conf_links(cmap: Cmap, release: Version) -> tuple[ConfLink, ...]:
 
 
 def default_port(link: int, grammar: int, *, broadcast: bool = False) -> int:
-    """The port of a link without `mcastport`.
+    """Return the port of a link that has no `mcastport`.
 
-    1.x and 2.x take the same port for each link, 3.x the next higher port. With `broadcast` all of them leave a port
-    free between two links (exec/totemconfig.c, totem_config_read: 2.4.6, 3.1.7).
+    1.x and 2.x use the same port for every link, and 3.x uses consecutive ports. With `broadcast`, all releases leave
+    one port free between links (exec/totemconfig.c, totem_config_read: 2.4.6, 3.1.7).
     """
     if broadcast:
         return BASE_PORT + 2 * link
@@ -206,15 +205,15 @@ def default_port(link: int, grammar: int, *, broadcast: bool = False) -> int:
 
 
 def new_ring_port(link: int, grammar: int) -> int:
-    """The port that a new configuration has for a link. 1.x and 2.x also send from the port below, which stays free."""
+    """Return the port of a link in a new configuration. 1.x and 2.x also send from the port below, which stays free."""
     return default_port(link, grammar, broadcast=grammar < 3)
 
 
 def ring_port(cmap: Cmap, link: int, release: Version) -> int:
-    """The port on which a configuration has corosync listen on a link. All packets to a node go there.
+    """Return the port on which corosync listens on a link. All packets to a node go to this port.
 
-    The port before it is only one that the transport udp sends multicast from (exec/totemudp.c, 3.1.7), so nothing has
-    to reach it. knet and udpu replace 0 by the default without a word.
+    The udp transport uses the port below only to send multicast (exec/totemudp.c, 3.1.7), so that port need not be
+    reachable. knet and udpu silently replace 0 with the default.
     """
     broadcast = any(cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in range(link + 1))
     return cmap.number(f"totem.interface.{link}.mcastport") or default_port(link, release.grammar, broadcast=broadcast)
@@ -222,39 +221,39 @@ def ring_port(cmap: Cmap, link: int, release: Version) -> int:
 
 @dataclass(frozen=True, slots=True)
 class QuorumConfig:
-    """Votes, quorum and the switches of votequorum in effect."""
+    """The effective votes, quorum and votequorum options."""
 
     node_votes: tuple[int, ...]
-    """Votes of each node, in the order of the nodelist."""
+    """The votes of each node, in nodelist order."""
     device_votes: int
-    """Votes of the quorum device, 0 without one."""
+    """The votes of the quorum device, or 0 if there is no device."""
     expected: int
-    """Number of votes that a ring expects when it starts."""
+    """The expected votes at startup."""
     quorum: int
-    """Number of votes that a part of the ring needs once all nodes were in it."""
+    """The votes that a partition needs after all nodes have joined the cluster."""
     two_node: bool
-    """Whether two_node is in effect."""
+    """True if two_node is in effect."""
     wait_for_all: bool
-    """Whether wait_for_all is in effect."""
+    """True if wait_for_all is in effect."""
     last_man_standing: bool
-    """Whether last_man_standing is in effect."""
+    """True if last_man_standing is in effect."""
     auto_tie_breaker: bool
-    """Whether the file asks for the tie breaker."""
+    """True if the file enables auto_tie_breaker, even if votequorum ignores it."""
     may_fail: int
-    """Nodes that may be lost one after another, those with the most votes first."""
+    """How many nodes can fail one at a time without loss of quorum, if those with the most votes fail first."""
     note: str
-    """What to add to `may_fail` in a sentence, "" for nothing."""
+    """A qualification to append to the sentence "N nodes may fail", or ""."""
 
     @property
     def votes(self) -> int:
-        """All votes together."""
+        """The total votes of the nodes and the quorum device."""
         return sum(self.node_votes) + self.device_votes
 
 
 def compute_quorum(cmap: Cmap, release: Version, node_count: int) -> QuorumConfig | None:
-    """The quorum of a file; None without votequorum, where every part of a ring is quorate.
+    """Return the quorum settings, or None without votequorum, in which case every partition is quorate.
 
-    `node_count`: number of nodes of a file without a nodelist.
+    `node_count` is used if the file has no nodelist.
     """
     if cmap.text("quorum.provider") != "corosync_votequorum":
         return None
@@ -269,92 +268,92 @@ def compute_quorum(cmap: Cmap, release: Version, node_count: int) -> QuorumConfi
     expected = cmap.number("quorum.expected_votes") or counted
     two_node = bool(cmap.number("quorum.two_node"))
     last_man = bool(cmap.number("quorum.last_man_standing"))
-    asks_tie = bool(cmap.number("quorum.auto_tie_breaker"))
+    tie_enabled = bool(cmap.number("quorum.auto_tie_breaker"))
     wait = bool(cmap.number("quorum.wait_for_all", two_node))
-    tie = asks_tie and is_valid_tie_breaker(cmap.text("quorum.auto_tie_breaker_node"))
+    tie = tie_enabled and is_valid_tie_breaker(cmap.text("quorum.auto_tie_breaker_node"))
     two_node = two_node and len(votes) <= 2 and not tie
-    if sum(votes) % 2 and not wait:  # votequorum ignores the tie breaker then
+    if sum(votes) % 2 and not wait:  # votequorum ignores the tie breaker in this case
         tie = False
-    # votequorum raises the expected votes to the most that it saw (recalculate_quorum, 2.4 and 3.1).
+    # votequorum raises expected votes to the highest total it has seen (recalculate_quorum, 2.4 and 3.1).
     needed = 1 if two_node else max(expected, sum(votes) + device) // 2 + 1
     may_fail = _may_fail(votes, device, needed)
     note = ""
     if last_man and not two_node:
-        # The ring may shrink to two nodes, with the tie breaker to one.
+        # The cluster can shrink to two nodes, or to one node with the tie breaker.
         may_fail = max(len(votes) - (1 if tie else 2), may_fail)
-        note = ", one after another with last_man_standing's window between"
+        note = ", one at a time and at least last_man_standing_window apart"
     elif tie and not two_node and len(votes) % 2 == 0 and len(votes):
-        note = f", or {len(votes) // 2} at once as long as the tie breaker's node stays"
+        note = f", or {len(votes) // 2} simultaneously if the tie-breaker node survives"
     elif two_node:
-        note = " (two_node: the survivor goes on; fencing must decide a split)"
-    return QuorumConfig(votes, device, expected, needed, two_node, wait, last_man, asks_tie, may_fail, note)
+        note = " (with two_node, fencing must resolve a network split)"
+    return QuorumConfig(votes, device, expected, needed, two_node, wait, last_man, tie_enabled, may_fail, note)
 
 
 def _may_fail(votes: tuple[int, ...], device: int, needed: int) -> int:
-    left = sum(votes) + device
+    remaining = sum(votes) + device
     failed = 0
     for vote in sorted(votes, reverse=True)[: max(len(votes) - 1, 0)]:
-        left -= vote
-        if left < needed:
+        remaining -= vote
+        if remaining < needed:
             break
         failed += 1
     return failed
 
 
 def is_valid_tie_breaker(text: str | None) -> bool:
-    """Whether corosync understands auto_tie_breaker_node; otherwise the tie breaker is off."""
+    """True if corosync can parse auto_tie_breaker_node. An invalid value disables the tie breaker."""
     return text in (None, "lowest", "highest") or leading_integer(text or "") != 0
 
 
 @dataclass(frozen=True, slots=True)
 class ConfEffects:
-    """Effects of a file, computed from the file alone. Times in milliseconds."""
+    """The behavior that follows from a configuration file alone. Times are in milliseconds."""
 
     nodes: int
-    """Number of nodes."""
+    """The number of nodes."""
     links: tuple[int, ...]
-    """Numbers of the links."""
+    """The link numbers."""
     transport: str
-    """The transport in effect."""
+    """The effective transport."""
     encrypted: bool
-    """Whether packets are encrypted, or at least signed with the authkey."""
+    """True if packets are encrypted, or at least authenticated with the authkey."""
     token_ms: int
-    """Token timeout, with the addition for each node beyond the second."""
+    """The token timeout, including the coefficient for each node beyond the second."""
     consensus_ms: int
-    """Time to agree on a membership, in ms."""
+    """The time allowed to agree on a membership."""
     token_retransmit_ms: int
-    """Time after which the token is sent again, in ms."""
+    """The time after which the token is retransmitted."""
     dead_node_ms: int
-    """Time until a dead node has left the membership: token + consensus."""
+    """The time until a failed node is removed from the membership: token + consensus."""
     link_down_ms: dict[int, int]
-    """Link -> longest time until knet calls it down; empty without knet."""
+    """For each link, the maximum time until knet marks it down. Empty for other transports."""
     ring_forms_ms: int
-    """Expected time until the ring has formed after all nodes were started together."""
+    """The estimated time for the cluster to form after all nodes start simultaneously."""
     ring_limit_ms: int
-    """Time after which waiting for the ring is given up."""
+    """The timeout for waiting until the cluster has formed."""
     votes: int | None
-    """Sum of all votes; None without votequorum, where every part of the ring is quorate."""
+    """The total votes, or None without votequorum, in which case every partition is quorate."""
     expected_votes: int | None
-    """Number of votes that a ring expects when it starts, None without votequorum."""
+    """The expected votes at startup, or None without votequorum."""
     quorum: int | None
-    """Votes that a part of the ring needs, None without votequorum."""
+    """The votes that a partition needs, or None without votequorum."""
     may_fail: int
-    """Nodes that may fail one after another before quorum is lost, in the worst case (most votes first)."""
+    """How many nodes can fail one at a time without loss of quorum, if those with the most votes fail first."""
     may_fail_words: str
-    """`may_fail` as text for people."""
+    """`may_fail` as human-readable text."""
     two_node: bool
-    """Whether two_node is in effect."""
+    """True if two_node is in effect."""
     wait_for_all: bool
-    """Whether wait_for_all is in effect."""
+    """True if wait_for_all is in effect."""
 
     def to_json(self) -> dict[str, object]:
-        """All fields; the links of `link_down_ms` as strings."""
+        """Return all fields, with the keys of `link_down_ms` as strings."""
         down = {str(link): ms for link, ms in self.link_down_ms.items()}
         return {**asdict(self), "links": list(self.links), "link_down_ms": down}
 
 
 def compute_effects(document: Document, *, release: Version = DEFAULT_RELEASE) -> ConfEffects:
-    """The effects for corosync of that release. Never raises, also for a file that the daemon refuses."""
+    """Return the effects of the file in this release. Never raises, even if the daemon would reject the file."""
     cmap = document.cmap(release)
     links = conf_links(cmap, release)
     members = next((link.member_count for link in links if link.number == 0), 0)
@@ -363,6 +362,7 @@ def compute_effects(document: Document, *, release: Version = DEFAULT_RELEASE) -
     votes = compute_quorum(cmap, release, count)
     transport = effective_transport(cmap, release)
     knet = transport == "knet"
+    knet_links = links if knet else ()
     return ConfEffects(
         nodes=count,
         links=tuple(link.number for link in links),
@@ -372,9 +372,7 @@ def compute_effects(document: Document, *, release: Version = DEFAULT_RELEASE) -
         consensus_ms=times.consensus,
         token_retransmit_ms=times.token_retransmit,
         dead_node_ms=times.token + times.consensus,
-        link_down_ms={link.number: link.ping_timeout_ms(times) + link.ping_interval_ms(times) for link in links}
-        if knet
-        else {},
+        link_down_ms={link.number: link.ping_timeout_ms(times) + link.ping_interval_ms(times) for link in knet_links},
         ring_forms_ms=_forming_ms(links, times, count, knet=knet),
         ring_limit_ms=30_000 + times.token + times.consensus,
         votes=votes.votes if votes else None,
@@ -388,9 +386,10 @@ def compute_effects(document: Document, *, release: Version = DEFAULT_RELEASE) -
 
 
 def _forming_ms(links: tuple[ConfLink, ...], times: Timers, count: int, *, knet: bool) -> int:
-    """An estimate: half a second, and the time until the first link is up, which takes pong_count pings.
+    """Estimate the time for the cluster to form: 500 ms, plus pong_count pings until the first link is up.
 
-    More than three nodes merge their rings in steps that wait for consensus: all of its timeout from 16 nodes on.
+    With more than three nodes, partitions merge in steps that wait for consensus. With 16 or more nodes this takes the
+    full consensus timeout.
     """
     links_up = 0
     if knet and links:
@@ -401,9 +400,9 @@ def _forming_ms(links: tuple[ConfLink, ...], times: Timers, count: int, *, knet:
 
 def _may_fail_text(votes: QuorumConfig | None, count: int) -> str:
     if votes is None:
-        return "no quorum is asked for: every part of a split ring goes on"
+        return "quorum is not configured, so every partition keeps running after a network split"
     if count == 0:
-        return "no nodes"
+        return "the file lists no nodes"
     noun = "nodes" if votes.may_fail > 1 else "node"
     count_text = f"{votes.may_fail or 'no'} {noun}"
-    return f"{count_text}{votes.note}"
+    return f"{count_text} may fail without loss of quorum{votes.note}"

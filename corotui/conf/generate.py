@@ -1,4 +1,4 @@
-"""A new corosync.conf for nodes that have none."""
+"""Generate a corosync.conf for a new cluster."""
 
 from __future__ import annotations
 
@@ -16,55 +16,55 @@ from corotui.conf.lint.ring import CLOUD_TOKEN
 from corotui.conf.version import Version
 from corotui.errors import UsageError
 
+TWO_NODE_COMMENT = "# Either node keeps quorum if the other fails. Both nodes are required at startup."
+
 
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
-    """A node of the new ring."""
+    """A node of the new cluster."""
 
     name: str
-    """Name of the node."""
     nodeid: int
-    """Its number, 1 to 65535."""
+    """The node ID, from 1 to 65535."""
     addresses: tuple[str, ...]
-    """Its address on each link, link 0 first."""
+    """The node's address on each link, starting with link 0."""
 
 
 @dataclass(frozen=True, slots=True)
 class RingSpec:
-    """What the new file is made of."""
+    """The input for a new configuration."""
 
     cluster_name: str
-    """Name of the cluster."""
     nodes: tuple[NodeSpec, ...]
-    """The nodes."""
     release: Version = DEFAULT_RELEASE
-    """The corosync that will read the file."""
+    """The corosync release that will read the file."""
     crypto: bool = True
-    """Whether the ring is encrypted."""
+    """True to encrypt cluster traffic."""
     networks: tuple[str, ...] = ()
-    """Network of each link ("10.0.0.0/24"); only 1.x needs them."""
+    """The network of each link, such as "10.0.0.0/24". Only 1.x needs this."""
     cloud: bool = False
-    """Whether the nodes are in a cloud, where machines pause at times; the token timeout is longer then."""
+    """True to use a longer token timeout, because cloud instances can pause for seconds."""
 
 
 def generate_conf(ring: RingSpec) -> bytes:
-    """The file: knet for 3.x, udpu with a nodelist for 2.x, udpu with member blocks for 1.x.
+    """Return a new file: knet for 3.x, udpu with a nodelist for 2.x, udpu with member sections for 1.x.
 
-    UsageError where no such ring is possible: no node; a name, number or address twice; text that cannot be written;
-    addresses that corosync refuses.
+    Raises UsageError if there are no nodes, if a name, ID or address is duplicated, if a value cannot be written, or if
+    corosync would reject an address.
     """
     _validate_spec(ring)
     release = ring.release
     nodes = [nodelist_text(ring.nodes), _quorum(ring)] if release.grammar > 1 else []
     blocks = [_totem(ring), *nodes, _LOGGING]
     conf = "\n".join(blocks).encode("utf-8")
-    wrong = next((item for item in check(parse(conf), release=release) if item.severity is Severity.ERROR), None)
-    if wrong is not None:
-        raise _impossible(f"This makes no ring: {wrong.message}")
+    error = next((item for item in check(parse(conf), release=release) if item.severity is Severity.ERROR), None)
+    if error is not None:
+        raise _invalid_input(f"The configuration would be invalid. {error.message}")
     return conf
 
 
-_ENCRYPTED = f"    # All nodes hold the same {AUTHKEY_PATH}.\n    crypto_cipher: aes256\n    crypto_hash: sha256\n"
+_ENCRYPTED = f"    # {AUTHKEY_PATH} must be identical on all nodes.\n"
+_ENCRYPTED += "    crypto_cipher: aes256\n    crypto_hash: sha256\n"
 _UNENCRYPTED = "    crypto_cipher: none\n    crypto_hash: none\n"  # without these lines corosync 3.2 would encrypt
 _LOGGING = """logging {
     to_stderr: no
@@ -75,17 +75,17 @@ _LOGGING = """logging {
 
 
 def _totem(ring: RingSpec) -> str:
-    """The beginning of the file, up to the end of the section totem."""
+    """Return the start of the file, up to the end of the totem section."""
     grammar = ring.release.grammar
     links = range(len(ring.nodes[0].addresses))
-    text = "# The same file on every node; a comment has a line of its own.\n"
+    text = "# Keep this file identical on all nodes. Put comments on separate lines.\n"
     if grammar == 1:
         text += "compatibility: whitetank\n\ntotem {\n    version: 2\n    token: 10000\n    transport: udpu\n"
     else:
         text += f"totem {{\n    version: 2\n    cluster_name: {ring.cluster_name}\n    config_version: 1\n"
         text += f"    transport: {'knet' if grammar >= 3 else 'udpu'}\n"
         if ring.cloud:
-            text += f"    # Machines in a cloud pause for seconds at times.\n    token: {CLOUD_TOKEN}\n"
+            text += f"    # Cloud instances can pause for several seconds.\n    token: {CLOUD_TOKEN}\n"
     if grammar >= 3:
         return text + (_ENCRYPTED if ring.crypto else _UNENCRYPTED) + "}\n"
     if len(links) > 1:
@@ -99,7 +99,7 @@ def _totem(ring: RingSpec) -> str:
 
 
 def _interface(ring: RingSpec, link: int) -> str:
-    """The section of a ring of 1.x or 2.x. 1.x has no nodelist, and names network and members here."""
+    """Return an interface section for 1.x or 2.x. 1.x has no nodelist, so the section lists network and members."""
     network = members = ""
     if ring.release.grammar == 1:
         network = f"        bindnetaddr: {_network(ring, link)}\n"
@@ -111,7 +111,7 @@ def _interface(ring: RingSpec, link: int) -> str:
 
 
 def nodelist_text(nodes: Sequence[NodeSpec]) -> str:
-    """The section with these nodes. A node whose name is "" gets no `name`."""
+    """Return a nodelist section with these nodes. An empty name is omitted."""
     out = "nodelist {\n"
     for node in nodes:
         name = f"        name: {node.name}\n" if node.name else ""
@@ -123,7 +123,7 @@ def nodelist_text(nodes: Sequence[NodeSpec]) -> str:
 def _quorum(ring: RingSpec) -> str:
     two = ""
     if len(ring.nodes) == 2:
-        two = "    # Either node goes on alone if the other fails; the first start needs both.\n    two_node: 1\n"
+        two = f"    {TWO_NODE_COMMENT}\n    two_node: 1\n"
     return f"quorum {{\n    provider: corosync_votequorum\n{two}}}\n"
 
 
@@ -134,7 +134,8 @@ def _network(ring: RingSpec, link: int) -> str:
         return str(ip_network(f"{ip_address(ring.nodes[0].addresses[link])}/24", strict=False).network_address)
     except ValueError as error:
         raise UsageError(
-            f"bindnetaddr needs the network of ring {link}", next_step="Give it as an address with a prefix."
+            f"bindnetaddr requires the network of ring {link}",
+            next_step="Specify the network as an address with a prefix length, such as 10.0.0.0/24.",
         ) from error
 
 
@@ -142,38 +143,38 @@ def _given_network(text: str, addresses: Sequence[str]) -> str:
     try:
         network = ip_network(text, strict=False)
     except ValueError:
-        raise _impossible(f"{text!r} is not a network.") from None
+        raise _invalid_input(f"{text!r} is not a network.") from None
     for address in addresses:
         known = parse_address(address)
-        # A network without a prefix is written as bindnetaddr, and each node applies its own mask.
+        # A network without a prefix length is written as is, and each node applies its own netmask.
         if "/" in text and known is not None and ip_address(str(known)) not in network:
-            raise _impossible(f"{address} is not in {network}.")
+            raise _invalid_input(f"{address} is not in {network}.")
     return str(network.network_address)
 
 
 def _families(ring: RingSpec, link: int) -> set[int]:
-    """The IP families of the addresses on a link; names have none."""
+    """Return the IP versions of the addresses on a link. Host names are ignored."""
     addresses = (parse_address(node.addresses[link]) for node in ring.nodes)
     return {address.version for address in addresses if address is not None}
 
 
-def _impossible(what: str) -> UsageError:
-    return UsageError(what, next_step="Change it and try again.")
+def _invalid_input(what: str) -> UsageError:
+    return UsageError(what, next_step="Correct the input and try again.")
 
 
 def _validate_spec(ring: RingSpec) -> None:
-    """Refuses what cannot be written into a file. `check` finds what is wrong in the written file."""
+    """Reject input that cannot be written to a file. `check` validates the generated file afterwards."""
     if not ring.nodes or len({len(node.addresses) for node in ring.nodes}) > 1 or not ring.nodes[0].addresses:
-        raise _impossible("Every node needs an address on each link.")
+        raise _invalid_input("Every node needs an address on each link.")
     addresses = [address for node in ring.nodes for address in node.addresses]
     for text in (ring.cluster_name, *(node.name for node in ring.nodes), *addresses):
         if not text or text != text.strip() or any(ch in text for ch in "{}\r\n\0") or len(text.encode()) > 200:
-            raise _impossible(f"{text!r} cannot be written into corosync.conf.")
+            raise _invalid_input(f"{text!r} cannot be written to corosync.conf.")
     for address in addresses:
         if fault := address_fault(address):
-            raise _impossible(f"{address} {fault}.")
+            raise _invalid_input(f"{address} {fault}.")
     if ring.release.grammar == 1 and 6 in _families(ring, 0):
         raise UsageError(
-            f"IPv6 with corosync {ring.release} needs another file on each node.",
-            next_step="Use IPv4 addresses, or a newer corosync.",
+            f"corosync {ring.release} requires a different file on each node for IPv6.",
+            next_step="Use IPv4 addresses or a newer corosync release.",
         )

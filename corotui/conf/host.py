@@ -1,4 +1,4 @@
-"""The host that corosync runs on, as far as the verdict on a file depends on it: addresses, names, files, users."""
+"""Facts about a host that affect whether corosync accepts a file: addresses, names, files and users."""
 
 from __future__ import annotations
 
@@ -17,55 +17,54 @@ from corotui.errors import FileError
 
 _DIRECTORIES = frozenset(
     {
-        *("/", "/dev", "/etc", "/home", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var"),  # noqa: S108 - only named
-        *("/var/lib", "/var/log", "/var/log/corosync", "/var/tmp", CONF_DIR, STATE_DIR),  # noqa: S108 - only named
+        *("/", "/dev", "/etc", "/home", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var"),  # noqa: S108 - not opened
+        *("/var/lib", "/var/log", "/var/log/corosync", "/var/tmp", CONF_DIR, STATE_DIR),  # noqa: S108 - not opened
     }
 )
-"""Directories that every host with corosync has."""
+"""Directories that exist on every host with corosync."""
 
 Address = IPv4Address | IPv6Address
 
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """A host, as far as corosync depends on it while it reads its configuration."""
+    """The facts about a host that corosync uses while it reads its configuration."""
 
     hostname: str | None = None
-    """What `uname -n` prints, None if not known."""
+    """The output of `uname -n`, or None if unknown."""
     addresses: tuple[str, ...] | None = None
-    """Addresses on its interfaces, with or without a prefix, loopback included or not; None if not known."""
+    """The interface addresses, or None if unknown. Prefix lengths and loopback addresses are optional."""
     hosts: Mapping[str, tuple[str, ...]] | None = None
-    """Addresses that the host's resolver returns, by name. A name without an entry does not resolve. None if not known.
-    """
+    """The addresses that each name resolves to, or None if unknown. A name without an entry does not resolve."""
     authkey_bytes: int | None = None
-    """Size of /etc/corosync/authkey in bytes, None if there is none."""
+    """The size of /etc/corosync/authkey in bytes, or None if the file does not exist."""
     files: Mapping[str, int] | None = None
-    """Path -> size in bytes of other files, None if not known."""
+    """The sizes of other files in bytes, by path, or None if unknown."""
     directories: tuple[str, ...] | None = None
-    """Directories that exist beside the standard ones, None if not known."""
+    """Directories that exist in addition to the standard directories, or None if unknown."""
     users: Mapping[str, int] | None = None
-    """Name -> number, None if not known."""
+    """User IDs by name, or None if unknown."""
     groups: Mapping[str, int] | None = None
-    """Name -> number, None if not known."""
+    """Group IDs by name, or None if unknown."""
     reverse_dns: Mapping[str, str] = field(default_factory=dict)
-    """Address -> the name that its resolver answers."""
+    """The result of a reverse lookup for each address."""
     authkey_known: bool = True
-    """Whether `authkey_bytes` is known."""
+    """True if `authkey_bytes` is known."""
     assumed: tuple[str, ...] = ()
     """Facts about the host that were not provided and are assumed true; phrases without a final period."""
     crypto_models: tuple[str, ...] = ("nss", "openssl")
-    """Crypto models that its kronosnet has."""
+    """The crypto models that the host's kronosnet supports."""
     compression_models: tuple[str, ...] = ("zlib", "lz4", "lz4hc", "lzo2", "lzma", "bzip2", "zstd")
-    """Compression models that its kronosnet has."""
+    """The compression models that the host's kronosnet supports."""
 
     def file_size(self, path: str) -> int | None:
-        """Bytes of a file, None if there is none."""
+        """Return the size of a file in bytes, or None if it does not exist."""
         if path == AUTHKEY_PATH and path not in (self.files or {}):
             return self.authkey_bytes
         return (self.files or {}).get(normpath(join(STATE_DIR, path)))
 
     def has_directory(self, path: str) -> bool:
-        """Whether there is a directory of that path."""
+        """True if the directory exists."""
         known = {*_DIRECTORIES, *(self.directories or ()), *map(dirname, self.files or ())}
         return normpath(join(STATE_DIR, path)) in known
 
@@ -87,12 +86,12 @@ def _object_of(is_value: Callable[[object], bool]) -> Callable[[object], bool]:
 
 
 _TEXTS = ("a list of strings", _are_texts)
-_NUMBERS = ("an object with numbers of 0 or more", _object_of(_is_number))
+_NUMBERS = ("an object with non-negative integers", _object_of(_is_number))
 _FORMS = {
     "hostname": ("a string", _is_text),
     "addresses": _TEXTS,
     "hosts": ("an object with lists of strings", _object_of(_are_texts)),
-    "authkey_bytes": ("a number of 0 or more, or null,", _is_number),
+    "authkey_bytes": ("a non-negative integer or null", _is_number),
     "files": _NUMBERS,
     "directories": _TEXTS,
     "users": _NUMBERS,
@@ -102,35 +101,35 @@ _FORMS = {
     "compression_models": _TEXTS,
 }
 HOST_KEYS: Final = tuple(_FORMS)
-"""Keys of a facts file."""
+"""The keys of a facts file."""
 
 
 def host_from_json(value: object, path: str) -> Host:
-    """A host from the JSON of a facts file.
+    """Build a host from the JSON of a facts file. Raises FileError with the invalid key.
 
-    Every key is optional. What is missing, or null (except for `authkey_bytes`), is assumed to be fine. FileError names
-    the key that is wrong.
+    Every key is optional. A fact that is missing or null is assumed to cause no error, except that a null
+    `authkey_bytes` means that there is no authkey.
     """
     if not isinstance(value, dict):
-        raise FileError(path, "a JSON object was expected")
+        raise FileError(path, "expected a JSON object")
     given: dict[str, Any] = {key: item for key, item in value.items() if item is not None and key in _FORMS}
     for key, item in given.items():
         form, fits = _FORMS[key]
         if not fits(item):
-            raise FileError(path, f"{form} was expected", key=key)
+            raise FileError(path, f"expected {form}", key=key)
         given[key] = tuple(item) if isinstance(item, list) else item
     return Host(reverse_dns=given.pop("reverse", {}), authkey_known="authkey_bytes" in value, **given)
 
 
 @lru_cache(maxsize=8192)
 def parse_address(text: str) -> Address | None:
-    """An address as getaddrinfo reads it: IPv6, or IPv4 in any of inet_aton's forms ("127.1", "0x7f000001", octal)."""
+    """Parse an IP address like getaddrinfo: IPv6, or IPv4 in any inet_aton form ("127.1", "0x7f000001", octal)."""
     with suppress(ValueError):
         return ip_address(text)
     *head, last = (_octet(part) for part in text.split("."))
     if len(head) > 3 or last is None or last >= 256 ** (4 - len(head)):
         return None
-    value = last  # it fills all bytes that the others leave: 127.1 is 127.0.0.1
+    value = last  # the last part fills all remaining bytes: 127.1 is 127.0.0.1
     for index, number in enumerate(head):
         if number is None or number > 255:
             return None
@@ -142,7 +141,7 @@ _OCTET = re.compile(r"0[xX][0-9a-fA-F]{1,16}|0[0-7]{0,16}|[1-9][0-9]{0,16}").ful
 
 
 def _octet(text: str) -> int | None:
-    """A part of an IPv4 address as strtoul reads it."""
+    """Parse one part of an IPv4 address like strtoul."""
     if not _OCTET(text):
         return None
     if text[1:2] in ("x", "X"):
@@ -151,17 +150,18 @@ def _octet(text: str) -> int | None:
 
 
 _HOST_NAME = re.compile(r"(?:[\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?", re.ASCII).fullmatch
-"""The last part of a host name is no number."""
+"""Matches a host name. The last label must not be a number."""
 _TYPED_IPV4 = re.compile(
     r"(?:https?:)?[^\w-]*" + r"[^\w-]+".join([r"([\dOoQlI]{1,5})"] * 4) + r"(?:[:/]\d+)?[^\w-]*"
 ).fullmatch
 _DIGITS = str.maketrans("OoQlI", "00011")
 
 
-def meant_address(text: str) -> str:
-    """The IP address that somebody probably meant with a text, "" for none.
+def intended_address(text: str) -> str:
+    """Return the IP address that a mistyped text probably stands for, or "".
 
-    Quotes, brackets, a port, a prefix, commas for dots, letters that look like digits, and zeros in front are mended.
+    This corrects quotes, brackets, a port, a prefix length, commas instead of dots, letters that look like digits, and
+    leading zeros.
     """
     if match := _TYPED_IPV4(text):
         numbers = [int(part.translate(_DIGITS)) for part in match.groups()]
@@ -171,28 +171,29 @@ def meant_address(text: str) -> str:
 
 
 def address_fault(text: str) -> str:
-    """Why a text is no address or host name that somebody means, as the end of a sentence; "" for a good one."""
+    """Return why a text is not a usable address or host name, or "" if it is valid.
+
+    The result completes a sentence that begins with the text.
+    """
     address = parse_address(text)
     if address is None:
-        hint = f"; {meant}?" if (meant := meant_address(text)) else ""
+        hint = f" (did you mean {intended}?)" if (intended := intended_address(text)) else ""
         return "" if is_host_name(text) else f"is neither an address nor a host name{hint}"
     is_short = address.version == 4 and text != str(address)
-    return f"means {address}" if is_short else ""
+    return f"is interpreted as {address}" if is_short else ""
 
 
 def is_host_name(text: str) -> bool:
-    """Whether a text can be a host name, and does not look like an address."""
-    return len(text) <= 253 and _HOST_NAME(text) is not None and not meant_address(text)
+    """True if the text is a valid host name and does not look like a mistyped IP address."""
+    return len(text) <= 253 and _HOST_NAME(text) is not None and not intended_address(text)
 
 
 class UnresolvedError(ValueError):
-    """A text of the file that is no address, and no name that the host can resolve."""
+    """A value is neither an IP address nor a name that the host can resolve."""
 
 
 class Resolver:
-    """Resolves names as the given host would. `assumed` collects what had to be assumed because it is not known of the
-    host.
-    """
+    """Resolves names as the given host would. `assumed` collects the assumptions made about unknown facts."""
 
     def __init__(self, host: Host | None) -> None:
         self.host = host or Host(authkey_known=False)
@@ -201,13 +202,13 @@ class Resolver:
         self._hosts = None if names is None else {name.lower(): addresses for name, addresses in names.items()}
 
     def assume(self, assumption: str) -> None:
-        """Notes a fact about the host that is assumed true."""
+        """Record a fact about the host that is assumed to be true."""
         self.assumed.append(assumption)
 
     def resolve(self, text: str, ip_version: str) -> Address | None:
-        """The address that the daemon finds for a text of the file; None where the host's names are not known.
+        """Return the address that the daemon would use, or None if the host's name resolution is unknown.
 
-        Raises UnresolvedError if it finds none. `ip_version` says which families count, the preferred one first.
+        `ip_version` lists the allowed IP families in order of preference. Raises UnresolvedError if no address matches.
         """
         addresses = self.lookup(text)
         if addresses is None:
@@ -219,7 +220,7 @@ class Resolver:
         raise UnresolvedError(text)
 
     def lookup(self, text: str) -> tuple[Address, ...] | None:
-        """All addresses of a text; empty if there are none, None if the host's names are not known."""
+        """Return all addresses that a text resolves to, or None if the host's name resolution is unknown."""
         literal = parse_address(text)
         if literal is not None:
             return (literal,)

@@ -1,10 +1,11 @@
-"""Compares two files: what changed in meaning, not in text, and what it takes to apply each change."""
+"""Compare two configurations by meaning instead of text, and determine how each change can be applied."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import NamedTuple
 
 from corotui.conf import options
@@ -19,7 +20,8 @@ from corotui.conf.version import Version
 _RANK: dict[ApplyMethod, int] = {"none": 0, "reload": 1, "rolling": 2, "stop": 3}
 _INTERFACE = re.compile(r"totem\.interface\.(\d+)\.(.+)").fullmatch
 _OPTIONS = ("totem.", "quorum.", "logging.", "system.")
-# With a nodelist the daemon sets these itself (exec/totemconfig.c, 2.4 and 3.1), with knet only the first of them.
+# With a nodelist, the daemon sets these options itself (exec/totemconfig.c, 2.4 and 3.1). With knet it sets only the
+# first.
 _ADDED = ("bindnetaddr", "mcastaddr", "mcastport", "ttl", "broadcast")
 _CRYPTO = (
     "totem.crypto_model",
@@ -30,55 +32,100 @@ _CRYPTO = (
     "totem.keyfile",
 )
 _CIPHERS = ("totem.secauth", "totem.crypto_cipher", "totem.crypto_hash")
+_PAST_TENSE = {"Add": "Added", "Remove": "Removed", "Set": "Set", "Change": "Changed"}
+
+
+class ChangeKind(Enum):
+    """Whether a change affects a value, or adds or removes a node or link."""
+
+    VALUE = auto()
+    NODE_ADDED = auto()
+    NODE_REMOVED = auto()
+    LINK_ADDED = auto()
+    LINK_REMOVED = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class SettingChange:
-    """One change."""
+    """A change of one setting."""
 
     what: str
-    """Names the change: "node3 added", "totem.token"."""
+    """The stable identifier of the change in JSON output, such as "totem.token" or "node node3 added"."""
     old: str | None
-    """Value before, None if there was none."""
+    """The old value, or None if it was not set."""
     new: str | None
-    """Value after, None if there is none."""
+    """The new value, or None if it is not set."""
     apply_method: ApplyMethod
-    """What it takes until the change holds; see `APPLY_METHODS`."""
+    """How the change takes effect; see `APPLY_METHODS`."""
     why: str = ""
-    """Why `apply_method` is needed, or what to do; "" where that is plain."""
+    """Why `apply_method` is needed, or what to do. Empty if no explanation is needed."""
     moved_link: int | None = None
-    """The link that can be taken out and added again by two reloads instead of a stop; None where that does not help.
-    Another link must carry the ring meanwhile."""
+    """The link that two reloads can remove and add again to avoid a full stop, or None if that is not possible.
+
+    Another link must carry the cluster traffic in the meantime.
+    """
+    kind: ChangeKind = ChangeKind.VALUE
 
     @property
     def is_presence(self) -> bool:
-        """Whether a node or a link comes or goes, not a value."""
-        return self.what.endswith((" added", " removed")) and None in (self.old, self.new)
+        """True if a node or link is added or removed."""
+        return self.kind is not ChangeKind.VALUE
+
+    @property
+    def changes_membership(self) -> bool:
+        """True if a node is added or removed."""
+        return self.kind in (ChangeKind.NODE_ADDED, ChangeKind.NODE_REMOVED)
 
     @property
     def parts_nodes(self) -> bool:
-        """Whether nodes with the old and the new value do not hear each other."""
+        """True if nodes with the old value cannot communicate with nodes that have the new value."""
         needs_all = self.apply_method == "stop" and self.moved_link is None
         return needs_all or (self.what in _CRYPTO and self.apply_method != "none")
 
     @property
     def sentence(self) -> str:
-        """What happens, as a sentence: "node3 is added.", "totem.token: 3000 becomes 5000."."""
-        if self.is_presence:
-            subject, _, verb = self.what.removeprefix("node ").rpartition(" ")
-            return f"{subject} is {verb}."
-        value = f": {self.old or 'not set'} becomes {self.new or 'not set'}" if (self.old or self.new) else ""
-        return f"{self.what}{value}."
+        """The change as a step of a plan: "Add node3.", "Change totem.token from 3000 to 5000."."""
+        verb, rest = self._clause()
+        return f"{verb} {rest}."
+
+    @property
+    def past_sentence(self) -> str:
+        """The change as a result: "Added node3.", "Changed totem.token from 3000 to 5000."."""
+        verb, rest = self._clause()
+        return f"{_PAST_TENSE[verb]} {rest}."
 
     @property
     def phrase(self) -> str:
-        """What changed, in a few words: "node3 added", "token 3000 -> 5000"."""
+        """A short form for lists and histories: "node3 added", "token 3000 -> 5000".
+
+        Do not change the wording. It is part of the reload event, which hook patterns match.
+        """
         if self.is_presence:
-            return self.what.removeprefix("node ")
+            return f"{self._node_or_link} {'added' if self.old is None else 'removed'}"
         name = self.what.removeprefix("totem.")
         if self.old is None:
             return f"{name} set to {self.new}"
         return f"{name} not set any more" if self.new is None else f"{name} {self.old} -> {self.new}"
+
+    @property
+    def _node_or_link(self) -> str:
+        """The name of the node or link that is added or removed."""
+        name = self.new or self.old or ""
+        return name if self.changes_membership else f"link {name}"
+
+    def _clause(self) -> tuple[str, str]:
+        """Return the verb that describes the change, and the rest of the sentence."""
+        if self.is_presence:
+            return "Add" if self.old is None else "Remove", self._node_or_link
+        old = self.old or "an empty value"
+        new = self.new or "an empty value"
+        if self.old is None:
+            return "Set", f"{self.what} to {new}"
+        if self.new is None:
+            return "Remove", f"{self.what} (previously {old})"
+        if old == new:  # the values of a secret are hidden
+            return "Change", self.what
+        return "Change", f"{self.what} from {old} to {new}"
 
     def to_json(self) -> dict[str, object]:
         return {"what": self.what, "old": self.old, "new": self.new, "needs": self.apply_method, "why": self.why}
@@ -89,13 +136,13 @@ class ConfDiff:
     """All changes between two files."""
 
     changes: tuple[SettingChange, ...]
-    """The changes that are the hardest to apply come first."""
+    """The changes, most disruptive first."""
     apply_method: ApplyMethod
-    """What all of them together take."""
+    """The method that applies all changes."""
 
     @property
     def apply_method_text(self) -> str:
-        """What all changes together take, as text."""
+        """`apply_method` as a noun phrase, such as "a reload"."""
         return APPLY_METHODS[self.apply_method]
 
     def to_json(self) -> dict[str, object]:
@@ -103,14 +150,17 @@ class ConfDiff:
 
 
 def diff_documents(old: Document, new: Document, *, release: Version = DEFAULT_RELEASE) -> ConfDiff:
-    """What changes for corosync when the new file replaces the old one. Comments, layout, order and defaults that are
-    written out change nothing."""
+    """Return what changes for corosync if `new` replaces `old`.
+
+    Comments, formatting, order and explicitly written defaults are ignored.
+    """
     return _diff(_Settings(old.cmap(release), conf_nodes(old)), _Settings(new.cmap(release), conf_nodes(new)), release)
 
 
 def diff_running(running: Mapping[str, str], new: Document, *, release: Version = DEFAULT_RELEASE) -> ConfDiff | None:
-    """What changes for a daemon that holds `running` in its map when it takes the new file, whatever its present file
-    says. None where only the map or only the file has a nodelist: then nothing says which nodes come or go.
+    """Return what changes if a daemon with the map `running` loads the new file.
+
+    Return None if only one of the two has a nodelist, because added and removed nodes cannot be determined.
     """
     nodes = conf_nodes(new)
     held = running_nodes(running, nodes)
@@ -121,19 +171,17 @@ def diff_running(running: Mapping[str, str], new: Document, *, release: Version 
 
 
 def diff_maps(before: Mapping[str, str], after: Mapping[str, str]) -> ConfDiff:
-    """What changed for a daemon whose map held `before` and holds `after`."""
+    """Return the changes between two states of a daemon's map."""
     old = _Settings(_running_options(before, Cmap(), DEFAULT_RELEASE), nodes_in_map(before))
     new = _Settings(_running_options(after, Cmap(), DEFAULT_RELEASE), nodes_in_map(after))
     return _diff(old, new, DEFAULT_RELEASE)
 
 
 class _Settings(NamedTuple):
-    """What a daemon reads, or holds."""
+    """The settings of a file or of a running daemon."""
 
     cmap: Cmap
-    """The options."""
     nodes: Sequence[ConfNode]
-    """The nodelist."""
 
 
 def _diff(old: _Settings, new: _Settings, release: Version) -> ConfDiff:
@@ -143,7 +191,7 @@ def _diff(old: _Settings, new: _Settings, release: Version) -> ConfDiff:
 
 
 def _running_options(running: Mapping[str, str], after: Cmap, release: Version) -> Cmap:
-    """The options that a daemon holds, without what it added itself."""
+    """Return the options of a running daemon, except those that the daemon added itself."""
     held = Cmap()
     added = _ADDED[:1] if running.get("totem.transport", "knet") == "knet" and release.grammar >= 3 else _ADDED
     for key, value in running.items():
@@ -168,42 +216,47 @@ def _nodes(old: _Settings, new: _Settings, release: Version) -> Iterator[Setting
     for key, node in new_nodes.items():
         before = old_nodes.get(key) or next((other for other in old.nodes if node.is_same_machine(other)), None)
         if before is None:
-            yield SettingChange(f"node {node.label} added", None, node.label, "reload")
+            yield SettingChange(f"node {node.label} added", None, node.label, "reload", kind=ChangeKind.NODE_ADDED)
         elif before.nodeid != node.nodeid:
             yield _renumbered(before, node)
         else:
-            moves = knet and _moves(options.find("nodelist.node.ringX_addr"), release)
+            moves = knet and _can_move(options.find("nodelist.node.ringX_addr"), release)
             yield from _node(before, node, old_links & new_links, moves=moves)
     for key, node in old_nodes.items():
         if key not in new_nodes and not any(node.is_same_machine(other) for other in added):
-            why = "Its corosync must be stopped by then."
-            yield SettingChange(f"node {node.label} removed", node.label, None, "reload", why)
+            why = "Stop corosync on this node first."
+            what = f"node {node.label} removed"
+            yield SettingChange(what, node.label, None, "reload", why, kind=ChangeKind.NODE_REMOVED)
+    link_method: ApplyMethod = "reload" if knet else "stop"
     for link in sorted(new_links - old_links if old_links else ()):
-        yield SettingChange(f"link {link} added", None, str(link), "reload" if knet else "stop")
+        yield SettingChange(f"link {link} added", None, str(link), link_method, kind=ChangeKind.LINK_ADDED)
     for link in sorted(old_links - new_links if new_links else ()):
-        why = "The other links must carry the ring meanwhile."
-        yield SettingChange(f"link {link} removed", str(link), None, "reload" if knet else "stop", why)
+        why = "The remaining links must carry the cluster traffic."
+        yield SettingChange(f"link {link} removed", str(link), None, link_method, why, kind=ChangeKind.LINK_REMOVED)
 
 
 def _renumbered(before: ConfNode, node: ConfNode) -> SettingChange:
-    why = "For corosync it is another node. Remove it, wait until it has left the ring, add it; or stop all nodes."
+    why = (
+        "corosync treats a new ID as a different node. Either remove the node, wait until it has left the cluster and "
+        "add it again, or stop all nodes."
+    )
     old = None if before.nodeid is None else str(before.nodeid)
     new = None if node.nodeid is None else str(node.nodeid)
     return SettingChange(f"nodeid of {node.label}", old, new, "stop", why)
 
 
 def _is_knet(old: _Settings, new: _Settings, release: Version) -> bool:
-    """Whether the links are knet's, before and after."""
+    """True if the transport is knet both before and after the change."""
     return effective_transport(old.cmap, release) == effective_transport(new.cmap, release) == "knet"
 
 
-def _moves(option: Option | None, release: Version) -> bool:
-    """Whether a changed option of a link takes effect when the link is taken out and added again."""
+def _can_move(option: Option | None, release: Version) -> bool:
+    """True if a change of this link option can be applied by removing the link and adding it again."""
     return option is not None and option.moves_since is not None and release >= option.moves_since
 
 
 def _node(old: ConfNode, new: ConfNode, links: set[int], *, moves: bool) -> Iterator[SettingChange]:
-    """Changes of one node. `links`: the links that stay. `moves`: whether a link can be taken out and added again."""
+    """Yield the changes of one node. `links` are the links that remain; `moves` is true if they can be re-added."""
     if old.name != new.name:
         known = new.nodeid or next(iter(new.addresses.values()), new.label)
         yield SettingChange(f"name of node {known}", old.name or None, new.name or None, "reload")
@@ -213,13 +266,13 @@ def _node(old: ConfNode, new: ConfNode, links: set[int], *, moves: bool) -> Iter
         before = old.addresses.get(link)
         after = new.addresses.get(link)
         if before != after:
-            why = "A reload refuses it: remove the link and add it again, or stop all nodes."
+            why = "A reload cannot change an address. Remove the link and add it again, or stop all nodes."
             moved_link = link if moves else None
             yield SettingChange(f"address of {new.label} on link {link}", before, after, "stop", why, moved_link)
 
 
 def _links(nodes: Sequence[ConfNode]) -> set[int]:
-    """The links on which a node has an address."""
+    """Return the links on which any node has an address."""
     return {link for node in nodes for link in node.addresses}
 
 
@@ -233,33 +286,33 @@ def _options(old: _Settings, new: _Settings, release: Version) -> Iterator[Setti
     before = old.cmap
     after = new.cmap
     knet = _is_knet(old, new, release)
-    # The address of the nodelist replaces a bindnetaddr, in the daemon's map too (exec/totemconfig.c, 2.4 and 3.1).
+    # The nodelist address overrides bindnetaddr, also in the daemon's map (exec/totemconfig.c, 2.4 and 3.1).
     replaced = {f"totem.interface.{link}.bindnetaddr" for link in _links(old.nodes) & _links(new.nodes)}
     for key in sorted(before.entries.keys() | after.entries.keys()):
         if key.startswith("nodelist.") or key in replaced:
             continue
-        was = None if key not in before.entries else before.entries[key].value
-        becomes = None if key not in after.entries else after.entries[key].value
-        if was == becomes:
+        old_value = None if key not in before.entries else before.entries[key].value
+        new_value = None if key not in after.entries else after.entries[key].value
+        if old_value == new_value:
             continue
         option = options.find_by_map_key(key)
         if key in _CIPHERS:
             if _is_same_crypto(key, before, after, release):
                 continue
         elif option is not None:
-            # A value that is written out may be the default that applied before, or the other way round.
+            # An explicit value may equal the default that applies when the option is absent.
             held = value_in_effect(key, option, before, release)
             wanted = value_in_effect(key, option, after, release)
             if held and held == wanted:
                 continue
-        shown_old = None if was is None else to_display(str(was))
-        shown_new = None if becomes is None else to_display(str(becomes))
+        shown_old = None if old_value is None else to_display(str(old_value))
+        shown_new = None if new_value is None else to_display(str(new_value))
         if key == "totem.key":
             shown_old = shown_old and "(a key)"
             shown_new = shown_new and "(a key)"
-        needs, why = _needs(key, option, release, effective_transport(after, release))
+        needs, why = _apply_method(key, option, release, effective_transport(after, release))
         match = _INTERFACE(key)
-        moves = match is not None and knet and needs == "stop" and _moves(option, release)
+        moves = match is not None and knet and needs == "stop" and _can_move(option, release)
         yield SettingChange(_shown(key), shown_old, shown_new, needs, why, int(match[1]) if match and moves else None)
 
 
@@ -269,7 +322,7 @@ def _shown(key: str) -> str:
 
 
 def _is_same_crypto(key: str, before: Cmap, after: Cmap, release: Version) -> bool:
-    """Whether one of `_CIPHERS` changes nothing: secauth decides what holds where a cipher or hash is not set."""
+    """True if changing one of `_CIPHERS` has no effect. secauth determines a cipher or hash that is not set."""
     old = effective_crypto(before, release)
     new = effective_crypto(after, release)
     if key == "totem.secauth":
@@ -278,23 +331,23 @@ def _is_same_crypto(key: str, before: Cmap, after: Cmap, release: Version) -> bo
     return old[part] == new[part]
 
 
-def _needs(key: str, option: Option | None, release: Version, transport: str) -> tuple[ApplyMethod, str]:
+def _apply_method(key: str, option: Option | None, release: Version, transport: str) -> tuple[ApplyMethod, str]:
     if key.startswith("uidgid."):
         return "reload", ""
     if option is None or not option.is_known(release):
-        return "none", "corosync does not read it."
+        return "none", "corosync ignores this option."
     if option.transports and transport not in option.transports:
-        return "none", f"The transport {transport} does not use it."
+        return "none", f"The {transport} transport does not use this option."
     if key in _CRYPTO:
         if release < CRYPTO_RELOADS_SINCE:
-            return "stop", "This release reads it only at the start, and all nodes must agree."
+            return "stop", "This release reads the option only at startup, and all nodes must use the same value."
         if option.key in ("totem.key", "totem.keyfile"):
-            return "reload", "The new key must be on all nodes first."
+            return "reload", "Copy the new key to all nodes first."
         return "reload", "All nodes must have the same authkey first."
     if option.change == "stop" and key.startswith("totem.interface."):
-        return "stop", "A reload leaves a running link as it is, and all nodes must agree."
+        return "stop", "A reload does not reconfigure a running link, and all nodes must use the same value."
     if option.change == "stop":
-        return "stop", "All nodes must agree on it, and it is read only at the start."
+        return "stop", "corosync reads this option only at startup, and all nodes must use the same value."
     if option.change == "rolling":
-        return "rolling", "It is read only at the start."
+        return "rolling", "corosync reads this option only at startup."
     return option.change, ""

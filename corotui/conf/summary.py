@@ -1,4 +1,4 @@
-"""What a rollout needs to know about a corosync.conf: key, directories, nodes, the values of the map, and its mode."""
+"""Summarize a corosync.conf for a rollout: key, directories, nodes, cmap values and file mode."""
 
 from __future__ import annotations
 
@@ -17,45 +17,46 @@ _LOGFILE = re.compile(r"logging\.(logger_subsys\..+\.)?logfile").fullmatch
 
 @dataclass(frozen=True, slots=True)
 class ConfSummary:
-    """What a file means for a rollout."""
+    """The parts of a configuration that a rollout needs."""
 
     cluster_name: str | None = None
-    """totem.cluster_name; None if it is not set."""
+    """totem.cluster_name, or None if it is not set."""
     needs_key: bool = False
-    """Whether corosync reads the key file."""
+    """True if corosync reads the key file."""
     key_path: str = AUTHKEY_PATH
-    """Path of the key that the daemon reads."""
+    """The path of the key file."""
     logfiles: tuple[str, ...] = ()
-    """Log files of corosync and its subsystems. It opens them whatever to_logfile says, and exits with 7 if it cannot.
-    """
+    """All log files. corosync opens them regardless of to_logfile, and exits with code 7 if it cannot."""
     directories: tuple[str, ...] = ()
-    """Directories that must exist before corosync starts, and before `corosync -t`, which opens the log files. The
-    directory of the key is the last."""
+    """Directories that must exist before corosync starts. The key's directory comes last.
+
+    `corosync -t` needs them too, because it opens the log files.
+    """
     node_names: Mapping[int, str] = field(default_factory=dict)
-    """Node id -> name."""
+    """Node names by node ID."""
     addresses: Mapping[int, Mapping[int, str]] = field(default_factory=dict)
-    """Node id -> link -> address."""
+    """Addresses by node ID and link."""
     ports: Mapping[int, int] = field(default_factory=dict)
-    """Link -> UDP port on which corosync listens there."""
+    """The UDP port on which corosync listens, by link."""
     cmap: Mapping[str, str] = field(default_factory=dict)
-    """What the daemon's map will hold of the file, values as text."""
+    """The values that the daemon loads from the file, as text."""
 
     @property
     def is_package_sample(self) -> bool:
-        """Whether it is a one-node configuration on loopback, as in Debian's package: no ring that is in use."""
+        """True for a single node on loopback, as in the default configuration of Debian's package."""
         return is_alone_on_loopback(self.addresses.values())
 
 
-@lru_cache(maxsize=32)  # a plan asks for each node several times, and most have the same file
+@lru_cache(maxsize=32)  # a plan calls this several times per node, and most nodes have the same file
 def summarise(conf: bytes, release: Version) -> ConfSummary:
-    """Summarises a file as a release reads it. Never raises: what corosync cannot read is left out."""
+    """Summarize a file as this release reads it. Never raises; invalid settings are omitted."""
     document = parse(conf)
     cmap = document.cmap(release)
     values = {key: str(entry.value) for key, entry in cmap.entries.items()}
     nodes = numbered_nodes(document)
     logfiles = tuple(path for key, path in values.items() if _LOGFILE(key) and path.startswith("/"))
     directories = [CONF_DIR, STATE_DIR, *log_directories(logfiles)]
-    # From 3.x on only knet encrypts; corosync refuses the file otherwise.
+    # In 3.x only knet supports encryption. corosync rejects an encrypted configuration with another transport.
     may_encrypt = release.grammar < 3 or effective_transport(cmap, release) == "knet"
     needs_key = "totem.key" not in values and may_encrypt and is_encrypted(cmap, release)
     key_path = values.get("totem.keyfile") or AUTHKEY_PATH
@@ -76,19 +77,19 @@ def summarise(conf: bytes, release: Version) -> ConfSummary:
 
 
 def log_directories(logfiles: Iterable[str]) -> tuple[str, ...]:
-    """The directories of log files, each once; without "/", which always exists."""
+    """Return the distinct directories of the log files, except "/", which always exists."""
     return tuple(dict.fromkeys(path.rpartition("/")[0] for path in logfiles if path.rfind("/") > 0))
 
 
 def ring_ports(conf: ConfSummary) -> tuple[int, ...]:
-    """The UDP ports of the links on which a node has an address, in the order of the links. 1.x has no nodelist."""
+    """Return the UDP ports of the links in use, in link order. For 1.x, the interface sections define the links."""
     links = {link for addresses in conf.addresses.values() for link in addresses}
     links = links or {link for link in conf.ports if f"totem.interface.{link}.bindnetaddr" in conf.cmap}
     return tuple(dict.fromkeys(conf.ports[link] for link in sorted(links) if link in conf.ports))
 
 
 def is_alone_on_loopback(nodes: Collection[Mapping[int, str]]) -> bool:
-    """Whether a nodelist has one node, on loopback. `nodes`: the addresses of each, by link."""
+    """True if there is exactly one node and it uses only loopback addresses. `nodes` has each node's addresses."""
     addresses = [address for node in nodes for address in node.values()]
     return len(nodes) == 1 and bool(addresses) and all(map(_is_loopback, addresses))
 
@@ -98,23 +99,23 @@ def _is_loopback(address: str) -> bool:
 
 
 _WIDEST = 0o644
-_WIDEST_WITH_KEY = 0o640  # the key of the ring is in the file
+_WIDEST_WITH_KEY = 0o640  # the file contains the cluster's key
 _NEW = 0o644
 _NEW_WITH_KEY = 0o600
-# Matches more than the parser takes for a key. A mode that is too narrow does no harm: corosync reads the file as root.
+# May match more than the parser does. A stricter mode is harmless, because corosync reads the file as root.
 _INLINE_KEY = re.compile(rb"^[ \t]*key[ \t]*:", re.MULTILINE)
 
 
 def has_inline_key(conf: bytes) -> bool:
-    """Whether the file may hold the key of the ring itself (`totem.key`, corosync 3)."""
+    """True if the file may contain the cluster's key (`totem.key`, corosync 3)."""
     return _INLINE_KEY.search(conf) is not None
 
 
 def file_mode(conf: bytes, present: int | None) -> int:
-    """Returns the mode with which `conf` is written.
+    """Return the file mode for writing `conf`.
 
-    `present`: mode of the file that it replaces, None if there is none. The result is never wider than that mode, nor
-    than 0644; with a key in the file others cannot read it.
+    `present` is the mode of the file being replaced, or None. The result is never more permissive than `present` or
+    0644. A file that contains a key is not world-readable.
     """
     with_key = has_inline_key(conf)
     if present is None:

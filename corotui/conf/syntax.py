@@ -1,8 +1,7 @@
-"""Splits a file into lines. Every byte belongs to one line, and each line knows where its key and its value are.
+"""Split a file into lines, with the offsets of each key and value. Every byte belongs to exactly one line.
 
-The text is the file decoded as latin-1, so an offset into the text is an offset in bytes and any bytes survive a round
-trip. Lines are read as corosync 3 reads them (exec/coroparse.c, parse_section). 1.x and 2.x differ only in lines that
-corosync 3 refuses.
+The file is decoded as latin-1, so text offsets are byte offsets and any bytes survive a round trip. Lines are parsed as
+in corosync 3 (exec/coroparse.c, parse_section). 1.x and 2.x differ only for lines that corosync 3 rejects.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ from typing import Final, Literal, NamedTuple
 
 LineKind = Literal["blank", "comment", "open", "item", "close", "bad"]
 
-# The buffer of fgets is 512 bytes: 510 for the text, one for the newline, one for the closing NUL.
+# The fgets buffer has 512 bytes: 510 for the text, one for the newline and one for the terminating NUL.
 MAX_LINE_LENGTH: Final = 510
 
 LINE_TOO_LONG: Final = "Line too long"
@@ -29,14 +28,14 @@ PROBLEM_CODES: Final = {
 
 
 class TextEdit(NamedTuple):
-    """A replacement of some bytes of the file."""
+    """A replacement of a byte range in the file."""
 
     start: int
-    """Offset of the first byte that is replaced."""
+    """The offset of the first replaced byte."""
     end: int
-    """Offset after the last byte that is replaced; `start` for an insertion."""
+    """The offset after the last replaced byte. It equals `start` for an insertion."""
     text: str
-    """What takes its place, "" to delete."""
+    """The replacement, or "" for a deletion."""
 
     def to_json(self) -> dict[str, object]:
         text = self.text.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
@@ -47,43 +46,43 @@ class ConfLine(NamedTuple):
     """One physical line."""
 
     number: int
-    """Number of the line, from 1."""
+    """The line number, starting at 1."""
     start: int
-    """Offset of its first byte."""
+    """The offset of the first byte."""
     end: int
-    """Offset after its last byte, without the line ending."""
+    """The offset after the last byte, excluding the line ending."""
     next_start: int
     """Offset of the next line."""
     kind: LineKind
     key: str = ""
-    """Name of the option or the section, trimmed."""
+    """The trimmed name of the option or section."""
     key_start: int = 0
-    """Offset of the key; of the place where it would be, if it is empty."""
+    """The offset of the key, or of its position if the key is empty."""
     value: str = ""
-    """Value of the option, trimmed."""
+    """The trimmed value of the option."""
     value_start: int = 0
-    """Offset of the value; of the place where it would be, if it is empty."""
+    """The offset of the value, or of its position if the value is empty."""
     problem: str = ""
-    """The daemon's message where corosync 3 refuses the line as such, else ""."""
+    """The daemon's message if corosync 3 rejects the syntax of the line, otherwise ""."""
 
     def without(self) -> TextEdit:
-        """The edit that takes the line out."""
+        """Return an edit that removes the line."""
         return TextEdit(self.start, self.next_start, "")
 
     def with_key(self, key: str) -> TextEdit:
-        """The edit that gives the option or section another name."""
+        """Return an edit that renames the option or section."""
         return TextEdit(self.key_start, self.key_start + len(self.key), key)
 
     def with_value(self, value: str) -> TextEdit:
-        """The edit that gives the option another value."""
+        """Return an edit that changes the option's value."""
         return TextEdit(self.value_start, self.value_start + len(self.value), value)
 
 
 def split_lines(text: str, blanks: str = " \t", *, old: bool = False) -> list[ConfLine]:
-    """Splits a text into lines.
+    """Split a text into parsed lines. `blanks` are the characters that the daemon trims.
 
-    `blanks`: the characters that the daemon trims. `old`: read as 1.x and 2.x do. They refuse no line: they ignore a
-    line that is no statement, and `totem { x` opens a section whose name is "totem {".
+    With `old`, parse as 1.x and 2.x do. These releases reject no line. They ignore a line that is not a statement, and
+    read `totem { x` as a section named "totem {".
     """
     lines: list[ConfLine] = []
     start = 0
@@ -93,7 +92,7 @@ def split_lines(text: str, blanks: str = " \t", *, old: bool = False) -> list[Co
         end = len(text) if is_last else end
         raw = text[start:end]
         after = end if is_last else end + 1
-        # C strings end at a NUL. corosync 3 then sees no end of the line, unless the line is blank or the last.
+        # A C string ends at a NUL, so corosync 3 misses the line ending, unless the line is blank or the last line.
         body, nul, _ = raw.partition("\0")
         line = _parse(body.removesuffix("\r").rstrip(blanks), len(lines) + 1, start, end, after, blanks)
         if old and line.problem == TEXT_AFTER_OPEN_BRACE:
@@ -128,7 +127,7 @@ def _parse(body: str, number: int, start: int, end: int, after: int, blanks: str
     colon = stripped.find(":")
     if colon >= 0:
         value = stripped[colon + 1 :].lstrip(blanks)
-        # corosync ends the key one byte before the value: of ": value" the colon itself is left as the key.
+        # corosync ends the key one byte before the value, so the key of ": value" is the colon itself.
         key = stripped[:colon].rstrip(blanks) or (":" if stripped[1:2].isspace() else "")
         return ConfLine(number, start, end, after, "item", key, key_start, value, start + len(body) - len(value))
     if "}" in stripped:
@@ -137,14 +136,14 @@ def _parse(body: str, number: int, start: int, end: int, after: int, blanks: str
 
 
 def child_path(path: str, name: str) -> str:
-    """The path of a section inside another. It stops growing well beyond the 254 bytes that corosync takes."""
+    """Return the path of a nested section. Its length is capped well above corosync's limit of 254 bytes."""
     if len(path) > MAX_LINE_LENGTH:
         return path
     return f"{path}.{name}" if path else name
 
 
 def to_display(text: str) -> str:
-    """Decodes text of the file for people: as UTF-8 where it is UTF-8, else as latin-1."""
+    """Decode text from the file for display: as UTF-8 if it is valid, otherwise as latin-1."""
     if text.isascii():
         return text
     try:
@@ -154,10 +153,10 @@ def to_display(text: str) -> str:
 
 
 def to_utf8(text: str) -> str:
-    """Decodes text of the file so that `to_latin1` gives back the same bytes, whatever they are."""
+    """Decode text from the file losslessly, so that `to_latin1` restores the original bytes."""
     return text if text.isascii() else text.encode("latin-1").decode("utf-8", "surrogateescape")
 
 
 def to_latin1(text: str) -> str:
-    """Encodes a text for the file: the reverse of `to_display` and `to_utf8`."""
+    """Encode text for the file. This is the inverse of `to_display` and `to_utf8`."""
     return text if text.isascii() else text.encode("utf-8", "surrogateescape").decode("latin-1")

@@ -1,7 +1,7 @@
-"""What `corosync -t` and a real start will say about a file on a host: that corosync takes it, or why it refuses.
+"""Predict whether `corosync -t` and a real start accept a file on a given host, and the error if they do not.
 
-The rules are those of exec/logconfig.c, exec/totemconfig.c and exec/votequorum.c in 1.4, 2.4 and 3.x, as far as the
-daemon's behaviour is defined. The daemon stops at the first error; here all are found, the daemon's first one first.
+The rules follow exec/logconfig.c, exec/totemconfig.c and exec/votequorum.c in 1.4, 2.4 and 3.x, as far as the daemon's
+behavior is defined. The daemon stops at the first error. This module finds all errors, starting with that one.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ from corotui.conf.syntax import ConfLine, to_display, to_latin1
 from corotui.conf.version import Version
 
 ERROR_PREFIX: Final = "parse error in config: "
-"""How the daemon begins most of what it refuses after parsing."""
+"""The prefix of most errors that the daemon reports after parsing."""
 NORMAL_EXIT_MESSAGE: Final = "Corosync Cluster Engine exiting normally"
 _MAX_INLINE_KEY_SIZE = 4096  # bytes of totem.key in 3.x
-_MAX_RINGS = 2  # of 1.x and 2.x
-_MAX_SUBSYSTEMS = {1: 20, 2: 20, 3: 17}  # that a file may add, by grammar
+_MAX_RINGS = 2  # in 1.x and 2.x
+_MAX_SUBSYSTEMS = {1: 20, 2: 20, 3: 17}  # subsystems that a file can add, by grammar
 _MAX_FRAME_V1 = 10_000  # bytes: FRAME_SIZE_MAX of 1.x
 _SEND_QUEUE_V1 = 1 << 20  # bytes: MESSAGE_SIZE_MAX of 1.x
 _MESSAGE_BUFFER = 512  # bytes for an error message of the parser
@@ -45,8 +45,8 @@ _ZERO_PORT_IS_DEFAULT_SINCE = Version(3, 1)
 _SUBSYS = re.compile(r"(logging\.logger_subsys\.[^.]+)\.subsys").fullmatch
 _INTERFACE = re.compile(r"totem\.interface\.([^.]+)\.(.+)").fullmatch
 
-# Choices that are checked after parsing: the code, and what the daemon calls them.
-_WORDS = {
+# Choices that are validated after parsing, with the diagnostic code and the name in the daemon's message.
+_LATE_CHOICES = {
     "totem.transport": ("transport", "transport type"),
     "totem.link_mode": ("link-mode", "Knet link mode"),
     "totem.rrp_mode": ("rrp-mode", "RRP mode"),
@@ -56,44 +56,43 @@ _WORDS = {
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What corosync does with a file on a host."""
+    """The predicted result of running corosync with a file on a host."""
 
     test: int | None
-    """Exit code of `corosync -t`, None where the release has no such option."""
+    """The exit code of `corosync -t`, or None if the release has no -t option."""
     test_message: str
-    """What `corosync -t` prints; "" where the release has no such option."""
+    """The output of `corosync -t`, or "" if the release has no -t option."""
     start: int | Literal["runs"]
-    """Exit code of a real start, or "runs"."""
+    """The exit code of a real start, or "runs"."""
     start_message: str
-    """Why the start fails, "" if it does not."""
+    """The error message of a failed start, or "" if the start succeeds."""
     assumed: tuple[str, ...] = ()
     """Facts about the host that were not provided and are assumed true; phrases without a final period."""
 
     def to_json(self) -> dict[str, object]:
-        """All fields."""
         return asdict(self)
 
 
 @dataclass(frozen=True, slots=True)
 class PredictedErrors:
-    """Everything that corosync refuses, in its order."""
+    """All errors that corosync would report, in its order."""
 
     parse_errors: tuple[DaemonError, ...]
-    """Errors of the parser."""
+    """Errors from the parser."""
     test_errors: tuple[DaemonError, ...]
-    """Errors after parsing that `corosync -t` reports too."""
+    """Errors after parsing that `corosync -t` also reports."""
     startup_errors: tuple[DaemonError, ...]
     """Errors that only a real start reports."""
     assumed: tuple[str, ...]
-    """As in `Verdict`."""
+    """See `Verdict.assumed`."""
 
 
 def predict_verdict(
     document: Document, *, release: Version = DEFAULT_RELEASE, host: Host | None = None, path: str = "corosync.conf"
 ) -> Verdict:
-    """Predicts what corosync of `release` does with the file on one host: the first error it prints, or that it runs.
+    """Predict the first error that `release` prints for the file on one host, or that it runs. Never raises.
 
-    `path` is the file's name in its messages. Never raises.
+    `path` is the file name to use in the daemon's messages.
     """
     predicted = predict_errors(document, release, host)
     refused = next(iter((*predicted.parse_errors, *predicted.test_errors)), None)
@@ -116,48 +115,49 @@ def predict_verdict(
 
 
 def predict_errors(document: Document, release: Version, host: Host | None = None) -> PredictedErrors:
-    """Everything that corosync of that release refuses, not only the first error.
+    """Return all errors that this release would report, not only the first.
 
-    For an unknown host: what the first node refuses. If it refuses nothing, nodes with other links are asked.
+    If the host is unknown, the file is checked for the first node. If that finds no error, it is also checked for nodes
+    that have a different set of links.
     """
-    judge = _Judge(document, release, host)
+    daemon = _DaemonModel(document, release, host)
     # The position of the first node with each set of links.
-    views = {tuple(node.addresses): node.position for node in reversed(judge.nodes)} if host is None else {}
-    judge.test()
+    views = {tuple(node.addresses): node.position for node in reversed(daemon.nodes)} if host is None else {}
+    daemon.test()
     for position in sorted(views.values())[1:]:
-        if judge.errors:
+        if daemon.errors:
             break
-        other = _Judge(document, release, host, position)
+        other = _DaemonModel(document, release, host, position)
         other.test()
-        judge = other if other.errors else judge
-    tested = judge.errors
-    judge.errors = []
-    judge.start()
-    assumed = tuple(dict.fromkeys(judge.resolver.assumed))
-    return PredictedErrors(tuple(judge.cmap.errors), tuple(tested), tuple(judge.errors), assumed)
+        daemon = other if other.errors else daemon
+    tested = daemon.errors
+    daemon.errors = []
+    daemon.start()
+    assumed = tuple(dict.fromkeys(daemon.resolver.assumed))
+    return PredictedErrors(tuple(daemon.cmap.errors), tuple(tested), tuple(daemon.errors), assumed)
 
 
 @dataclass(slots=True)
 class _Link:
-    """A link (a ring, in 1.x and 2.x) as the daemon on the host has it."""
+    """A link (called a ring in 1.x and 2.x) as the daemon on the host sees it."""
 
     number: int
     line: int
-    """Line that configures it first."""
+    """The first line that configures the link."""
     bind: Address | None = None
-    """The host's address on it; None if it is not known."""
+    """The host's address on the link, or None if unknown."""
     mcast: Address | None = None
-    """The multicast address that the file gives it; None if it gives none."""
+    """The configured multicast address, or None."""
     port: int = 0
     members: list[Address | None] = field(default_factory=list)
-    """Addresses of the nodes on it; None for one that is not known."""
+    """The addresses of the nodes on the link. An unknown address is None."""
 
 
-class _Judge:
-    """A daemon of one release that reads a file on one host, and notes what it refuses."""
+class _DaemonModel:
+    """Simulates one corosync release reading a file on one host, and records its errors."""
 
     def __init__(self, document: Document, release: Version, host: Host | None, position: int = 0) -> None:
-        """`position`: which node of the nodelist an unknown host is."""
+        """If the host is unknown, it is assumed to be the node at `position` in the nodelist."""
         self.position = position
         self.document = document
         self.release = release
@@ -171,21 +171,21 @@ class _Judge:
         self.links: dict[int, _Link] = {}
 
     def refuse(self, code: str, text: str, *keys: str, line: int = 0, exit_code: int = 8) -> None:
-        """Notes an error, with the line of the first of these keys that is in the file, else `line`."""
+        """Record an error at the line of the first of `keys` that is set, or else at `line`."""
         self.errors.append(DaemonError(code, text, self.cmap.line(*keys) or line, exit_code))
 
     def test(self) -> None:
-        """What `corosync -t` refuses once the file is parsed."""
+        """Record the errors that `corosync -t` reports after parsing."""
         self._identities()
         self._logging()
         self._state_directory()
-        self._words()
+        self._choices()
         self._crypto()
         local = self._local_node()
         if local is None and self.release.grammar >= 3:
             code = "not-in-nodelist" if self.nodes else "nodelist-missing"
             self.refuse(code, "No valid name found for local host", "nodelist.node.0.ring0_addr")
-            local = self.nodes[-1] if self.nodes else None  # the daemon goes on with the last one that it looked at
+            local = self.nodes[-1] if self.nodes else None  # the daemon continues with the last node it examined
         self._read_links(local)
         self._nodeids(local)
         if not self.links:
@@ -196,12 +196,12 @@ class _Judge:
             message = "This totem parser can only parse version 2 configurations."
             self.refuse("version", message, "totem.version")
         self._timers()
-        self._links_together()
+        self._link_set()
         if self.release.grammar == 1:
             self._frame_size_v1()
 
     def start(self) -> None:
-        """What only a real start refuses."""
+        """Record the errors that only a real start reports."""
         self._priority()
         self.errors += flow_control_crashes(self.cmap, self.release)
         if self.release.grammar == 1:
@@ -254,7 +254,7 @@ class _Judge:
         if parse_integer(name) is not None:
             return
         if known is None:
-            self.resolver.assume(f"there is a {kind} {name}")
+            self.resolver.assume(f"the {kind} {name} exists")
             return
         if name in known:
             return
@@ -267,7 +267,7 @@ class _Judge:
             self.refuse("identity", message, line=line.number)
 
     def _logging(self) -> None:
-        """exec/logconfig.c"""
+        """Validate the logging options as exec/logconfig.c does."""
         exit_code = 8 if self.release.grammar == 1 else 7
         subsystems = [match[1] for key in self.cmap.entries if (match := _SUBSYS(key))]
         for number, section in enumerate(subsystems, 1):
@@ -293,7 +293,7 @@ class _Judge:
                     self.refuse("logging", f"{ERROR_PREFIX}{text}.", key, exit_code=exit_code)
 
     def _is_assumed(self, path: str, known: object, assumption: str) -> bool:
-        """Whether what is at a path has to be assumed. corosync expands no ~, so nothing is there."""
+        """True if the path is unknown and assumed to exist. corosync does not expand ~, so such a path never exists."""
         if known is not None or path.startswith("~"):
             return False
         self.resolver.assume(assumption)
@@ -317,22 +317,21 @@ class _Judge:
             message = f"Cannot chdir to state directory {path}. No such file or directory"
             self.refuse("state-dir", message, "system.state_dir", exit_code=16)
 
-    def _words(self) -> None:
-        """Choices that the parser takes as they are, and models that the host's kronosnet does not have."""
-        for key, (code, what) in _WORDS.items():
+    def _choices(self) -> None:
+        """Validate the choices that the parser does not check, and the models that the host's kronosnet supports."""
+        for key, (code, what) in _LATE_CHOICES.items():
             option = options.find(key)
             given = self.cmap.text(key)
             if option is None or given is None or not option.is_known(self.release):
                 continue
             values = option.values_in(self.release)
             if key == "totem.transport" and self.release.grammar == 2:
-                continue  # any other word means udp
+                continue  # any other value means udp
             if given not in values:
                 message = f'The {what} "{to_display(given)}" is invalid. Should be {" or ".join(values)}'
                 if key == "totem.transport" and self.release.grammar == 3:
-                    message = (
-                        f"Invalid transport type. Should be {'knet' if values == ('knet',) else 'udpu, udp or knet'}"
-                    )
+                    allowed = "knet" if values == ("knet",) else "udpu, udp or knet"
+                    message = f"Invalid transport type. Should be {allowed}"
                 self.refuse(code, message, key)
         for key, models in (
             ("totem.crypto_model", self.host.crypto_models),
@@ -346,7 +345,7 @@ class _Judge:
         cause = ("totem.crypto_cipher", "totem.crypto_hash", "totem.secauth")
         if self.release.enforces_encryption and "none" in (cipher, digest):
             if "none" in map(self.cmap.text, cause):
-                return  # the parser has refused it
+                return  # the parser has already rejected it
             self.refuse("crypto-required", "corosync is compiled to require enabled encryption", *cause)
         elif cipher != "none" and digest == "none":
             self.refuse("crypto-hash", "crypto_cipher requires crypto_hash with value other than none", *cause)
@@ -366,7 +365,7 @@ class _Judge:
             return
         path = to_display(file or AUTHKEY_PATH)
         known = (self.host.authkey_known or None) if path == AUTHKEY_PATH else self.host.files
-        if self._is_assumed(path, known, f"{path} exists, with at least {MIN_KEY_SIZE} bytes"):
+        if self._is_assumed(path, known, f"{path} exists and has at least {MIN_KEY_SIZE} bytes"):
             return
         size = self.host.file_size(path)
         if size is None:
@@ -377,16 +376,16 @@ class _Judge:
             self.refuse("key-short", message, "totem.keyfile", *cause)
 
     def _local_node(self) -> ConfNode | None:
-        """The host's own entry in the nodelist, None if it has none. 3.x looks for its name before its addresses.
+        """Return the host's own entry in the nodelist, or None. 3.x matches by name first and then by address.
 
-        An unknown host is taken for the first node.
+        An unknown host is assumed to be the first node at or after `self.position`.
         """
         host = self.host
         nodes = [node for node in self.nodes if node.name or 0 in node.addresses]
         if host.hostname is None and host.addresses is None:
             local = next((node for node in nodes if node.position >= self.position), None)
             if local is not None:
-                which = local.label if self.position else "the first node of the nodelist"
+                which = local.label if self.position else "the first node in the nodelist"
                 self.resolver.assume(f"this host is {which}")
             return local
         if host.hostname is not None and (self.release.grammar >= 3 or host.addresses is None):
@@ -413,7 +412,7 @@ class _Judge:
         return None
 
     def _read_links(self, local: ConfNode | None) -> None:
-        """The links that the file configures: by options or by addresses of the host, in 3.x by those of any node."""
+        """Collect the links defined by interface options or the host's addresses, and in 3.x by any node's address."""
         cmap = self.cmap
         is_v3 = self.release.grammar >= 3
         lines: dict[int, int] = {}
@@ -449,7 +448,7 @@ class _Judge:
             )
 
     def _members(self, link: int) -> list[Address | None]:
-        """Addresses on a link: those of the nodelist, or of `member` sections. 1.x and 2.x do not resolve them here."""
+        """Return a link's addresses from the nodelist or `member` sections. 1.x and 2.x do not resolve them here."""
         base = f"totem.interface.{link}.member."
         texts = {key: entry.value for key, entry in self.cmap.entries.items() if key.startswith(base)}
         if self.nodes:
@@ -460,7 +459,7 @@ class _Judge:
         return [self._address(str(text), "node", self.cmap.line(key)) for key, text in texts.items()]
 
     def _address(self, text: str | None, what: str, line: int) -> Address | None:
-        """The address that a text stands for; None if there is none or it is not known."""
+        """Resolve an address and record an error on failure. Return None if the address is missing or unknown."""
         try:
             return None if text is None else self.resolver.resolve(text, self.ip_version)
         except UnresolvedError:
@@ -468,7 +467,7 @@ class _Judge:
             return None
 
     def _nodeids(self, local: ConfNode | None) -> None:
-        """Nodeids that are missing, too large or taken. udp and udpu make a missing one of the node's IPv4 address."""
+        """Report node IDs that are missing, too large or duplicated. udp and udpu derive a missing ID from IPv4."""
         numbers: dict[int, int] = {}
         for node in sorted(self.nodes, key=lambda node: str(node.position)):
             base = f"nodelist.node.{node.position}."
@@ -489,14 +488,14 @@ class _Judge:
                     number = 0 if address is None else int(address)
                 except UnresolvedError:
                     self.refuse("nodeid-missing", "An IPV6 network requires that a node ID be specified", *keys)
-            # The daemon sorts positions as texts, and compares a node with others up to the first that is not lower.
+            # The daemon sorts positions as strings, and stops comparing at the first position that is not lower.
             compared = itertools.takewhile(node.position.__gt__, numbers)
             if number and number in map(numbers.__getitem__, compared):
                 self.refuse("nodeid-twice", f"Nodeid {number} appears twice in corosync.conf", *keys)
             numbers[node.position] = number
 
     def _link(self, link: _Link) -> None:
-        """What is wrong with one link."""
+        """Validate one link."""
         cmap = self.cmap
         base = f"totem.interface.{link.number}."
         if self.transport == "udp" and not self._broadcasts():
@@ -523,17 +522,17 @@ class _Judge:
         if len({address.version for address in link.members if address is not None}) > 1:
             self.refuse("families", f"Nodes for link {link.number} have different IP families", line=link.line)
 
-    def _links_together(self) -> None:
-        """What is wrong with the links as a set."""
+    def _link_set(self) -> None:
+        """Validate the links as a set."""
         links = list(self.links.values())
         if self.release.grammar < 3:
-            self._rings_together(links)
+            self._ring_set(links)
         elif len(links) > 1 and self.transport != "knet":
             message = f"{len(links)} is too many configured interfaces for non-Knet transport."
             self.refuse("too-many-links", message, "totem.transport")
         elif len(links) > 1:
             positions = (node.position for node in self.nodes)
-            nameless = next((each for each in positions if f"nodelist.node.{each}.name" not in self.cmap.entries), None)
+            nameless = next((at for at in positions if f"nodelist.node.{at}.name" not in self.cmap.entries), None)
             if nameless is not None:
                 message = "for a multi-link configuration, all nodes must have a 'name' attribute"
                 self.refuse("name-missing", message, f"nodelist.node.{nameless}.ring0_addr")
@@ -541,8 +540,8 @@ class _Judge:
             if short is not None:
                 self.refuse("link-count", "Not all nodes have the same number of links", line=short.line)
 
-    def _rings_together(self, rings: list[_Link]) -> None:
-        """What is wrong with the rings of 1.x and 2.x as a set."""
+    def _ring_set(self, rings: list[_Link]) -> None:
+        """Validate the rings of 1.x and 2.x as a set."""
         if len({ring.bind.version for ring in rings if ring.bind is not None}) > 1:
             self.refuse("families", "Not all bind address belong to the same IP family", line=rings[1].line)
         if len(rings) < 2:
@@ -564,26 +563,26 @@ class _Judge:
         return any(self.cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in self.links)
 
     def _timers(self) -> None:
-        """totem_volatile_config_validate. A default that is computed from a wrong timer is not reported as well."""
+        """Validate timers like totem_volatile_config_validate. Skip defaults derived from an invalid timer."""
         times = effective_timers(self.cmap, self.release, len(self.links[0].members) if 0 in self.links else 0)
-        is_wrong = False
+        has_error = False
         for option in options.options_in_section("totem", self.release):
             given = self.cmap.number(option.key)
             value = given if option.name.startswith("rrp_") and given else getattr(times, option.name, None)
-            if value is None or option.low is None or option.high is None or (is_wrong and not given):
+            if value is None or option.low is None or option.high is None or (has_error and not given):
                 continue
             least = 30 if option.name == "hold" and self.release < _SHORTER_HOLD_SINCE else option.low
             if value < least or given > option.high:
                 limit = f"less than ({least} ms)" if value < least else f"more than {option.high}"
                 message = f"The {option.name.replace('_', ' ')} parameter ({value} {option.unit}) may not be {limit}."
                 self.refuse("timer", message, option.key, "totem.token", "totem.token_retransmits_before_loss_const")
-                is_wrong = True
-        if times.consensus < times.join and not is_wrong:
+                has_error = True
+        if times.consensus < times.join and not has_error:
             message = f"The consensus timeout parameter ({times.consensus} ms) may not be less than join timeout "
             self.refuse("timer", f"{message}({times.join} ms).", "totem.consensus", "totem.join")
 
     def _votequorum(self) -> None:
-        """votequorum_readconfig of exec/votequorum.c"""
+        """Validate the quorum options like votequorum_readconfig in exec/votequorum.c."""
         cmap = self.cmap
 
         def refuse(code: str, text: str, key: str) -> None:

@@ -1,4 +1,4 @@
-"""Files for the differential fuzzer: grown from the table of options, then damaged as people damage them."""
+"""Generate files for the differential fuzzer from the option tables, with typical editing errors."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ RELEASE = Version(3, 1, 7)
 
 
 class Grower:
-    """Makes files; the same seed makes the same files."""
+    """Generates files. The same seed produces the same files."""
 
     def __init__(self, seed: int, corpus: tuple[bytes, ...] = ()) -> None:
         self.rng = random.Random(seed)
         self.corpus = corpus
 
     def file(self) -> bytes:
-        """One file: mostly plausible, sometimes a damaged one of the corpus."""
+        """Return a file. Most are generated and plausible; some are taken from the corpus. Either may be damaged."""
         rng = self.rng
         data = "\n".join(self._lines()).encode() + rng.choice((b"\n", b"", b"\r\n"))
         if self.corpus and rng.random() < 0.2:
@@ -67,14 +67,16 @@ class Grower:
 
     def _options(self, section: str) -> list[str]:
         known = options.options_in_section(section, RELEASE)
-        return [f"{each.name}: {self._value(each)}" for each in self.rng.sample(known, self.rng.choice((0, 0, 1, 2)))]
+        chosen = self.rng.sample(known, self.rng.choice((0, 0, 1, 2)))
+        return [f"{option.name}: {self._value(option)}" for option in chosen]
 
     def _value(self, option: Option) -> str:
         words = {"number": NUMBERS, "address": ADDRESSES, "path": PATHS}.get(option.kind, WORDS)
         return self.rng.choice(option.values if option.values and self.rng.random() < 0.7 else words)
 
     def _damage(self, data: bytes) -> bytes:
-        rng, lines = self.rng, data.split(b"\n")
+        rng = self.rng
+        lines = data.split(b"\n")
         place = rng.randrange(len(lines))
         match rng.randrange(7):
             case 0:

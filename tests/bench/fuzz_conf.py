@@ -1,9 +1,9 @@
-"""Differential fuzzing: generated files, judged by corotui and by a real corosync 3.1.7 in namespaces of its own.
+"""Differential fuzzer: check generated files with corotui and with a real corosync in separate namespaces.
 
     python -m tests.bench.fuzz_conf --files 20000 [--seed N] [--starts N] [--root DIR] [--layer DIR]
 
-Prints one JSON object: files, by_exit_code, disagreements, each with the smallest file that still shows it. Needs root;
-the daemon sees one machine, `conf_samples.HOST`, and nothing of the real one.
+Prints one JSON object with files, by_exit_code and disagreements. Each disagreement has the smallest file that
+reproduces it. Requires root. The daemon sees only the simulated host `conf_samples.HOST`, not the real machine.
 """
 
 from __future__ import annotations
@@ -33,18 +33,18 @@ _HOSTS += "10.77.0.3 both3\nfd99::3 both3\n"
 _FILE = "/var/lib/corosync/corosync.conf"
 _INSIDE = "COROTUI_FUZZ_INSIDE"
 START_SECONDS = 6.0
-END_SECONDS = 60.0  # for what is to end by itself; a busy machine is slow at it
+END_SECONDS = 60.0  # for a daemon that is expected to exit, which can be slow on a busy machine
 SETTLED = b"Completed service synchronization"
 
 
 def main() -> int:
-    """Run inside new namespaces, generate, compare, print."""
+    """Enter new namespaces, then generate files, compare the results and print a summary."""
     options = _options()
     if _INSIDE not in os.environ:
-        words = ["unshare", "--mount", "--net", "--uts", "--ipc", "--pid", "--fork", "--mount-proc"]
+        command = ["unshare", "--mount", "--net", "--uts", "--ipc", "--pid", "--fork", "--mount-proc"]
         with tempfile.TemporaryDirectory() as folder:
             environ = {**os.environ, _INSIDE: folder}
-            program = [*words, sys.executable, "-m", "tests.bench.fuzz_conf", *sys.argv[1:]]
+            program = [*command, sys.executable, "-m", "tests.bench.fuzz_conf", *sys.argv[1:]]
             return subprocess.run(program, env=environ, check=False).returncode
     daemon = Daemon(_machine(Path(os.environ[_INSIDE]), options), parse_version(options.corosync))
     result = fuzz(daemon, islice(_files(options), options.files), options)
@@ -57,14 +57,14 @@ def main() -> int:
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--files", type=int, default=1000, help="how many (1000)")
-    parser.add_argument("--corosync", default="3.1.7", help="the release that is in that system")
+    parser.add_argument("--files", type=int, default=1000, help="number of files to generate (default: 1000)")
+    parser.add_argument("--corosync", default="3.1.7", help="the corosync release installed under --root")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--starts", type=int, default=0, help="real starts of accepted files, some seconds each")
+    parser.add_argument("--starts", type=int, default=0, help="number of real starts of accepted files")
     parser.add_argument("--start", nargs="*", default=[], metavar="FILE", help="also start corosync with these files")
-    parser.add_argument("--root", default="/", help="a system with corosync in it; it is left as it is")
-    parser.add_argument("--layer", default="", help="a folder laid over that system, such as unpacked packages")
-    parser.add_argument("--corpus", default="", help="JSON lines with the key conf, to damage too")
+    parser.add_argument("--root", default="/", help="root directory with corosync installed; it is not modified")
+    parser.add_argument("--layer", default="", help="directory to overlay on --root, such as unpacked packages")
+    parser.add_argument("--corpus", default="", help="JSON Lines file whose conf values are also mutated")
     return parser.parse_args()
 
 
@@ -76,23 +76,23 @@ def _corpus(path: str) -> tuple[bytes, ...]:
 
 
 def _files(options: argparse.Namespace) -> Iterator[bytes]:
-    """Files without end."""
+    """Yield generated files indefinitely."""
     grower = Grower(options.seed, _corpus(options.corpus))
     while True:
         yield grower.file()
 
 
 def agrees(ours: int | str | None, real: int | str) -> bool:
-    """Whether a verdict is right. What a daemon does that dies of a signal is not defined, so either is."""
+    """True if the prediction is correct. A daemon killed by a signal has undefined behavior, so any result counts."""
     return ours == real or (isinstance(real, int) and real >= 128)
 
 
-def _run(*words: str) -> None:
-    subprocess.run(words, check=True, capture_output=True)
+def _run(*command: str) -> None:
+    subprocess.run(command, check=True, capture_output=True)
 
 
 def _machine(folder: Path, options: argparse.Namespace) -> Path:
-    """Make the namespaces look like HOST. Gives the root to run the daemon in: a copy that vanishes."""
+    """Make the namespaces look like HOST, and return a temporary root directory for the daemon."""
     _run("mount", "--make-rprivate", "/")
     _run("hostname", "node1")
     _run("ip", "link", "set", "lo", "up")
@@ -100,8 +100,8 @@ def _machine(folder: Path, options: argparse.Namespace) -> Path:
     _run("ip", "-6", "addr", "add", "fd99::1/64", "dev", "lo", "nodad")
     _run("mount", "-t", "tmpfs", "tmpfs", str(folder))
     root, upper, work = (folder / name for name in ("root", "upper", "work"))
-    for made in (root, upper, work):
-        made.mkdir()
+    for directory in (root, upper, work):
+        directory.mkdir()
     lower = ":".join(filter(None, (options.layer, options.root)))
     _run("mount", "-t", "overlay", "-o", f"lowerdir={lower},upperdir={upper},workdir={work}", "overlay", str(root))
     for name in ("dev", "proc"):
@@ -119,36 +119,37 @@ def _machine(folder: Path, options: argparse.Namespace) -> Path:
 
 
 class Daemon:
-    """A real corosync in a root of its own."""
+    """A real corosync in a chroot."""
 
     def __init__(self, root: Path, release: Version) -> None:
         self.root = root
         self.folder = root / "var/lib/corosync"
-        self.words = ["chroot", str(root), "corosync"]
+        self.command = ["chroot", str(root), "corosync"]
         self.environ = dict(os.environ)
         if release.grammar >= 3:
-            self.words += ["-c", _FILE]
+            self.command += ["-c", _FILE]
         else:
             self.environ["COROSYNC_MAIN_CONFIG_FILE"] = _FILE
 
     def test(self, data: bytes) -> tuple[int, str]:
-        """Exit code of `corosync -t` as a shell sees it, and its last words."""
+        """Return the exit code of `corosync -t` as a shell reports it, and its error output."""
         (self.folder / "corosync.conf").write_bytes(data)
-        words = [*self.words, "-t"]
-        done = subprocess.run(words, env=self.environ, capture_output=True, timeout=30, check=False)
-        for left in self.folder.glob("fdata*"):
-            left.unlink()
-        return done.returncode if done.returncode >= 0 else 128 - done.returncode, to_display(
-            done.stderr.decode("latin-1")
-        )
+        command = [*self.command, "-t"]
+        done = subprocess.run(command, env=self.environ, capture_output=True, timeout=30, check=False)
+        for leftover in self.folder.glob("fdata*"):
+            leftover.unlink()
+        code = done.returncode if done.returncode >= 0 else 128 - done.returncode
+        return code, to_display(done.stderr.decode("latin-1"))
 
     def start(self, data: bytes, seconds: float) -> tuple[int | str, str]:
-        """ "runs", or the exit code of a real start in the foreground, and its last words. It runs when a ring stands,
-        or when it did not end within so many seconds."""
+        """Start corosync in the foreground, and return its exit code or "runs", and its output.
+
+        The daemon counts as running if it forms a membership or does not exit within `seconds`.
+        """
         (self.folder / "corosync.conf").write_bytes(data)
-        log = self.folder / "words"
-        with log.open("wb") as said:
-            running = subprocess.Popen([*self.words, "-f"], env=self.environ, stdout=said, stderr=said)
+        log = self.folder / "output"
+        with log.open("wb") as printed:
+            running = subprocess.Popen([*self.command, "-f"], env=self.environ, stdout=printed, stderr=printed)
             began = time.monotonic()
             while running.poll() is None and time.monotonic() - began < seconds:
                 if SETTLED in log.read_bytes():
@@ -163,9 +164,9 @@ class Daemon:
                 code = running.returncode if running.returncode >= 0 else 128 - running.returncode
         text = to_display(log.read_bytes().decode("latin-1"))
         for folder in ("dev/shm", "run", "var/lib/corosync"):
-            for left in (self.root / folder).iterdir():
-                if left.is_file():
-                    left.unlink()
+            for leftover in (self.root / folder).iterdir():
+                if leftover.is_file():
+                    leftover.unlink()
         return code, text
 
 
@@ -179,18 +180,18 @@ def start_all(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespac
             continue
         if sum(codes.values()) >= options.starts:
             break
-        real, words = daemon.start(data, START_SECONDS if ours.start == "runs" else END_SECONDS)
+        real, output = daemon.start(data, START_SECONDS if ours.start == "runs" else END_SECONDS)
         codes[str(real)] += 1
         if not agrees(ours.start, real):
-            seen: dict[str, object] = {"file": data.decode("latin-1"), "real": real, "words": words[-600:]}
-            found.append({**seen, "ours": ours.start, "says": ours.start_message})
+            seen: dict[str, object] = {"file": data.decode("latin-1"), "real": real, "words": output[-600:]}
+            found.append({**seen, "ours": ours.start, "predicted_message": ours.start_message})
     return {"starts": sum(codes.values()), "start_codes": dict(codes), "start_disagreements": found}
 
 
 def fuzz(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespace) -> dict[str, object]:
-    """Compare the files; the result is what is printed."""
+    """Compare predictions with `corosync -t` for each file, and return the summary."""
 
-    def judge(data: bytes) -> Verdict:
+    def predict(data: bytes) -> Verdict:
         return predict_verdict(parse(data), release=parse_version(options.corosync), host=HOST)
 
     codes: Counter[int] = Counter()
@@ -199,15 +200,15 @@ def fuzz(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespace) ->
     other: list[dict[str, object]] = []
     began = time.monotonic()
     for data in files:
-        real, words = daemon.test(data)
+        real, output = daemon.test(data)
         codes[real] += 1
-        ours = judge(data)
-        if ours.test == real and real and words and not hidden(ours.test_message, words):
-            other.append({"file": data.decode("latin-1"), "words": words, "says": ours.test_message})
+        ours = predict(data)
+        if ours.test == real and real and output and not contains_message(ours.test_message, output):
+            other.append({"file": data.decode("latin-1"), "words": output, "predicted_message": ours.test_message})
         if not agrees(ours.test, real):
-            small = shrink(data, lambda one: not agrees(judge(one).test, daemon.test(one)[0]))
-            real, words = daemon.test(small)
-            ours = judge(small)
+            small = shrink(data, lambda candidate: not agrees(predict(candidate).test, daemon.test(candidate)[0]))
+            real, output = daemon.test(small)
+            ours = predict(small)
             kind = (real, ours.test, ours.test_message)
             if kind not in seen:
                 seen.add(kind)
@@ -215,9 +216,9 @@ def fuzz(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespace) ->
                 {
                     "file": small.decode("latin-1"),
                     "real": real,
-                    "words": words,
+                    "words": output,
                     "ours": ours.test,
-                    "says": ours.test_message,
+                    "predicted_message": ours.test_message,
                 }
             )
             if len(found) >= 100:
@@ -233,14 +234,14 @@ def fuzz(daemon: Daemon, files: Iterator[bytes], options: argparse.Namespace) ->
     }
 
 
-def hidden(message: str, words: str) -> bool:
-    """Whether the daemon says the same; a line number that differs counts, its own file name does not."""
-    said = re.sub(r"\S*/corosync\.conf", "corosync.conf", words)
-    return re.sub(r"\S*/corosync\.conf", "corosync.conf", message) in said
+def contains_message(message: str, output: str) -> bool:
+    """True if the daemon's output contains the message. The file's path is ignored, but its line number is not."""
+    printed = re.sub(r"\S*/corosync\.conf", "corosync.conf", output)
+    return re.sub(r"\S*/corosync\.conf", "corosync.conf", message) in printed
 
 
 def shrink(data: bytes, differs: Callable[[bytes], bool]) -> bytes:
-    """The smallest file found by leaving out lines, then bytes of lines, that still differs."""
+    """Return the smallest file that still shows the difference, found by removing lines."""
     lines = data.split(b"\n")
     size = max(len(lines) // 2, 1)
     while size:

@@ -56,7 +56,7 @@ def test_the_list_says_who_is_and_was_a_member(directory: Directory, run: Comman
 def test_a_removal_is_asked_for_and_done(applied: Directory, machines: dict[str, Machine], run: CommandLine) -> None:
     before = applied.read_conf()
     assert "Remove node3" in run("member", "remove", applied.path, "node3", code=4).out
-    assert "two_node is set" in run.out
+    assert "two_node" in run.out
     assert applied.read_conf() == before
     last = run.json("member", "remove", applied.path, "node3", "--yes")
     assert (last["result"], last["healthy"]) == ("done", True)

@@ -1,10 +1,10 @@
-"""Files of 1.x and 2.x become files of 3.x, and say what was dropped."""
+"""Conversion of 1.x and 2.x files to corosync 3, and the conversion report."""
 
 from __future__ import annotations
 
 import pytest
 
-from corotui.conf.check import check
+from corotui.conf.check import REASONS, check
 from corotui.conf.convert import convert
 from corotui.conf.document import Document, conf_nodes, option_value, parse
 from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
@@ -25,15 +25,17 @@ def names_in(document: Document) -> list[str]:
 @pytest.mark.parametrize("corosync", ["1.4.2", "2.4.6"])
 @pytest.mark.parametrize("links", [1, 2])
 @pytest.mark.parametrize("crypto", [True, False])
-def test_what_was_well_is_well_afterwards(corosync: str, links: int, crypto: bool) -> None:
+def test_valid_file_is_valid_after_conversion(corosync: str, links: int, crypto: bool) -> None:
     ring = ONE_LINK if links == 1 else NODES
     old = parse(generate_conf(RingSpec("db", ring, parse_version(corosync), crypto)))
-    done = convert(old, names={node.addresses[0]: node.name for node in ring} if links > 1 else None)
-    assert predict_verdict(done.document).test == 0
-    assert [one for one in check(done.document) if one.severity == "error"] == []
-    assert [node.addresses for node in conf_nodes(done.document)] == [dict(enumerate(node.addresses)) for node in ring]
-    assert option_value(done.document, "totem.transport") == "knet"
-    assert (option_value(done.document, "totem.crypto_cipher") == "aes256") is crypto
+    result = convert(old, names={node.addresses[0]: node.name for node in ring} if links > 1 else None)
+    assert predict_verdict(result.document).test == 0
+    assert [diagnostic for diagnostic in check(result.document) if diagnostic.severity == "error"] == []
+    assert [node.addresses for node in conf_nodes(result.document)] == [
+        dict(enumerate(node.addresses)) for node in ring
+    ]
+    assert option_value(result.document, "totem.transport") == "knet"
+    assert (option_value(result.document, "totem.crypto_cipher") == "aes256") is crypto
 
 
 OLD = b"""# made in 2014
@@ -72,45 +74,45 @@ service {
 """
 
 
-def test_the_report_says_what_was_done_and_why() -> None:
-    done = convert(parse(OLD))
-    text = done.document.data.decode()
+def test_conversion_rewrites_options_and_reports_reasons() -> None:
+    result = convert(parse(OLD))
+    text = result.document.data.decode()
     assert "# made in 2014" in text
     assert "# the blue net" in text
     assert "link_mode: active" in text
     assert "linknumber: 0\n    mcastport: 5410\n  }" in text
     assert "system {\n  qb_ipc_type: shm" in text
     assert "service" not in text
-    assert [node.nodeid for node in conf_nodes(done.document)] == [1, 2]
-    assert option_value(done.document, "totem.crypto_cipher") == "aes256"
-    assert option_value(done.document, "totem.crypto_hash") == "sha256"
-    dropped = {entry.text for entry in done.report if entry.what == "dropped"}
+    assert [node.nodeid for node in conf_nodes(result.document)] == [1, 2]
+    assert option_value(result.document, "totem.crypto_cipher") == "aes256"
+    assert option_value(result.document, "totem.crypto_hash") == "sha256"
+    dropped = {entry.text for entry in result.report if entry.what == "dropped"}
     assert {"secauth: on", "bindnetaddr: 10.77.0.0", "mcastaddr: 239.1.1.1", "ttl: 1", "service"} <= dropped
-    assert all(entry.why for entry in done.report)
-    assert predict_verdict(done.document).test == 0
+    assert all(entry.why for entry in result.report)
+    assert predict_verdict(result.document).test == 0
 
 
-def test_a_file_that_names_no_nodes_is_refused() -> None:
+def test_conversion_requires_nodes_if_file_lists_none() -> None:
     with pytest.raises(UsageError):
         convert(parse(b"totem {\nversion: 2\ninterface {\nbindnetaddr: 10.0.0.0\nmcastaddr: 239.1.1.1\n}\n}\n"))
 
 
-def test_names_are_taken_by_address() -> None:
+def test_conversion_assigns_names_by_address() -> None:
     old = parse(generate_conf(RingSpec("db", ONE_LINK, Version(1, 4, 2))))
-    done = convert(old, names={"10.77.0.2": "beta"})
-    assert names_in(done.document) == ["", "beta", ""]
+    result = convert(old, names={"10.77.0.2": "beta"})
+    assert names_in(result.document) == ["", "beta", ""]
 
 
-def test_pacemaker_knows_the_nodes_by_the_names_that_it_had() -> None:
-    """Without `name` that is a ring0_addr that is a name, else what `uname -n` prints, which no file says."""
+def test_conversion_preserves_pacemaker_node_names() -> None:
+    """Without `name`, Pacemaker uses ring0_addr if it is a host name, or else `uname -n`, which the file lacks."""
     two_links = "nodelist {\n" + "".join(
         f" node {{\n  ring0_addr: {host}\n  ring1_addr: 10.2.0.{n}\n  nodeid: {n}\n }}\n"
         for n, host in enumerate(("shop-a", "10.1.0.2"), 1)
     )
     old = parse(f"totem {{\n version: 2\n transport: udpu\n rrp_mode: passive\n}}\n{two_links}}}\n".encode())
-    done = convert(old)
-    assert names_in(done.document) == ["shop-a", ""]
-    (refused,) = (entry.why for entry in done.report if entry.what == "refused")
+    result = convert(old)
+    assert names_in(result.document) == ["shop-a", ""]
+    (refused,) = (entry.why for entry in result.report if entry.what == "refused")
     assert "--name ADDRESS=NAME" in refused
     assert names_in(convert(old, names={"10.1.0.2": "shop-b"}).document) == ["shop-a", "shop-b"]
     members = b"".join(b"member {\nmemberaddr: 10.0.0.%d\n}\n" % n for n in (1, 2))
@@ -119,25 +121,25 @@ def test_pacemaker_knows_the_nodes_by_the_names_that_it_had() -> None:
     assert predict_verdict(named.document).test == 0
 
 
-def test_pacemaker_gets_the_quorum_it_counted_by_itself() -> None:
-    done = convert(parse(OLD))
-    assert option_value(done.document, "quorum.provider") == "corosync_votequorum"
-    assert option_value(done.document, "quorum.two_node") == "1"
+def test_conversion_enables_votequorum_for_pacemaker_plugin() -> None:
+    result = convert(parse(OLD))
+    assert option_value(result.document, "quorum.provider") == "corosync_votequorum"
+    assert option_value(result.document, "quorum.two_node") == "1"
     without = convert(parse(OLD.replace(b"name: pacemaker", b"name: openais")))
     assert option_value(without.document, "quorum.provider") is None
 
 
-def test_the_ring_of_the_2011_recipe_gets_quorum_although_its_file_names_no_plug_in() -> None:
-    done = convert(parse(configurations()["v14-udpu-secauth-off"]))
-    assert option_value(done.document, "quorum.provider") == "corosync_votequorum"
-    assert predict_verdict(done.document, release=parse_version("3.1.9")).test == 0
+def test_conversion_of_1_4_file_enables_votequorum_without_service_section() -> None:
+    result = convert(parse(configurations()["v14-udpu-secauth-off"]))
+    assert option_value(result.document, "quorum.provider") == "corosync_votequorum"
+    assert predict_verdict(result.document, release=parse_version("3.1.9")).test == 0
 
 
-def test_a_file_for_3_stays_as_it_is() -> None:
+def test_corosync_3_file_is_unchanged() -> None:
     old = parse(generate_conf(RingSpec("db", NODES, crypto=False)))
-    done = convert(old)
-    assert done.document == old
-    assert [entry.what for entry in done.report] == ["kept"]
+    result = convert(old)
+    assert result.document == old
+    assert [entry.what for entry in result.report] == ["kept"]
 
 
 PROXMOX = b"""logging {
@@ -173,40 +175,42 @@ totem {
 """
 
 
-@pytest.mark.parametrize("gone", [(), (b"    linknumber: 0\n", b"    linknumber: 1\n"), (b"  link_mode: passive\n",)])
-def test_a_file_for_3_without_a_transport_stays_as_it_is(gone: tuple[bytes, ...]) -> None:
-    """The default is knet. Proxmox VE writes no transport."""
+@pytest.mark.parametrize(
+    "omitted", [(), (b"    linknumber: 0\n", b"    linknumber: 1\n"), (b"  link_mode: passive\n",)]
+)
+def test_corosync_3_file_without_transport_is_unchanged(omitted: tuple[bytes, ...]) -> None:
+    """The default is knet, and Proxmox VE does not set the transport."""
     text = PROXMOX
-    for line in gone:
+    for line in omitted:
         text = text.replace(line, b"")
-    done = convert(parse(text))
-    assert done.document.data == text
-    assert [entry.what for entry in done.report] == ["kept"]
+    result = convert(parse(text))
+    assert result.document.data == text
+    assert [entry.what for entry in result.report] == ["kept"]
 
 
-def test_comments_stay_where_braces_and_sections_had_them() -> None:
+def test_conversion_preserves_comments_of_braces_and_removed_sections() -> None:
     old = OLD.replace(b"mcastport: 5410", b"# the port of 2014\n    mcastport: 5405")
     old = old.replace(b"interface {", b"interface { # switch A").replace(b"qb {", b"qb { # shared memory")
     old = old.replace(b"name: pacemaker", b"# started by a plug-in\n  name: pacemaker") + b"quorum {\n} # the votes\n"
-    done = convert(parse(old))
-    text = done.document.data.decode()
+    result = convert(parse(old))
+    text = result.document.data.decode()
     assert "  # the blue net\n  # switch A\n  # the port of 2014\n}\n" in text
     assert "# shared memory\nsystem {\n" in text
     assert "# started by a plug-in\n" in text
     assert "# the votes\n}\n" in text
-    assert predict_verdict(done.document).test == 0
-    assert "refused" not in [entry.what for entry in done.report]
+    assert predict_verdict(result.document).test == 0
+    assert "refused" not in [entry.what for entry in result.report]
 
 
-def test_comments_of_members_stay_in_an_interface_that_stays() -> None:
+def test_conversion_preserves_member_comments_in_remaining_interface() -> None:
     old = generate_conf(RingSpec("db", ONE_LINK, Version(1, 4, 10))).replace(b"mcastport: 5405", b"mcastport: 5410")
-    done = convert(parse(old.replace(b"memberaddr: 10.77.0.2", b"# the old one\n memberaddr: 10.77.0.2")))
-    assert b"        # the old one\n    }\n" in done.document.data
-    assert predict_verdict(done.document).test == 0
+    result = convert(parse(old.replace(b"memberaddr: 10.77.0.2", b"# the old one\n memberaddr: 10.77.0.2")))
+    assert b"        # the old one\n    }\n" in result.document.data
+    assert predict_verdict(result.document).test == 0
 
 
-def test_what_corosync_3_refuses_all_the_same_is_in_the_report() -> None:
-    done = convert(parse(OLD + b"quorum {\n} the votes\n"))
-    (refused,) = (entry for entry in done.report if entry.what == "refused")
+def test_report_lists_lines_that_corosync_3_still_rejects() -> None:
+    result = convert(parse(OLD + b"quorum {\n} the votes\n"))
+    (refused,) = (entry for entry in result.report if entry.what == "refused")
     assert refused.text == "} the votes"
-    assert "line of its own" in refused.why
+    assert REASONS["around-close-brace"] in refused.why

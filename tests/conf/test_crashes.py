@@ -1,4 +1,4 @@
-"""Settings that crash corosync or that its parser refuses although they have no effect."""
+"""Settings that crash corosync, or that its parser rejects although they have no effect."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ from tests.support.conf_examples import conf
         ("send_join: 1073741824", "send-join", 136),
     ],
 )
-def test_flow_control_limits(totem: str, code: str | None, start: int | str) -> None:
+def test_flow_control_value_beyond_limit_passes_config_test_but_fails_start(
+    totem: str, code: str | None, start: int | str
+) -> None:
     document = parse(conf(totem))
     assert [item.code for item in check(document) if item.severity == "error"] == ([code] if code else [])
     verdict = predict_verdict(document)

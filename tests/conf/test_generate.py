@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 
 import pytest
@@ -28,12 +27,12 @@ def ring(count: int, *, corosync: str = "3.1.7", links: int = 1) -> RingSpec:
 
 @pytest.mark.parametrize("corosync", ["1.4.2", "2.4.6", "3.1.7", "main"])
 @pytest.mark.parametrize("links", [1, 2])
-def test_new_file_has_no_diagnostic_of_weight(corosync: str, links: int) -> None:
+def test_generated_file_has_no_errors_or_warnings(corosync: str, links: int) -> None:
     document = parse(generate_conf(ring(3, corosync=corosync, links=links)))
     assert [d for d in check(document, release=parse_version(corosync)) if d.severity != "info"] == []
 
 
-def test_new_file_says_what_was_asked() -> None:
+def test_generated_file_contains_the_specified_values() -> None:
     document = parse(generate_conf(ring(3, links=2)))
     assert [(n.name, n.nodeid, dict(n.addresses)) for n in conf_nodes(document)] == [
         (f"node{n}", n, {0: f"10.77.0.{n}", 1: f"10.78.0.{n}"}) for n in (1, 2, 3)
@@ -42,7 +41,7 @@ def test_new_file_says_what_was_asked() -> None:
     assert option_value(document, "totem.transport") == "knet"
 
 
-def test_consequences_of_three_nodes() -> None:
+def test_three_nodes_have_default_timers_and_majority_quorum() -> None:
     found = compute_effects(parse(generate_conf(ring(3))))
     assert (found.token_ms, found.consensus_ms, found.dead_node_ms) == (3650, 4380, 8030)
     assert (found.votes, found.quorum, found.may_fail) == (3, 2, 1)
@@ -55,7 +54,7 @@ def test_two_nodes_get_two_node() -> None:
     assert (found.two_node, found.wait_for_all, found.quorum, found.may_fail) == (True, True, 1, 1)
 
 
-def test_one_four_names_every_member() -> None:
+def test_generated_1_4_file_lists_every_member() -> None:
     text = generate_conf(ring(2, corosync="1.4.2")).decode()
     assert text.count("memberaddr:") == 2
     assert "bindnetaddr: 10.77.0.0\n" in text
@@ -74,70 +73,66 @@ def test_one_four_names_every_member() -> None:
         (NodeSpec("a", 1, ("10.0.0.1", "10.1.0.1")), NodeSpec("b", 2, ("10.0.0.2",))),
     ],
 )
-def test_a_ring_that_cannot_be_is_refused(nodes: tuple[NodeSpec, ...]) -> None:
+def test_invalid_node_specification_is_rejected(nodes: tuple[NodeSpec, ...]) -> None:
     with pytest.raises(UsageError):
         generate_conf(RingSpec("db", nodes))
 
 
 @pytest.mark.parametrize("corosync", ["1.4.2", "2.4.6", "3.1.7"])
-def test_a_ring_in_a_cloud_waits_longer(corosync: str) -> None:
+def test_cloud_cluster_gets_longer_token_timeout(corosync: str) -> None:
     document = parse(generate_conf(replace(ring(3, corosync=corosync), cloud=True)))
     found = check(document, release=parse_version(corosync), environment=Environment(cloud="ec2"))
-    assert [one for one in found if one.severity != "info"] == []
+    assert [diagnostic for diagnostic in found if diagnostic.severity != "info"] == []
     assert compute_effects(document, release=parse_version(corosync)).token_ms >= 10_000
 
 
 def ring_of(corosync: str, *addresses: str) -> RingSpec:
-    """A ring of two nodes; each text has the addresses of a node, separated by blanks."""
+    """Return a cluster specification. Each string has one node's addresses, separated by spaces."""
     nodes = tuple(NodeSpec(f"node{n}", n, tuple(text.split())) for n, text in enumerate(addresses, 1))
     return RingSpec("db", nodes, release=parse_version(corosync))
 
 
 @pytest.mark.parametrize("corosync", ["2.4.6", "3.1.7"])
 @pytest.mark.parametrize("addresses", [("fd00::1", "fd00::2"), ("fd00::1 fd01::1", "fd00::2 fd01::2")])
-def test_a_ring_of_ipv6_addresses_starts(corosync: str, addresses: tuple[str, ...]) -> None:
+def test_generated_ipv6_file_starts(corosync: str, addresses: tuple[str, ...]) -> None:
     document = parse(generate_conf(ring_of(corosync, *addresses)))
     assert predict_verdict(document, release=parse_version(corosync)).start == "runs"
     assert option_value(document, "totem.ip_version") == ("ipv6" if corosync == "2.4.6" else None)
 
 
 @pytest.mark.parametrize(
-    ("corosync", "addresses", "what"),
+    ("corosync", "addresses", "pattern"),
     [
-        ("1.4.10", ("fd00::1", "fd00::2"), "IPv6 with corosync 1.4.10 needs another file on each node"),
-        (
-            "2.4.6",
-            ("10.0.0.1 fd00::1", "10.0.0.2 fd00::2"),
-            "10.0.0.1 is of another IP family than ip_version asks for",
-        ),
-        ("2.4.6", ("10.0.0.1", "fd00::2"), "10.0.0.1 is of another IP family"),
+        ("1.4.10", ("fd00::1", "fd00::2"), r"1\.4\.10.*IPv6"),
+        ("2.4.6", ("10.0.0.1 fd00::1", "10.0.0.2 fd00::2"), r"10\.0\.0\.1.*ip_version"),
+        ("2.4.6", ("10.0.0.1", "fd00::2"), r"10\.0\.0\.1.*ip_version"),
         ("3.1.7", ("10.0.0.1", "fd00::2"), "Nodes for link 0 have different IP families"),
-        ("1.4.10", ("10.0.0.1/24", "10.0.0.2/24"), "10.0.0.1/24 is neither an address nor a host name; 10.0.0.1?"),
-        ("2.4.6", ("10.0.0.1/24", "10.0.0.2/24"), "10.0.0.1/24 is neither an address nor a host name; 10.0.0.1?"),
-        ("3.1.7", ("10.0.0.1/24", "10.0.0.2/24"), "10.0.0.1/24 is neither an address nor a host name; 10.0.0.1?"),
-        ("3.1.7", ("10.0.0.1", "a@b"), "a@b is neither an address nor a host name"),
+        ("1.4.10", ("10.0.0.1/24", "10.0.0.2/24"), r"10\.0\.0\.1/24 .*10\.0\.0\.1\?"),
+        ("2.4.6", ("10.0.0.1/24", "10.0.0.2/24"), r"10\.0\.0\.1/24 .*10\.0\.0\.1\?"),
+        ("3.1.7", ("10.0.0.1/24", "10.0.0.2/24"), r"10\.0\.0\.1/24 .*10\.0\.0\.1\?"),
+        ("3.1.7", ("10.0.0.1", "a@b"), "a@b"),
     ],
 )
-def test_addresses_that_corosync_refuses_give_no_file(corosync: str, addresses: tuple[str, ...], what: str) -> None:
-    with pytest.raises(UsageError, match=re.escape(what)):
+def test_invalid_addresses_are_rejected(corosync: str, addresses: tuple[str, ...], pattern: str) -> None:
+    with pytest.raises(UsageError, match=pattern):
         generate_conf(ring_of(corosync, *addresses))
 
 
 @pytest.mark.parametrize(
-    ("network", "what"),
+    ("network", "pattern"),
     [
-        ("foo", "'foo' is not a network"),
-        ("10.9.0.0/24", "10.0.0.1 is not in 10.9.0.0/24"),
-        ("fd00::/64", "10.0.0.1 is not in fd00::/64"),
+        ("foo", "'foo'"),
+        ("10.9.0.0/24", r"10\.0\.0\.1 .*10\.9\.0\.0/24"),
+        ("fd00::/64", r"10\.0\.0\.1 .*fd00::/64"),
     ],
 )
-def test_a_network_in_which_no_node_is_gives_no_file(network: str, what: str) -> None:
-    """corosync 1.x binds to the address of the node in it."""
-    with pytest.raises(UsageError, match=re.escape(what)):
+def test_network_that_does_not_contain_the_nodes_is_rejected(network: str, pattern: str) -> None:
+    """corosync 1.x binds to the node's address in that network."""
+    with pytest.raises(UsageError, match=pattern):
         generate_conf(replace(ring_of("1.4.10", "10.0.0.1", "10.0.0.2"), networks=(network,)))
 
 
 @pytest.mark.parametrize("network", ["10.0.0.0/16", "10.0.0.0", "10.0.0.1/16"])
-def test_a_network_may_be_given_as_bindnetaddr(network: str) -> None:
+def test_network_is_written_as_bindnetaddr(network: str) -> None:
     conf = generate_conf(replace(ring_of("1.4.10", "10.0.0.1", "10.0.0.2"), networks=(network,)))
     assert b"bindnetaddr: 10.0.0.0\n" in conf

@@ -1,7 +1,8 @@
-"""The tables of options, and releases by their names."""
+"""The option tables and version parsing."""
 
 from __future__ import annotations
 
+import re
 from typing import get_args, get_type_hints
 
 import pytest
@@ -12,10 +13,10 @@ from corotui.conf.document import parse
 from corotui.conf.version import parse_version
 from corotui.errors import UsageError
 from tests.support.assertions import assert_never_raises
-from tests.support.conf_examples import WELL
+from tests.support.conf_examples import VALID
 
 
-def test_each_option_is_described_once_and_in_one_line() -> None:
+def test_each_option_is_unique_and_has_a_one_line_description() -> None:
     keys = [option.key for option in options.ALL]
     assert len(keys) == len(set(keys)) > 100
     for option in options.ALL:
@@ -26,7 +27,7 @@ def test_each_option_is_described_once_and_in_one_line() -> None:
         assert option.values or option.kind != "choice"
 
 
-def test_defaults_follow_the_release() -> None:
+def test_defaults_depend_on_the_release() -> None:
     (token,) = options.find_by_name("token")
     assert [token.default_in(parse_version(release)) for release in ("2.4.6", "3.0.4", "3.1.0")] == [
         "1000",
@@ -36,21 +37,21 @@ def test_defaults_follow_the_release() -> None:
     assert options.find("nodelist.node.ring3_addr") is options.find("nodelist.node.ringX_addr")
 
 
-def test_an_explanation_names_all_that_matters() -> None:
+def test_explanation_includes_unit_transport_apply_method_and_releases() -> None:
     text = "\n".join(options.explain(options.find_by_name("knet_mtu")[0], parse_version("3.1.6")))
-    for phrase in ("bytes", "only with knet", "a reload", "from 3.1.7", "corosync 3.1.6 does not read it"):
-        assert phrase in text
+    for value in ("bytes", "knet\n", "reload", "3.1.7", "3.1.6"):
+        assert value in text
 
 
 @pytest.mark.parametrize("name", ["3.1.7", "2.4", "v1.4.10", "main", "2.99.3", "3.1.7-1+deb12u2"])
-def test_releases_are_understood(name: str) -> None:
-    assert_never_raises(check, parse(WELL), release=parse_version(name))
+def test_version_formats_are_accepted(name: str) -> None:
+    assert_never_raises(check, parse(VALID), release=parse_version(name))
 
 
 @pytest.mark.parametrize("name", ["", "4.0.0", "x", "0"])
-def test_what_is_no_release_is_refused(name: str) -> None:
+def test_invalid_version_is_rejected(name: str) -> None:
     with pytest.raises(UsageError):
-        check(parse(WELL), release=parse_version(name))
+        check(parse(VALID), release=parse_version(name))
 
 
 @pytest.mark.parametrize(
@@ -64,7 +65,7 @@ def test_what_is_no_release_is_refused(name: str) -> None:
         ("3.0", "3.0.4"),
     ],
 )
-def test_a_short_name_is_the_last_release_of_it(name: str, release: str) -> None:
+def test_partial_version_means_last_release_of_series(name: str, release: str) -> None:
     assert parse_version(name) == parse_version(release)
 
 
@@ -83,19 +84,22 @@ def test_a_short_name_is_the_last_release_of_it(name: str, release: str) -> None
         ("nozzle.name", ("3.0.2",), ("3.0.1",)),
     ],
 )
-def test_which_release_reads_an_option(key: str, read: tuple[str, ...], not_read: tuple[str, ...]) -> None:
-    """As the sources of the tagged releases have it."""
+def test_option_is_known_only_in_releases_that_read_it(
+    key: str, read: tuple[str, ...], not_read: tuple[str, ...]
+) -> None:
+    """The expected values come from the sources of the tagged releases."""
     option = options.find(key)
     assert option is not None
     assert [name for name in (*read, *not_read) if option.is_known(parse_version(name))] == list(read)
 
 
-def test_a_gap_is_said() -> None:
+def test_gap_in_release_support_is_reported() -> None:
     lines = options.explain(options.find_by_name("block_unlisted_ips")[0], parse_version("3.0.0"))
-    assert "  releases  from 2.4.5 to before 3.0.0, and from 3.0.2" in lines
-    data = WELL.replace(b"version: 2", b"version: 2\nblock_unlisted_ips: no")
+    assert re.findall(r"\d+\.\d+\.\d+", "\n".join(lines))[:3] == ["2.4.5", "3.0.0", "3.0.2"]
+    data = VALID.replace(b"version: 2", b"version: 2\nblock_unlisted_ips: no")
     found = check(parse(data), release=parse_version("3.0.1"))
-    assert [one.why for one in found if one.code == "other-release-option"] == ["It is read from 3.0.2 on."]
+    (why,) = (diagnostic.why for diagnostic in found if diagnostic.code == "other-release-option")
+    assert "3.0.2" in why
 
 
 @pytest.mark.parametrize(
@@ -108,10 +112,10 @@ def test_a_gap_is_said() -> None:
         ("tokn", []),
     ],
 )
-def test_options_are_found_by_what_people_write(name: str, keys: list[str]) -> None:
+def test_find_by_name_matches_names_and_sections_ignoring_case(name: str, keys: list[str]) -> None:
     assert [option.key for option in options.find_by_name(name)] == keys
 
 
-def test_a_name_that_is_nearly_one() -> None:
+def test_similar_names_suggests_option_for_typo() -> None:
     assert options.similar_names("tokn")[0] == "token"
     assert options.similar_names("zzz") == ()

@@ -16,7 +16,7 @@ from corotui.conf.document import parse
 from corotui.conf.size import MAX_CONF_SECTIONS, find_excess
 from corotui.directory import Directory
 from corotui.errors import FileError
-from tests.support.conf_examples import WELL, conf
+from tests.support.conf_examples import VALID, conf
 
 DEEP = b"a {\n" * 30_000 + b"}\n" * 30_000
 TOO_LARGE = {
@@ -57,7 +57,7 @@ def limit_memory() -> None:
 )
 def test_endless_or_deep_input_is_a_usage_error(command: str, tmp_path: Path) -> None:
     (tmp_path / "deep.conf").write_bytes(DEEP)
-    (tmp_path / "good.conf").write_bytes(WELL)
+    (tmp_path / "good.conf").write_bytes(VALID)
     words = [sys.executable, "-m", "corotui", *command.split(), "--json"]
     with Path("/dev/zero").open("rb") as zeros:
         done = subprocess.run(

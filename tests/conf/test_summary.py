@@ -1,4 +1,4 @@
-"""What a rollout reads out of a corosync.conf, of a daemon's map, and of what a node prints."""
+"""The summary of a corosync.conf for a rollout, node snapshots, and file modes."""
 
 from __future__ import annotations
 
@@ -45,27 +45,28 @@ def totem(*lines: str) -> bytes:
         ((), "1.4.10", True),
     ],
 )
-def test_when_a_key_is_needed(lines: tuple[str, ...], version: str, needs: bool) -> None:
-    data, release = totem(*lines), parse_version(version)
+def test_needs_key_depends_on_crypto_options_and_release(lines: tuple[str, ...], version: str, needs: bool) -> None:
+    data = totem(*lines)
+    release = parse_version(version)
     assert summary.summarise(data, release).needs_key is needs
     assert compute_effects(parse(data), release=release).encrypted is (needs or "transport: udpu" in lines)
 
 
-def test_a_key_in_the_file_needs_no_key_file() -> None:
+def test_inline_key_needs_no_key_file() -> None:
     assert not summary.summarise(totem("secauth: on", f"key: {'x' * 128}"), DEFAULT_RELEASE).needs_key
 
 
-def test_the_key_may_lie_elsewhere() -> None:
+def test_keyfile_option_overrides_default_key_path() -> None:
     assert summary.summarise(totem("keyfile: /srv/key"), DEFAULT_RELEASE).key_path == "/srv/key"
     assert summary.summarise(totem(), DEFAULT_RELEASE).key_path == AUTHKEY_PATH
 
 
 @pytest.mark.parametrize("to_logfile", [b"yes", b"on", b"no"])
-def test_the_daemon_needs_the_directory_of_a_log_file_that_it_does_not_write(to_logfile: bytes) -> None:
+def test_log_directory_is_required_even_if_to_logfile_is_off(to_logfile: bytes) -> None:
     text = TOTEM + b"}\nlogging {\n    to_logfile: " + to_logfile + b"\n    logfile: /var/log/cluster/corosync.log\n}\n"
     found = summary.summarise(text, DEFAULT_RELEASE)
     assert "/var/log/cluster" in found.directories
-    assert found.logfiles == ("/var/log/cluster/corosync.log",), "a test of the file creates it"
+    assert found.logfiles == ("/var/log/cluster/corosync.log",), "`corosync -t` creates the log file"
     assert (
         "/var/log/cluster" not in summary.summarise(text.replace(b"logfile: /", b"#: /"), DEFAULT_RELEASE).directories
     )
@@ -74,9 +75,7 @@ def test_the_daemon_needs_the_directory_of_a_log_file_that_it_does_not_write(to_
 @pytest.mark.parametrize(
     ("count", "expected", "quorum", "may_fail"), [(5, 2, 3, 2), (4, 2, 3, 1), (3, 2, 2, 1), (3, 5, 3, 0)]
 )
-def test_expected_votes_below_those_of_the_nodes_do_not_lower_the_quorum(
-    count: int, expected: int, quorum: int, may_fail: int
-) -> None:
+def test_low_expected_votes_does_not_lower_quorum(count: int, expected: int, quorum: int, may_fail: int) -> None:
     nodes = tuple(NodeSpec(f"node{n}", n, (f"10.0.0.{n}",)) for n in range(1, count + 1))
     text = generate_conf(RingSpec("db", nodes)).replace(
         b"votequorum\n", b"votequorum\n    expected_votes: %d\n" % expected
@@ -85,7 +84,7 @@ def test_expected_votes_below_those_of_the_nodes_do_not_lower_the_quorum(
     assert (effects.quorum, effects.may_fail) == (quorum, may_fail)
 
 
-def test_names_and_addresses() -> None:
+def test_summary_lists_node_names_and_addresses() -> None:
     found = summary.summarise(CONF, DEFAULT_RELEASE)
     assert found.node_names == {1: "node1", 2: "node2"}
     assert found.addresses[2] == {0: "10.0.0.2"}
@@ -93,7 +92,7 @@ def test_names_and_addresses() -> None:
 
 
 @pytest.mark.parametrize(("mask", "first"), [("", 0xC0A80001), ("clear_node_high_bit: yes", 0x40A80001)])
-def test_a_node_without_a_nodeid_has_the_number_that_corosync_makes(mask: str, first: int) -> None:
+def test_missing_nodeid_is_derived_from_address(mask: str, first: int) -> None:
     text = totem("transport: udpu", mask, "interface {\nmcastport: 5505\n}")
     text += b"nodelist {\nnode {\nring0_addr: 192.168.0.1\n}\nnode {\nring0_addr: 192.168.0.2\n}\n}\n"
     found = summary.summarise(text, parse_version("2.4.6"))
@@ -102,13 +101,13 @@ def test_a_node_without_a_nodeid_has_the_number_that_corosync_makes(mask: str, f
     assert summary.summarise(text.replace(b"192.168.0.2", b"db2"), parse_version("2.4.6")).addresses == {}
 
 
-def test_the_ports_of_a_file_without_a_nodelist() -> None:
+def test_ports_come_from_interface_sections_without_nodelist() -> None:
     rings = (f"interface {{\nringnumber: {n}\nbindnetaddr: 10.{n}.0.0\nmcastport: {5505 + 2 * n}\n}}" for n in (0, 1))
     assert summary.ring_ports(summary.summarise(totem(*rings), parse_version("1.4.10"))) == (5505, 5507)
 
 
 @given(st.binary(max_size=400))
-def test_no_bytes_raise(data: bytes) -> None:
+def test_summary_never_raises_on_arbitrary_bytes(data: bytes) -> None:
     for version in ("3.1.7", "2.4.6", "1.4.10"):
         assert_never_raises(summary.summarise, data, parse_version(version))
 
@@ -116,7 +115,7 @@ def test_no_bytes_raise(data: bytes) -> None:
 @pytest.mark.parametrize(
     ("version", "known"), [("3.1.7", True), ("2.3.4", True), ("2.3.3", False), ("1.4.10", False), ("2.4", True)]
 )
-def test_which_releases_can_test(version: str, known: bool) -> None:
+def test_config_test_is_available_from_2_3_4(version: str, known: bool) -> None:
     assert parse_version(version).has_config_test is known
 
 
@@ -124,7 +123,7 @@ def framed(mark: str, **sections: str) -> str:
     return "".join(f"{mark} begin {name}\n{text}\n{mark} end {name} 0\n" for name, text in sections.items())
 
 
-def test_a_snapshot_of_a_node() -> None:
+def test_snapshot_parses_all_sections() -> None:
     text = framed(
         "m",
         sums=f"sum {CONF_PATH} abc\nsum {AUTHKEY_PATH} -",
@@ -148,14 +147,14 @@ def test_a_snapshot_of_a_node() -> None:
 
 
 @given(st.text(max_size=300))
-def test_no_snapshot_raises(text: str) -> None:
+def test_snapshot_parser_never_raises_on_arbitrary_text(text: str) -> None:
     assert_never_raises(parse_snapshot, "node1", split_sections(text.encode("utf-8", "replace"), "m"))
     output = framed("m", sums=text, conf=text, key=text, service=text, cmap=text, processes=text)
     assert_never_raises(parse_snapshot, "node1", split_sections(output.encode("utf-8", "replace"), "m"))
 
 
-def test_directories_of_all_log_files_are_needed() -> None:
-    """corosync opens the file of a subsystem, too, and exits with 7 if it cannot."""
+def test_directories_of_all_log_files_are_required() -> None:
+    """corosync also opens the log files of subsystems, and exits with code 7 if it cannot."""
     subsystems = ("a/x", "a/y", "b/x")
     lines = [f"logger_subsys {{\n subsys: S{n}\n logfile: /var/log/{path}\n}}" for n, path in enumerate(subsystems)]
     conf = "\n".join(("logging {", "logfile: /var/log/c/x", *lines, "}")).encode()
@@ -185,12 +184,12 @@ WITH_KEY = b"totem {\n    version: 2\n\tkey : 0123456789abcdef\n}\n"
         (WITH_KEY, 0o600, 0o600),
     ],
 )
-def test_the_mode_of_the_file_before_is_kept_unless_it_is_too_wide(conf: bytes, present: int | None, mode: int) -> None:
+def test_existing_file_mode_is_kept_unless_too_permissive(conf: bytes, present: int | None, mode: int) -> None:
     assert file_mode(conf, present) == mode
 
 
 @given(st.sampled_from([PLAIN, WITH_KEY]), st.integers(0, 0o7777))
-def test_no_mode_is_ever_widened(conf: bytes, present: int) -> None:
+def test_file_mode_never_adds_permissions(conf: bytes, present: int) -> None:
     mode = file_mode(conf, present)
     assert mode & ~present == 0
     assert mode & 0o022 == 0

@@ -1,4 +1,4 @@
-"""Every byte comes back, and nothing raises, whatever the bytes."""
+"""The parser preserves every byte and never raises, for any input."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from tests.support.conf_strategies import ANY_BYTES
 
 
 def joined_lines(document: Document) -> bytes:
-    """The document's lines put together again."""
+    """Return the concatenation of the document's lines."""
     return "".join(document.text[line.start : line.next_start] for line in document.lines).encode("latin-1")
 
 
 @given(ANY_BYTES)
-def test_the_lines_of_a_document_are_the_whole_file(data: bytes) -> None:
+def test_lines_reassemble_to_the_original_file(data: bytes) -> None:
     assert joined_lines(parse(data)) == data
 
 
 @given(ANY_BYTES, st.sampled_from(["1.4.10", "2.4.6", "3.0.0", "3.1.7", "3.1.10", "main"]))
-def test_no_bytes_raise(data: bytes, release: str) -> None:
+def test_checks_never_raise_on_arbitrary_bytes(data: bytes, release: str) -> None:
     document = parse(data)
     assert_never_raises(conf_nodes, document)
     assert_never_raises(check, document, release=parse_version(release))
@@ -33,7 +33,7 @@ def test_no_bytes_raise(data: bytes, release: str) -> None:
 
 
 @given(ANY_BYTES)
-def test_lines_follow_each_other_without_a_gap(data: bytes) -> None:
+def test_line_offsets_are_contiguous(data: bytes) -> None:
     document = parse(data)
     at = 0
     for number, line in enumerate(document.lines, 1):
@@ -56,7 +56,7 @@ def test_lines_follow_each_other_without_a_gap(data: bytes) -> None:
         b"#\n" * 50_000,
     ],
 )
-def test_depth_and_length_cost_no_more_than_their_size(data: bytes) -> None:
+def test_very_deep_or_long_input_is_processed(data: bytes) -> None:
     document = parse(data)
     assert joined_lines(document) == data
     check(document)
@@ -68,17 +68,17 @@ def _lines(data: bytes) -> list[tuple[str, str, str, str]]:
     return [(line.kind, line.key, line.value, line.problem) for line in parse(data).lines]
 
 
-def test_item_is_cut_at_the_first_colon() -> None:
+def test_option_is_split_at_the_first_colon() -> None:
     assert _lines(b"\t name :  a:b }  \r\n") == [("item", "name", "a:b }", "")]
 
 
-def test_brace_wins_over_colon() -> None:
+def test_opening_brace_takes_precedence_over_colon() -> None:
     assert _lines(b"quorum: {\n") == [("open", "quorum", "", "")]
     assert _lines(b"totem { # x\n")[0][3] == "Extra characters after opening bracket '{'"
     assert _lines(b"{\n")[0][3] == "Missing section name before opening bracket '{'"
 
 
-def test_longest_line() -> None:
+def test_line_longer_than_510_bytes_is_rejected() -> None:
     assert _lines(b"#" * 510 + b"\n")[0][0] == "comment"
     assert _lines(b"#" * 511 + b"\n")[0][3] == "Line too long"
 

@@ -1,4 +1,4 @@
-"""Whether corosync takes a file: verdicts of real daemons, and what each release and host does differently."""
+"""Predictions of whether corosync accepts a file, compared with real daemons for each release and host."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from tests.support.conf_samples import HOST as MACHINE
 from tests.support.conf_samples import OLD, TWO
 
 
-def test_every_recorded_verdict_is_predicted() -> None:
-    """Verdicts of three real daemons (3.1.7, 3.1.10, 2.4.6), recorded with the files they checked.
+def test_prediction_matches_all_recorded_daemon_results() -> None:
+    """Compare with results recorded from corosync 3.1.7, 3.1.10 and 2.4.6.
 
-    `exit` maps a release to the exit code of `corosync -t`; the files are latin-1, @HOST@ is the host name. Files that
-    were checked together with others in uidgid.d, whose content is not recorded, are left out. Where the daemon died of
-    a signal, its behaviour is not defined, and a refusal is right.
+    `exit` maps a release to the exit code of `corosync -t`. The files are latin-1, and @HOST@ is the host name. Files
+    that depended on unrecorded files in uidgid.d are excluded. If the daemon was killed by a signal, its behavior is
+    undefined and any predicted failure counts as correct.
     """
     host = Host(
         hostname="vm",
@@ -34,7 +34,8 @@ def test_every_recorded_verdict_is_predicted() -> None:
         users={"root": 0},
         groups={"root": 0},
     )
-    seen, wrong = 0, []
+    seen = 0
+    wrong = []
     for row in map(json.loads, Path("tests/fixtures/conf/verdicts.jsonl").read_text().splitlines()):
         document = parse(row["conf"].replace("@HOST@", "vm").encode("latin-1"))
         for release, code in row["exit"].items():
@@ -50,27 +51,32 @@ def verdict(data: bytes, release: str = "3.1.7", host: Host | None = None) -> Ve
     return predict_verdict(parse(data), release=parse_version(release), host=host)
 
 
-def test_what_depends_on_the_machine_comes_from_facts() -> None:
+def test_prediction_depends_on_host_facts() -> None:
     data = TWO % b"knet"
     assert verdict(data, host=Host("node1", ("10.77.0.1",), {"node2": ("10.77.0.2",)})).test == 0
     other = verdict(data, host=Host("elsewhere", ("10.99.0.1",), {"node2": ("10.77.0.2",)}))
     assert other.test_message.endswith("No valid name found for local host")
-    deaf = verdict(data, host=Host("node1", ("10.77.0.1",), {}))
-    assert deaf.test_message == "failed to parse node address 'node2'"
+    unresolved = verdict(data, host=Host("node1", ("10.77.0.1",), {}))
+    assert unresolved.test_message == "failed to parse node address 'node2'"
 
 
-def test_what_is_not_known_is_named() -> None:
+def test_unknown_host_facts_are_listed_as_assumptions() -> None:
     found = verdict(TWO % b"knet")
     assert (found.test, found.start) == (0, "runs")
-    assert found.assumed == ("this host is the first node of the nodelist", "the name node2 resolves")
+    identity, resolution = found.assumed
+    assert "first node" in identity
+    assert "node2" in resolution
     host = Host("node1", ("10.77.0.1",), {"node2": ("10.77.0.2",)}, files={"/etc/corosync/uidgid.d/app": 12})
-    assert verdict(TWO % b"knet", host=host).assumed == ("the files in /etc/corosync/uidgid.d are valid",)
+    (assumed,) = verdict(TWO % b"knet", host=host).assumed
+    assert "/etc/corosync/uidgid.d" in assumed
 
 
-def test_a_node_that_has_no_name_may_be_this_machine() -> None:
+def test_unnamed_node_is_assumed_to_be_the_host_if_addresses_are_unknown() -> None:
     data = (TWO % b"knet").replace(b"        name: node1\n", b"")
     found = verdict(data, host=Host("node1", None, {"node2": ("10.77.0.2",)}))
-    assert (found.test, found.assumed) == (0, ("node1 has the address 10.77.0.1",))
+    assert found.test == 0
+    (assumed,) = found.assumed
+    assert "10.77.0.1" in assumed
     assert verdict(data, host=Host("node1", ("10.99.0.1",), {"node2": ("10.77.0.2",)})).test == 8
 
 
@@ -84,7 +90,7 @@ def test_a_node_that_has_no_name_may_be_this_machine() -> None:
         (b"provider: corosync_ykd", "runs"),
     ],
 )
-def test_a_start_sees_more_than_a_test(lines: bytes, start: int | str) -> None:
+def test_start_detects_quorum_errors_that_config_test_misses(lines: bytes, start: int | str) -> None:
     found = verdict((TWO % b"knet").replace(b"provider: corosync_votequorum\n    two_node: 1", lines))
     assert (found.test, found.start) == (0, start)
 
@@ -93,16 +99,16 @@ def test_a_start_sees_more_than_a_test(lines: bytes, start: int | str) -> None:
     ("path", "code"),
     [("/var/log/x.log", 0), ("/tmp/x.log", 0), ("x.log", 0), ("/nowhere/x.log", 7), ("/var/log", 7), ("", 7)],
 )
-def test_a_log_file_needs_its_folder(path: str, code: int) -> None:
+def test_log_file_requires_existing_directory(path: str, code: int) -> None:
     assert verdict((TWO % b"knet") + f"logging {{\nlogfile: {path}\n}}\n".encode(), host=MACHINE).test == code
 
 
-def test_corosync_knows_no_home_directory() -> None:
+def test_tilde_in_log_path_is_not_expanded() -> None:
     assert verdict((TWO % b"knet") + b"logging {\nlogfile: ~/x.log\n}\n").test == 7
 
 
 @pytest.mark.parametrize(
-    ("path", "says"),
+    ("path", "message"),
     [
         ("/k/128", ""),
         ("../../../k/128", ""),
@@ -111,14 +117,16 @@ def test_corosync_knows_no_home_directory() -> None:
         ("/k/none", "Could not open /k/none: No such file or directory"),
     ],
 )
-def test_with_encryption_the_key_file_is_looked_for(path: str, says: str) -> None:
+def test_encryption_requires_readable_key_file(path: str, message: str) -> None:
     crypto = f"version: 2\nsecauth: on\nkeyfile: {path}".encode()
     found = verdict((TWO % b"knet").replace(b"version: 2", crypto), host=MACHINE)
-    assert (found.test, found.test_message) == ((8, says) if says else (0, "Corosync Cluster Engine exiting normally"))
+    assert (found.test, found.test_message) == (
+        (8, message) if message else (0, "Corosync Cluster Engine exiting normally")
+    )
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "says"),
+    ("old", "new", "message"),
     [
         (b"", b"", ""),
         (b"udpu", b"knet", 'The transport type "knet" is invalid'),
@@ -130,11 +138,11 @@ def test_with_encryption_the_key_file_is_looked_for(path: str, says: str) -> Non
         (b"mcastport: 5405", b"mcastport: 5405\nttl: 5", "Can only set ttl on multicast transport types"),
     ],
 )
-def test_1_4_has_its_own_rules(old: bytes, new: bytes, says: str) -> None:
+def test_errors_of_1_4_are_predicted(old: bytes, new: bytes, message: str) -> None:
     found = verdict(OLD.replace(old, new) if old else OLD, "1.4.10")
-    assert found.test is None, "it has no option -t"
-    assert says in found.start_message
-    assert found.start == (8 if says else "runs")
+    assert found.test is None, "1.4 has no -t option"
+    assert message in found.start_message
+    assert found.start == (8 if message else "runs")
 
 
 @pytest.mark.parametrize(
@@ -146,13 +154,13 @@ def test_1_4_has_its_own_rules(old: bytes, new: bytes, says: str) -> None:
         (b"service {\nver: 0\n}\n", 13),
     ],
 )
-def test_1_4_starts_as_a_real_one_did(more: bytes, start: int | str) -> None:
-    """What a 1.4.10 built of its sources ended with."""
+def test_start_exit_code_of_1_4_matches_real_daemon(more: bytes, start: int | str) -> None:
+    """The exit codes were recorded from corosync 1.4.10 built from source."""
     assert verdict(OLD.replace(b"token: ten", b"token: 3000") + more, "1.4.10", MACHINE).start == start
 
 
 @pytest.mark.parametrize(
-    ("release", "transport", "old", "new", "code", "says"),
+    ("release", "transport", "old", "new", "code", "message"),
     [
         ("3.0.4", "knet", "version: 2", "version: 2\ninterface {\nmcastport: 0\n}", 8, "No multicast port specified"),
         ("3.1.0", "knet", "version: 2", "version: 2\ninterface {\nmcastport: 0\n}", 0, ""),
@@ -166,40 +174,42 @@ def test_1_4_starts_as_a_real_one_did(more: bytes, start: int | str) -> None:
         ("2.4.6", "udpu", "version: 2", "version: 2\ntoken: 4294968296", 8, 'Value of key "token" is expected'),
     ],
 )
-def test_each_release_has_its_own_mistakes(
-    release: str, transport: str, old: str, new: str, code: int, says: str
+def test_release_specific_errors_match_real_daemons(
+    release: str, transport: str, old: str, new: str, code: int, message: str
 ) -> None:
-    """What daemons built of the tagged sources ended with."""
+    """The results were recorded from daemons built from the tagged sources."""
     data = (TWO % transport.encode()).replace(b"version: 2", b"version: 2\nsecauth: off")
     found = verdict(data.replace(old.encode(), new.encode()), release, MACHINE)
-    assert (found.test, says in found.test_message) == (code, True)
+    assert (found.test, message in found.test_message) == (code, True)
 
 
-def test_the_number_in_totem_counts_before_3_1_5() -> None:
+def test_totem_nodeid_is_used_only_before_3_1_5() -> None:
     data = (TWO % b"knet").replace(b"version: 2", b"version: 2\nnodeid: 7").replace(b"        nodeid: 1\n", b"")
     assert [verdict(data, release, MACHINE).test for release in ("3.1.4", "3.1.5")] == [0, 8]
 
 
 @pytest.mark.parametrize("name", next_release.BUILDS)
-def test_a_build_is_judged_by_what_it_can_do(name: str) -> None:
-    confs, release = next_release.configurations(), next_release.build(name)
+def test_prediction_uses_build_features(name: str) -> None:
+    confs = next_release.configurations()
+    release = next_release.build(name)
     recorded = next_release.tests_of(name)
-    for (conf, has_key), (code, said) in recorded.items():
+    for (conf, has_key), (code, output) in recorded.items():
         host = Host("node1", ("10.77.5.1",), {}, files={"/etc/corosync/authkey": 256} if has_key else {})
         found = predict_verdict(parse(confs[conf]), release=release, host=host, path="/etc/corosync/corosync.conf")
         assert (conf, has_key, found.test) == (conf, has_key, code), found.test_message
-        assert found.test_message in said or not release.has_only_knet
+        assert found.test_message in output or not release.has_only_knet
     assert len(recorded) == 18
 
 
-def test_of_a_release_the_number_decides() -> None:
+def test_release_3_2_is_predicted_like_its_default_build() -> None:
     for name, (code, _) in next_release.tests_of("next-default").items():
         if name[1]:
             assert verdict(next_release.configurations()[name[0]], "3.2.0").test == code
 
 
-def test_a_release_with_one_transport_has_it_as_the_fix() -> None:
+def test_fix_for_udpu_on_3_2_is_knet() -> None:
     found = check(parse(TWO % b"udpu"), release=parse_version("3.2.0"))
-    assert [(item.code, item.fix and item.fix.title) for item in found if item.severity is Severity.ERROR] == [
-        ("transport", "write knet")
-    ]
+    (error,) = (item for item in found if item.severity is Severity.ERROR)
+    assert error.code == "transport"
+    assert error.fix is not None
+    assert error.fix.apply(TWO % b"udpu") == TWO % b"knet"

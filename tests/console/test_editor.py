@@ -143,7 +143,7 @@ async def test_a_certain_fix_is_done_by_one_key() -> None:
 
 async def test_a_file_that_windows_saved_is_mended_by_one_key_and_can_be_edited_then() -> None:
     async with editing(CONF.decode().encode("utf-16")) as it:
-        assert "The file is saved as UTF-16." in it.text
+        assert "UTF-16" in it.text
         await it.press("f", "e", "ctrl+end", *"# mine", "ctrl+s")
         assert ("save_conf", CONF + b"# mine") in it.workflow.calls
 

@@ -1,4 +1,4 @@
-"""Verdicts against the real daemon of the practice image; `tests/bench/fuzz_conf.py` does it at length."""
+"""Compare predictions with the daemon in the practice image. `tests/bench/fuzz_conf.py` runs longer comparisons."""
 
 from __future__ import annotations
 
@@ -22,22 +22,22 @@ pytestmark = pytest.mark.nodes
 
 @pytest.fixture(scope="session", params=[("bookworm", "3.1.7"), ("trixie", "3.1.9")], ids=["bookworm", "trixie"])
 def compared(possible: None, request: pytest.FixtureRequest) -> dict[str, Any]:
-    """Hundreds of generated files and some starts, judged by both."""
+    """The fuzzer's comparison of corotui and corosync on 600 generated files and a few real starts."""
     release, corosync = request.param
     image = str(ensure_image(Image.INSTALLED, release))
-    words = [sys.executable, "-m", "tests.bench.fuzz_conf", "--root", image, "--corosync", corosync, "--seed", "2026"]
-    words += ["--files", "600", "--starts", "4", "--corpus", "tests/fixtures/conf/verdicts.jsonl"]
-    done = subprocess.run(words, capture_output=True, text=True, timeout=300, check=True)
+    command = [sys.executable, "-m", "tests.bench.fuzz_conf", "--root", image, "--corosync", corosync, "--seed", "2026"]
+    command += ["--files", "600", "--starts", "4", "--corpus", "tests/fixtures/conf/verdicts.jsonl"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=True)
     found: dict[str, Any] = json.loads(done.stdout)
     return found
 
 
-def test_corosync_t_says_what_was_predicted(compared: dict[str, Any]) -> None:
+def test_config_test_matches_prediction(compared: dict[str, Any]) -> None:
     assert compared["files"] == 600
     assert len(compared["disagreements"]) <= 3, compared["disagreements"]
 
 
-def test_a_start_does_what_was_predicted(compared: dict[str, Any]) -> None:
+def test_start_matches_prediction(compared: dict[str, Any]) -> None:
     assert compared["start_disagreements"] == []
 
 
@@ -61,6 +61,6 @@ def test_predicted_crashes_match_the_daemon(possible: None, tmp_path: Path) -> N
         path.write_bytes(data)
         predicted[str(path)] = predict_verdict(parse(data), release=Version(3, 1, 9), host=HOST).start
     image = str(ensure_image(Image.INSTALLED, "trixie"))
-    words = [sys.executable, "-m", "tests.bench.fuzz_conf", "--root", image, "--corosync", "3.1.9", "--files", "0"]
-    done = subprocess.run([*words, "--start", *predicted], capture_output=True, text=True, timeout=600, check=True)
+    command = [sys.executable, "-m", "tests.bench.fuzz_conf", "--root", image, "--corosync", "3.1.9", "--files", "0"]
+    done = subprocess.run([*command, "--start", *predicted], capture_output=True, text=True, timeout=600, check=True)
     assert json.loads(done.stdout)["started"] == predicted

@@ -1,4 +1,4 @@
-"""A corosync.conf and facts of its nodes that contradict it."""
+"""A corosync.conf, and node facts that contradict it."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ quorum {
 
 
 def facts(node: str, address: str, names: dict[str, tuple[str, ...]], cloud: str = "") -> NodeFacts:
-    """A node with one address, and what names resolve to on it."""
+    """Return the facts of a node with one address and the given name resolution."""
     interface = Interface("eth0", up=True, addresses=(Address(ip_address(address), 24),))
     return NodeFacts(
         node,
         1.0,
         interfaces=(interface,),
-        resolves={name: tuple(ip_address(one) for one in found) for name, found in names.items()},
+        resolves={name: tuple(map(ip_address, found)) for name, found in names.items()},
         cloud=Cloud(cloud) if cloud else None,
     )

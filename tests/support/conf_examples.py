@@ -1,4 +1,4 @@
-"""For each diagnostic code a file that raises it, and one that differs little and does not."""
+"""For each diagnostic code, a file that triggers it and a nearly identical file that does not."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from corotui.conf.lint.context import Environment
 
 @dataclass(frozen=True, slots=True)
 class Example:
-    """`bad` raises the code, `good` differs only in what matters and does not."""
+    """`bad` triggers the code. `good` differs only in the relevant detail and does not trigger it."""
 
     bad: bytes
     good: bytes
@@ -19,7 +19,7 @@ class Example:
 
 
 def node(number: int, *lines: str, name: str | None = None, ring1: bool = False) -> str:
-    """A node of the usual form; `lines` are added."""
+    """Return a standard node section with `lines` appended."""
     body = [f"name: {name or f'node{number}'}", f"nodeid: {number}", f"ring0_addr: 10.77.0.{number}"]
     body += [f"ring1_addr: 10.78.0.{number}"] if ring1 else []
     return "node {\n" + "\n".join([*body, *lines]) + "\n}"
@@ -37,7 +37,7 @@ def conf(
     *,
     crypto: str = CRYPTO,
 ) -> bytes:
-    """A whole file that is well but for what is handed in."""
+    """Return a complete file that is valid apart from the given parts."""
     parts = ["totem {\nversion: 2\ncluster_name: db\nconfig_version: 1", crypto, totem, "}"]
     parts += ["nodelist {", *nodes, "}"] if nodes else []
     parts += ["quorum {", quorum, "}"] if quorum else []
@@ -48,11 +48,11 @@ HOST = Host("node1", ("10.77.0.1",), {"node2": ("10.77.0.2",), "here": ("127.0.1
 MACHINE = Environment(host=HOST)
 KEYLESS = Environment(host=Host("node1", ("10.77.0.1",), {}, None))
 KEYED = Environment(host=Host("node1", ("10.77.0.1",), {}, 256))
-STRANGER = Environment(host=Host("other", ("10.99.0.1",), {}, 256))
+UNLISTED_HOST = Environment(host=Host("other", ("10.99.0.1",), {}, 256))
 USERS = Environment(host=Host("node1", ("10.77.0.1",), {}, 256, users={"root": 0}, groups={"root": 0}))
 DISK = Environment(host=Host("node1", ("10.77.0.1",), {}, 256, directories=("/var/log/cluster",)))
 CLOUD = Environment(cloud="ec2")
-FAR = Environment(latency_ms=400.0)
+HIGH_LATENCY = Environment(latency_ms=400.0)
 TWO = (node(1), node(2))
 FOUR = (node(1), node(2), node(3), node(4))
 LINKS = (node(1, ring1=True), node(2, ring1=True))
@@ -66,25 +66,25 @@ LMS = DEVICE.replace("host", "algorithm: lms\nhost")
 
 
 def swap(data: bytes, old: str, new: str) -> bytes:
-    """The file with one word exchanged."""
+    """Return the file with the first occurrence of `old` replaced."""
     assert old.encode() in data
     return data.replace(old.encode(), new.encode(), 1)
 
 
-WELL = conf()
+VALID = conf()
 
 OLD = b"totem {\nversion: 2\nsecauth: off\ntransport: udpu\n%s\n"
 OLD += b"interface {\nbindnetaddr: 10.77.0.0\nmcastport: 5405\n}\n}\n"
 
 EXAMPLES: dict[str, Example] = {
-    "line-too-long": Example(b"#" + b"x" * 510 + b"\n" + WELL, b"#" + b"x" * 509 + b"\n" + WELL),
-    "section-name-missing": Example(WELL + b"{\n}\n", WELL + b"foo {\n}\n"),
-    "after-open-brace": Example(swap(WELL, "totem {", "totem { t"), WELL),
-    "around-close-brace": Example(WELL.rstrip() + b" end\n", WELL),
-    "bare-word": Example(WELL + b"bogus\n", WELL + b"# bogus\n"),
-    "brace-missing": Example(WELL.rstrip().removesuffix(b"}"), WELL),
-    "brace-extra": Example(WELL + b"}\n", WELL),
-    "path-too-long": Example(WELL + b"k" * 254 + b": 1\n", WELL + b"k" * 253 + b": 1\n"),
+    "line-too-long": Example(b"#" + b"x" * 510 + b"\n" + VALID, b"#" + b"x" * 509 + b"\n" + VALID),
+    "section-name-missing": Example(VALID + b"{\n}\n", VALID + b"foo {\n}\n"),
+    "after-open-brace": Example(swap(VALID, "totem {", "totem { t"), VALID),
+    "around-close-brace": Example(VALID.rstrip() + b" end\n", VALID),
+    "bare-word": Example(VALID + b"bogus\n", VALID + b"# bogus\n"),
+    "brace-missing": Example(VALID.rstrip().removesuffix(b"}"), VALID),
+    "brace-extra": Example(VALID + b"}\n", VALID),
+    "path-too-long": Example(VALID + b"k" * 254 + b": 1\n", VALID + b"k" * 253 + b": 1\n"),
     "name-refused": Example(conf("to ken: 1"), conf("token: 3000")),
     "number": Example(conf("token: abc"), conf("token: 3000")),
     "choice": Example(conf("ip_version: ipv5"), conf("ip_version: ipv4")),
@@ -119,7 +119,7 @@ EXAMPLES: dict[str, Example] = {
         corosync="main",
     ),
     "crypto-transport": Example(conf("transport: udpu"), conf("transport: udpu", crypto="")),
-    "key-unreadable": Example(WELL, conf(crypto=""), environment=KEYLESS),
+    "key-unreadable": Example(VALID, conf(crypto=""), environment=KEYLESS),
     "key-short": Example(conf("keyfile: /k"), conf(), environment=MACHINE),
     "key-length": Example(conf(f"key: {'k' * 126}"), conf(f"key: {'k' * 127}")),
     "link-mode": Example(conf("link_mode: fast"), conf("link_mode: active")),
@@ -161,7 +161,7 @@ EXAMPLES: dict[str, Example] = {
         conf("transport: udpu", crypto=""),
     ),
     "transport-ends": Example(conf("transport: udpu", crypto=""), conf("transport: knet")),
-    "not-in-nodelist": Example(WELL, swap(WELL, "name: node2", "name: other"), environment=STRANGER),
+    "not-in-nodelist": Example(VALID, swap(VALID, "name: node2", "name: other"), environment=UNLISTED_HOST),
     "port-missing": Example(
         conf("interface {\nmcastport: 0\n}", nodes=(), quorum="", crypto="").replace(
             b"}\n}", b"bindnetaddr: 10.77.0.1\n}\n}"
@@ -175,7 +175,7 @@ EXAMPLES: dict[str, Example] = {
         conf("transport: udpu\ninterface {\nknet_link_priority: 5\n}", crypto=""),
         conf("transport: udpu\ninterface {\nknet_link_priority: 1\n}", crypto=""),
     ),
-    "version": Example(swap(WELL, "version: 2\n", ""), WELL),
+    "version": Example(swap(VALID, "version: 2\n", ""), VALID),
     "timer": Example(conf("join: 29"), conf("join: 30")),
     "name-missing": Example(
         conf(nodes=(LINKS[0], LINKS[1].replace("name: node2\n", ""))), conf(nodes=LINKS, quorum=TWO_NODE)
@@ -214,38 +214,38 @@ EXAMPLES: dict[str, Example] = {
     "unknown-option": Example(conf(quorum=VOTES + "two_nodes: 1"), conf(quorum=VOTES + "two_node: 0")),
     "other-release-option": Example(conf("rrp_mode: passive"), conf("link_mode: passive")),
     "unknown-section": Example(conf(rest="logings {\n}"), conf(rest="logging {\n}")),
-    "other-release-section": Example(conf(rest="service {\nname: pacemaker\n}"), WELL),
+    "other-release-section": Example(conf(rest="service {\nname: pacemaker\n}"), VALID),
     "set-twice": Example(conf("token: 3000\ntoken: 4000"), conf("token: 4000")),
-    "second-nodelist": Example(WELL + b"nodelist {\n}\n", WELL),
-    "mail-encoding": Example(WELL.replace(b" ", b"=20"), WELL),
-    "html": Example(b"<pre>" + WELL.replace(b"\n", b"<br/>\n") + b"</pre>", WELL),
-    "invisible": Example(swap(WELL, "10.77", "10.\u200b77"), WELL),
-    "quotes": Example(swap(WELL, "cluster_name: db", 'cluster_name: "db"'), WELL),
-    "semicolons": Example(WELL.replace(b": 1\n", b": 1;\n"), WELL),
-    "capitals": Example(WELL.title(), WELL),
-    "no-braces": Example(b"totem:\n  version: 2\nquorum:\n  provider: corosync_votequorum\n", WELL),
-    "merge-conflict": Example(b"<<<<<<< HEAD\n" + WELL, WELL),
-    "name-unusable": Example(swap(WELL, "node2", "node 2"), WELL),
+    "second-nodelist": Example(VALID + b"nodelist {\n}\n", VALID),
+    "mail-encoding": Example(VALID.replace(b" ", b"=20"), VALID),
+    "html": Example(b"<pre>" + VALID.replace(b"\n", b"<br/>\n") + b"</pre>", VALID),
+    "invisible": Example(swap(VALID, "10.77", "10.\u200b77"), VALID),
+    "quotes": Example(swap(VALID, "cluster_name: db", 'cluster_name: "db"'), VALID),
+    "semicolons": Example(VALID.replace(b": 1\n", b": 1;\n"), VALID),
+    "capitals": Example(VALID.title(), VALID),
+    "no-braces": Example(b"totem:\n  version: 2\nquorum:\n  provider: corosync_votequorum\n", VALID),
+    "merge-conflict": Example(b"<<<<<<< HEAD\n" + VALID, VALID),
+    "name-unusable": Example(swap(VALID, "node2", "node 2"), VALID),
     "node-unknown": Example(
         conf(quorum=VOTES + "wait_for_all: 1\nauto_tie_breaker: 1\nauto_tie_breaker_node: 1 9"),
         conf(quorum=VOTES + "wait_for_all: 1\nauto_tie_breaker: 1\nauto_tie_breaker_node: 1 3"),
     ),
-    "address-short": Example(swap(WELL, "10.77.0.2", "10.77.2"), WELL),
-    "trailing-comment": Example(swap(WELL, "cluster_name: db", "cluster_name: db # it"), WELL),
-    "odd-blank": Example(WELL.replace(b"version: 2", b"version:\xc2\xa02", 1), WELL),
+    "address-short": Example(swap(VALID, "10.77.0.2", "10.77.2"), VALID),
+    "trailing-comment": Example(swap(VALID, "cluster_name: db", "cluster_name: db # it"), VALID),
+    "odd-blank": Example(VALID.replace(b"version: 2", b"version:\xc2\xa02", 1), VALID),
     "file-too-large": Example(b"a {\n" * 1001, b"a {\n" * 1000),
-    "empty-file": Example(b"\n", WELL),
-    "line-ends": Example(WELL.replace(b"\n", b"\r"), WELL.replace(b"\n", b"\r\n")),
-    "line-marks": Example(WELL.replace(b"\n", b"\n> ").join((b"> ", b"")), WELL),
-    "double-braces": Example(WELL.replace(b"{", b"{{").replace(b"}", b"}}"), WELL),
-    "lonely-brace": Example(WELL.replace(b" {", b"\n{"), WELL),
-    "equals-signs": Example(WELL.replace(b": ", b" = "), WELL),
-    "one-line": Example(WELL.replace(b"\n", b" "), WELL),
-    "shell-line": Example(b"root@node1:~# cat corosync.conf\n" + WELL, WELL),
-    "template-variable": Example(swap(WELL, "cluster_name: db", "cluster_name: {{ name }}"), WELL),
-    "byte-order-mark": Example(b"\xef\xbb\xbf" + WELL, WELL),
-    "utf-16": Example(WELL.decode().encode("utf-16"), WELL),
-    "empty-value": Example(swap(WELL, "cluster_name: db", "cluster_name:"), WELL),
+    "empty-file": Example(b"\n", VALID),
+    "line-ends": Example(VALID.replace(b"\n", b"\r"), VALID.replace(b"\n", b"\r\n")),
+    "line-marks": Example(VALID.replace(b"\n", b"\n> ").join((b"> ", b"")), VALID),
+    "double-braces": Example(VALID.replace(b"{", b"{{").replace(b"}", b"}}"), VALID),
+    "lonely-brace": Example(VALID.replace(b" {", b"\n{"), VALID),
+    "equals-signs": Example(VALID.replace(b": ", b" = "), VALID),
+    "one-line": Example(VALID.replace(b"\n", b" "), VALID),
+    "shell-line": Example(b"root@node1:~# cat corosync.conf\n" + VALID, VALID),
+    "template-variable": Example(swap(VALID, "cluster_name: db", "cluster_name: {{ name }}"), VALID),
+    "byte-order-mark": Example(b"\xef\xbb\xbf" + VALID, VALID),
+    "utf-16": Example(VALID.decode().encode("utf-16"), VALID),
+    "empty-value": Example(swap(VALID, "cluster_name: db", "cluster_name:"), VALID),
     "value-ignored": Example(conf("block_unlisted_ips: maybe"), conf("block_unlisted_ips: no")),
     "out-of-range": Example(conf(quorum=VOTES + "wait_for_all: 2"), conf(quorum=VOTES + "wait_for_all: 1")),
     "ignored-by-transport": Example(
@@ -274,7 +274,7 @@ EXAMPLES: dict[str, Example] = {
         conf(nodes=(node(1).replace("77.0.1", "77.0.9"), node(2))), conf(nodes=TWO), environment=MACHINE
     ),
     "addresses-one-network": Example(
-        conf(nodes=tuple(one.replace("10.78.0.", "10.77.0.10") for one in LINKS)), conf(nodes=LINKS)
+        conf(nodes=tuple(section.replace("10.78.0.", "10.77.0.10") for section in LINKS)), conf(nodes=LINKS)
     ),
     "many-nodes": Example(
         conf(nodes=tuple(node(n) for n in range(1, 34))), conf(nodes=tuple(node(n) for n in range(1, 33)))
@@ -313,7 +313,7 @@ EXAMPLES: dict[str, Example] = {
         conf("token: 999", nodes=TWO, quorum=TWO_NODE), conf("token: 1000", nodes=TWO, quorum=TWO_NODE)
     ),
     "token-cloud": Example(conf("token: 9999"), conf("token: 10000"), environment=CLOUD),
-    "token-latency": Example(WELL, conf("token: 10000"), environment=FAR),
+    "token-latency": Example(VALID, conf("token: 10000"), environment=HIGH_LATENCY),
     "ping-timeout-long": Example(
         conf("interface {\nknet_ping_timeout: 3000\n}", nodes=LINKS),
         conf("interface {\nknet_ping_timeout: 2999\n}", nodes=LINKS),
@@ -337,8 +337,8 @@ EXAMPLES: dict[str, Example] = {
         conf(rest="logging {\nlogfile: /var/log/c.log\n}"),
         conf(rest="logging {\nto_logfile: yes\nlogfile: /var/log/c.log\n}"),
     ),
-    "cluster-name-missing": Example(swap(WELL, "cluster_name: db\n", ""), WELL),
-    "config-version-missing": Example(swap(WELL, "config_version: 1\n", ""), WELL),
+    "cluster-name-missing": Example(swap(VALID, "cluster_name: db\n", ""), VALID),
+    "config-version-missing": Example(swap(VALID, "config_version: 1\n", ""), VALID),
     "crash": Example(
         conf("interface {\nknet_transport: udp\nsub {\n}\n}"), conf("interface {\nknet_transport: udp\n}\nsub {\n}")
     ),
@@ -368,7 +368,7 @@ EXAMPLES: dict[str, Example] = {
         conf("interface {\nmcastport: 5407\n}\ninterface {\nlinknumber: 1\nknet_link_priority: 2\n}", nodes=LINKS),
     ),
     "families-differ": Example(
-        conf(nodes=tuple(one.replace("10.78.0.", "fd99::") for one in LINKS)), conf(nodes=LINKS)
+        conf(nodes=tuple(section.replace("10.78.0.", "fd99::") for section in LINKS)), conf(nodes=LINKS)
     ),
     "old-name": Example(conf(rest="logging {\nto_file: no\n}"), conf(rest="logging {\nto_logfile: no\n}")),
     "single-node": Example(conf(nodes=(node(1),)), conf(nodes=TWO)),

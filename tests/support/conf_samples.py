@@ -1,4 +1,4 @@
-"""Whole files that verdicts are asked for."""
+"""Complete files and a host for tests of predicted daemon results."""
 
 from __future__ import annotations
 
@@ -64,4 +64,4 @@ HOST = Host(
     groups={"root": 0, "daemon": 1},
     crypto_models=("nss", "openssl"),
 )
-"""The machine of the generated files: its addresses, names and users."""
+"""The host that generated files are checked for, with its addresses, names and users."""

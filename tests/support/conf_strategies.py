@@ -29,4 +29,4 @@ _PIECES = st.sampled_from(
     ]
 )
 ANY_BYTES = st.one_of(st.binary(max_size=3000), st.lists(_PIECES, max_size=60).map(b"".join))
-"""Arbitrary bytes, and sequences of pieces that mean something to the parser."""
+"""Arbitrary bytes, and sequences of fragments that are significant to the parser."""

@@ -1,4 +1,4 @@
-"""The corosync.conf that Debian's package brings, without its comments."""
+"""The default corosync.conf of Debian's package, without comments."""
 
 PACKAGE_CONF = """totem {
     version: 2

@@ -1,4 +1,4 @@
-"""`corotui conf`: works on a corosync.conf without asking nodes."""
+"""`corotui conf`: commands that work on a corosync.conf without contacting any node."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ _MAX_FACTS_SIZE = 4 << 20  # bytes
 
 
 async def conf(args: argparse.Namespace, out: Output) -> int:
-    """Runs the subcommand. Returns the exit code."""
-    verbs = {
+    """Run the subcommand and return its exit code."""
+    subcommands = {
         "check": _check,
         "get": _get,
         "set": _set,
@@ -50,11 +50,11 @@ async def conf(args: argparse.Namespace, out: Output) -> int:
         "convert": _convert,
         "format": _format,
     }
-    return verbs[args.what](args, out)
+    return subcommands[args.what](args, out)
 
 
 def _release(args: argparse.Namespace) -> Version:
-    """The release of --corosync. Raises UsageError for a text that is not a version."""
+    """Return the release given by --corosync, or the default. Raises UsageError for an invalid version."""
     return DEFAULT_RELEASE if args.corosync is None else parse_version(args.corosync)
 
 
@@ -68,7 +68,7 @@ def _check(args: argparse.Namespace, out: Output) -> int:
         try:
             document = read_conf(path)
         except FileError as error:
-            out.document({"file": path, **error.to_json()})  # each file gets a document, even one that cannot be read
+            out.document({"file": path, **error.to_json()})  # print a document for every file, even if unreadable
             out.important(str(error))
             code = error.exit_code
             continue
@@ -94,9 +94,9 @@ def _check(args: argparse.Namespace, out: Output) -> int:
         if args.fix:
             result["fixed"] = fixed
         out.document(result)
-        for each in fixed:
-            title = each.fix.title if each.fix else ""
-            out.data(f"{out.mark(Severity.OK)} {path}:{each.line}: {each.message}  fixed: {title}")
+        for diagnostic in fixed:
+            title = diagnostic.fix.title if diagnostic.fix else ""
+            out.data(f"{out.mark(Severity.OK)} {path}:{diagnostic.line}: {diagnostic.message}  Applied fix: {title}")
         _print_diagnostics(path, document, diagnostics, host_verdict, out)
         _print_effects(effects, out)
     return code
@@ -106,9 +106,9 @@ def _load_host_facts(path: str, out: Output) -> Host:
     try:
         value = json.loads(_read_input(path, _MAX_FACTS_SIZE))
     except json.JSONDecodeError as error:
-        raise FileError(path, f"it is not JSON: {error.msg} at column {error.colno}", line=error.lineno) from error
+        raise FileError(path, f"invalid JSON: {error.msg} at column {error.colno}", line=error.lineno) from error
     except (ValueError, RecursionError) as error:
-        raise FileError(path, f"it is not JSON: {error}") from error
+        raise FileError(path, f"invalid JSON: {error}") from error
     host = host_from_json(value, path)
     for key in sorted(value.keys() - HOST_KEYS):
         near = difflib.get_close_matches(key, HOST_KEYS, 1)
@@ -117,73 +117,76 @@ def _load_host_facts(path: str, out: Output) -> Host:
 
 
 def _host_for(document: Document, node: str | None, facts: Host | None) -> Host | None:
-    """The machine to check for, None for any. --facts describes it; with --as alone, the file gives its addresses."""
+    """Return the host to check the file for, or None for any host.
+
+    --facts describes the host. With only --as, the host's addresses are taken from the file.
+    """
     if facts is not None:
         return replace(facts, hostname=node) if node else facts
     if node is None:
         return None
-    conf_node = next((each for each in conf_nodes(document) if each.name == node), None)
+    conf_node = next((listed for listed in conf_nodes(document) if listed.name == node), None)
     if conf_node is None or not conf_node.addresses:
         return Host(hostname=node, authkey_known=False)
-    assumed = (f"{node} has the addresses that the file gives it",)
+    assumed = (f"{node} has the addresses listed in the nodelist",)
     return Host(node, tuple(conf_node.addresses.values()), authkey_known=False, assumed=assumed)
 
 
 def _print_diagnostics(
     path: str, document: Document, diagnostics: tuple[Diagnostic, ...], verdict: Verdict, out: Output
 ) -> None:
-    for diagnostic in sorted(diagnostics, key=lambda each: each.severity.rank):
+    for diagnostic in sorted(diagnostics, key=lambda item: item.severity.rank):
         out.data(_diagnostic_line(diagnostic, path, out))
         if diagnostic.length:
             out.data(f"    {document.line_text(diagnostic.line).strip()[:100]}")
         if diagnostic.why:
             out.data(f"    {diagnostic.why}")
         if diagnostic.fix is not None:
-            out.data(f"    fix: {diagnostic.fix.title}")
+            out.data(f"    Fix: {diagnostic.fix.title}")
     if verdict.test is not None:
-        out.data(f"  corosync -t ends with {verdict.test}: {verdict.test_message}")
+        out.data(f"  corosync -t would exit with code {verdict.test}: {verdict.test_message}")
     if verdict.start == "runs":
-        out.data("  corosync starts with it")
+        out.data("  corosync would start with this file.")
     elif verdict.test in (0, None):
-        out.data(f"  a start ends with {verdict.start}: {verdict.start_message}")
+        out.data(f"  corosync would fail to start with exit code {verdict.start}: {verdict.start_message}")
     if verdict.assumed:
-        out.data(f"  assumed, because it is not known: {'; '.join(verdict.assumed)}")
+        out.data(f"  Assumptions about the host: {'; '.join(verdict.assumed)}")
 
 
 def _print_effects(effects: ConfEffects, out: Output) -> None:
-    """Prints in one line how the ring of this file behaves."""
+    """Print the timeouts and quorum that follow from the file, on one line."""
     if not effects.nodes:
         return
-    parts = [f"token {effects.token_ms} ms", f"a dead node leaves after {effects.dead_node_ms} ms"]
+    parts = [f"token timeout {effects.token_ms} ms", f"a failed node is removed after {effects.dead_node_ms} ms"]
     if effects.link_down_ms:
-        parts.append(f"a dead link is noticed after {max(effects.link_down_ms.values())} ms")
-    parts.append(f"a ring forms in about {effects.ring_forms_ms / 1000:.1f} s")
+        parts.append(f"a failed link is detected after {max(effects.link_down_ms.values())} ms")
+    parts.append(f"the cluster forms in about {effects.ring_forms_ms / 1000:.1f} s")
     if effects.quorum is not None:
         parts.append(f"quorum is {effects.quorum} of {effects.votes} votes")
-    parts.append(f"may fail: {effects.may_fail_words}")
+    parts.append(effects.may_fail_words)
     out.data(f"  {'; '.join(parts)}")
 
 
 def _get(args: argparse.Namespace, out: Output) -> int:
-    """Prints the value of a key, or all keys that begin with it."""
+    """Print the value of a key, or of all keys below it."""
     entries = read_conf(_conf_path(args.file)).cmap(_release(args)).entries
     values = {key: to_display(str(entry.value)) for key, entry in sorted(entries.items())}
-    if args.key != "totem.key":  # a secret, printed only if it is asked for by this name
+    if args.key != "totem.key":  # the key is a secret, so print it only on explicit request
         values.pop("totem.key", None)
-    # The dot keeps "totem.token" from finding "totem.token_retransmit". Without KEY all keys are chosen.
+    # The dot prevents "totem.token" from matching "totem.token_retransmit". An empty KEY matches all keys.
     chosen = {key: value for key, value in values.items() if f"{key}.".startswith(f"{args.key}.".lstrip("."))}
     if not chosen:
         option = find_by_map_key(args.key)
         default = option.default_in(_release(args)) if option else ""
-        step = f"corosync uses {default} then." if default else ""
-        raise CorotuiError(f"{args.file} does not set {args.key or 'anything'}", changed="", next_step=step)
+        step = f"The default is {default}." if default else ""
+        raise CorotuiError(f"{args.file} does not set {args.key or 'any option'}", changed="", next_step=step)
     out.document({"values": chosen})
     out.lines([chosen[args.key]] if args.key in chosen else [f"{key} = {value}" for key, value in chosen.items()])
     return exit_codes.DONE
 
 
 def _set(args: argparse.Namespace, out: Output) -> int:
-    """Sets or removes an option. A change that brings a further error into the file is not written."""
+    """Set or remove an option. A change that would introduce a new error is not written."""
     _require_files([args.file])
     directory = Directory.open(args.file) if Path(args.file).is_dir() else None
     release = _release(args)
@@ -195,27 +198,30 @@ def _set(args: argparse.Namespace, out: Output) -> int:
             raise _unknown_option(args.key)
         else:
             new = set_key(old, args.key, args.value, release).document
-        known = {(each.code, each.message) for each in check(old, release=release)}
-        wrong = [each for each in check(new, release=release) if (each.code, each.message) not in known]
-        if wrong := [each for each in wrong if each.severity is Severity.ERROR]:
-            raise RefusedError(wrong[0].message, next_step=wrong[0].why)
+        known = {(item.code, item.message) for item in check(old, release=release)}
+        for diagnostic in check(new, release=release):
+            if diagnostic.severity is Severity.ERROR and (diagnostic.code, diagnostic.message) not in known:
+                raise RefusedError(diagnostic.message, next_step=diagnostic.why)
         if new != old:
-            write_atomic(Path(args.file), new.data) if directory is None else directory.write_conf(new.data)
+            if directory is None:
+                write_atomic(Path(args.file), new.data)
+            else:
+                directory.write_conf(new.data)
     diff = diff_documents(old, new, release=release)
     out.document({**diff.to_json(), "refused": {}})
     _print_changes(diff, out)
     if diff.changes and directory is not None:
-        out.info(f"`corotui apply {args.file}` brings it to the nodes.")
+        out.info(f"Run `corotui apply {args.file}` to apply the change to the nodes.")
     return exit_codes.DONE
 
 
 def _require_files(paths: Sequence[str]) -> None:
     if "-" in paths:
-        raise UsageError("Standard input cannot be changed", next_step="Save it as a file.")
+        raise UsageError("Standard input cannot be modified", next_step="Save the input to a file first.")
 
 
 def _conf_path(path: str) -> str:
-    """The path of a corosync.conf, which may be given as its cluster directory."""
+    """Return the path of a corosync.conf, given either that path or its cluster directory."""
     return str(Path(path) / "corosync.conf") if Path(path).is_dir() else path
 
 
@@ -223,8 +229,8 @@ def _unknown_option(name: str) -> UsageError:
     similar = " or ".join(similar_names(name))
     step = f"Did you mean {similar}? " if similar else ""
     return UsageError(
-        f"No release of corosync has the option {name}",
-        next_step=f"{step}`corotui conf explain --all` lists all options.",
+        f"{name} is not an option in any corosync release",
+        next_step=f"{step}Run `corotui conf explain --all` to list all options.",
     )
 
 
@@ -233,7 +239,7 @@ def _explain(args: argparse.Namespace, out: Output) -> int:
     if args.all:
         explain_all(release, out)
     elif not args.key:
-        raise UsageError("No option is given.", next_step="Name one, such as token, or use --all.")
+        raise UsageError("No option was specified.", next_step="Specify an option such as token, or use --all.")
     elif not explain_name(args.key, release, out):
         raise _unknown_option(args.key)
     return 0
@@ -249,8 +255,8 @@ def _parse_nodes(texts: Iterable[str]) -> Iterator[NodeSpec]:
     for number, text in enumerate(texts, 1):
         name, _, addresses = text.partition("=")
         if not name or not addresses:
-            step = "Write NAME=ADDRESS, with further addresses after commas."
-            raise UsageError(f"{text!r} is not a node", next_step=step)
+            step = "Use NAME=ADDRESS, and separate multiple addresses with commas."
+            raise UsageError(f"{text!r} is not a valid node specification", next_step=step)
         yield NodeSpec(name, number, tuple(addresses.split(",")))
 
 
@@ -261,7 +267,7 @@ def _diff(args: argparse.Namespace, out: Output) -> int:
     refused = {path: find_refusals(file, release) for path, file in zip(args.files, (old, new), strict=True)}
     code = exit_codes.FAILED if any(refused.values()) else exit_codes.DONE
     out.document({**diff.to_json(), "refused": refused})
-    _say_refusals(refused, out)
+    _print_refusals(refused, out)
     if diff.changes or code == exit_codes.DONE:
         _print_changes(diff, out)
     return code
@@ -272,15 +278,15 @@ def _print_changes(diff: ConfDiff, out: Output) -> None:
         values = "" if change.old is change.new is None else f": {change.old or '-'} -> {change.new or '-'}"
         why = [f"         {change.why}"] if change.why else []
         out.lines([f"{change.apply_method:8} {change.what}{values}", *why])
-    needs = f"All changes together need {diff.apply_method_text}."
-    out.data(needs if diff.changes else "Nothing changes for corosync.")
+    needs = f"Applying these changes requires {diff.apply_method_text}."
+    out.data(needs if diff.changes else "There are no changes that affect corosync.")
 
 
-def _say_refusals(refused: Mapping[str, Sequence[Diagnostic]], out: Output) -> None:
-    """Says what corosync refuses in each file."""
+def _print_refusals(refused: Mapping[str, Sequence[Diagnostic]], out: Output) -> None:
+    """Print the errors for which corosync rejects each file."""
     for path, diagnostics in refused.items():
-        for each in diagnostics:
-            out.info(_diagnostic_line(each, f"corosync refuses {path}", out))
+        for diagnostic in diagnostics:
+            out.info(_diagnostic_line(diagnostic, f"corosync rejects {path}", out))
 
 
 def _diagnostic_line(diagnostic: Diagnostic, file: str, out: Output) -> str:
@@ -304,7 +310,7 @@ def _format(args: argparse.Namespace, out: Output) -> int:
     for note in formatted.notes:
         out.info(note)
     refused = find_refusals(formatted.document)
-    _say_refusals({args.files[0]: refused}, out)
+    _print_refusals({args.files[0]: refused}, out)
     _print_conf(formatted.document.data, out, {"notes": formatted.notes, "refused": refused})
     return exit_codes.FAILED if refused else exit_codes.DONE
 
@@ -333,7 +339,7 @@ def _read_input(path: str, limit: int) -> bytes:
 
 
 def parse_names(texts: Iterable[str], document: Document) -> dict[str, str]:
-    """Address -> name, of `10.0.0.1=a`. Raises UsageError for a text that names no node of the corosync.conf."""
+    """Parse ADDRESS=NAME arguments into names by address. Raises UsageError if no node has such an address."""
     first_addresses = {node.addresses.get(0) for node in conf_nodes(document)}.union(*member_addresses(document)[:1])
     names = {}
     for text in texts:
@@ -341,6 +347,6 @@ def parse_names(texts: Iterable[str], document: Document) -> dict[str, str]:
         if not name:
             raise UsageError(f"{text!r} is not of the form ADDRESS=NAME.")
         if address not in first_addresses:
-            raise UsageError(f"No node of the file has {address!r} as its first address.")
+            raise UsageError(f"No node in the file has {address!r} as its first address.")
         names[address] = name
     return names

@@ -160,7 +160,7 @@ async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> No
     workflow.edit.save_conf(conf, [before])
     await workflow.evaluated()
     for change in diff_documents(parse(before), parse(conf)).changes:
-        out.info(f"corosync.conf: {change.sentence}")
+        out.info(f"corosync.conf: {change.past_sentence}")
     if conf != before:
         out.info(f"To apply the change, run: {command('corotui', 'apply', workflow.state.directory)}")
 

@@ -92,7 +92,7 @@ async def pull(args: argparse.Namespace, out: Output) -> int:
     diff = diff_documents(parse(before or b""), parse(conf or b""))
     out.document({"directory": args.directory, "changed": conf != before, **diff.to_json()})
     for change in diff.changes if before is not None else ():
-        out.data(change.sentence)
+        out.data(change.past_sentence)
     whose = f"of {args.source}" if args.source else "of the nodes"
     out.info(f"corosync.conf is that {whose}{' already' if conf == before else ' now'}.")
     return 0

@@ -1,4 +1,4 @@
-"""The input of every lint, computed once."""
+"""The shared input of all lints."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from corotui.conf.version import Version
 
 @dataclass(frozen=True, slots=True)
 class Environment:
-    """What is known about the hosts and networks that the ring will run on."""
+    """Known facts about the hosts and networks that the cluster will run on."""
 
     cloud: str = ""
-    """`"ec2"`, "azure", "google", "openstack", "hetzner", "digitalocean", or "" outside a cloud that is known."""
+    """"ec2", "azure", "google", "openstack", "hetzner" or "digitalocean", or "" if no known cloud is used."""
     latency_ms: float | None = None
-    """Longest round trip between two nodes in ms, None if not known."""
+    """The longest round-trip time between two nodes in ms, or None if unknown."""
     resolved_names: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
-    """Node -> name -> the addresses that the node's resolver answers."""
+    """The addresses that each name resolves to, by node and name."""
     addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Node -> the addresses on its interfaces."""
+    """The interface addresses of each node."""
     host: Host | None = None
-    """The host that the verdict is for."""
+    """The host for which the daemon's behavior is predicted."""
 
 
 class PlacedOption(NamedTuple):
@@ -37,7 +37,7 @@ class PlacedOption(NamedTuple):
     section: Section
     line: ConfLine
     key: str
-    """The full key: path of the section and name."""
+    """The section path and option name, joined by a dot."""
 
 
 class PlacedAddress(NamedTuple):
@@ -47,49 +47,43 @@ class PlacedAddress(NamedTuple):
     link: int
     line: ConfLine
     address: Address | None
-    """None for a name."""
+    """None if the value is a host name."""
 
 
 @dataclass(frozen=True, slots=True)
 class LintContext:
-    """A file as a release reads it, with everything that several lints need."""
+    """A file as one release reads it, with the derived values that several lints need."""
 
     document: Document
-    """The file."""
     release: Version
-    """The release that reads it."""
     cmap: Cmap
-    """The file as that release's map of keys."""
+    """The map that this release builds from the file."""
     environment: Environment
-    """What is known of the machines."""
     options: tuple[PlacedOption, ...]
-    """All options, in the order of their sections."""
+    """All options, in section order."""
     nodes: tuple[ConfNode, ...]
-    """Nodes of the nodelist."""
     addresses: tuple[PlacedAddress, ...]
-    """Addresses of the nodelist, in its order."""
+    """All addresses in the nodelist, in order."""
     transport: str
-    """The transport in effect."""
+    """The effective transport."""
     links: tuple[ConfLink, ...]
-    """Links that the file configures."""
     timers: Timers
-    """The timers in effect."""
+    """The effective timers."""
 
     def at(self, line: ConfLine | int | None, part: Part = "line") -> Place:
-        """A place of the file, for a diagnostic. The line, or its number; None or 0 means the file as a whole."""
+        """Return the position of a line or line number for a diagnostic. None or 0 refers to the whole file."""
         return Place(self.document, line or 0, part)
 
     def option(self, key: str) -> ConfLine | None:
-        """The line that sets an option ("totem.token"), the last one if several do; None if none does."""
+        """Return the last line that sets an option such as "totem.token", or None."""
         return self.document.options_by_key.get(key)
 
     def sections_at(self, path: str) -> list[Section]:
-        """Sections of that path."""
+        """Return all sections with this path."""
         return self.document.sections(path)
 
 
 def build_context(document: Document, release: Version, environment: Environment) -> LintContext:
-    """Computes the context of a file."""
     cmap = document.cmap(release)
     nodes = conf_nodes(document)
     links = conf_links(cmap, release)

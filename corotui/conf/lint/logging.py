@@ -15,7 +15,7 @@ _SUBSYSTEMS = frozenset(
     | {"TOTEM", "VOTEQ", "WD", "YKD"}
 )
 _SUBSYSTEMS_V1 = frozenset({"AMF", "CKPT", "CLM", "CONFDB", "EVT", "IPC", "IPCS", "LCK", "MSG", "TMR", "pcmk"})
-"""Those of corosync 1.x and its plug-ins."""
+"""The subsystems of corosync 1.x and its plugins."""
 
 
 def lint_logging(context: LintContext) -> Iterator[Diagnostic]:
@@ -39,12 +39,12 @@ def _logfile(context: LintContext) -> Iterator[Diagnostic]:
     logfile = context.option("logging.logfile")
     if to_logfile is not None and to_logfile.value in ("yes", "on") and logfile is None:
         why = "No log file is written. Set logfile; its directory must exist."
-        yield context.at(to_logfile).warning("logfile-missing", "to_logfile has no logfile.", why)
+        yield context.at(to_logfile).warning("logfile-missing", "to_logfile is enabled, but logfile is not set.", why)
     switches = (to_logfile, context.option("logging.to_file"))
     is_off = all(line is None or line.value in ("no", "off") for line in switches)
     if logfile is not None and logfile.value and is_off:
         why = "corosync still opens the file, and does not start if it cannot. Set to_logfile: yes, or remove logfile."
-        yield context.at(logfile, "key").info("logfile-unused", "logfile without to_logfile.", why)
+        yield context.at(logfile, "key").info("logfile-unused", "logfile is set, but to_logfile is off.", why)
 
 
 def _subsystem(context: LintContext, line: ConfLine) -> Iterator[Diagnostic]:

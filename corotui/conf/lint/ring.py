@@ -1,4 +1,4 @@
-"""What corosync accepts although the ring breaks or is weak with it: nodes, links, timers, encryption."""
+"""Checks of nodes, links, timers and encryption that corosync accepts but that break or weaken the cluster."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from operator import attrgetter
 
 from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, MAX_LINKS, MAX_NODES
-from corotui.conf.diagnostic import Diagnostic, Fix, Part, Severity, add_below, take_out, write_key, write_value
+from corotui.conf.diagnostic import Diagnostic, Fix, Part, Severity, add_below, remove_line, write_key, write_value
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
-from corotui.conf.host import Address, address_fault, is_host_name, meant_address, parse_address
+from corotui.conf.host import Address, address_fault, intended_address, is_host_name, parse_address
 from corotui.conf.lint.context import LintContext, PlacedAddress
 from corotui.conf.syntax import to_display
 
-_MANY = 32  # nodes up to which rings are commonly used
+_MANY_NODES = 32  # clusters with more nodes are rare
 
 
 def lint_nodes(context: LintContext) -> Iterator[Diagnostic]:
-    """Nodes: names, numbers and addresses that occur twice or lead nowhere."""
+    """Report node names, IDs and addresses that are duplicated or unusable."""
     if not context.nodes:
         return
-    yield from _twice(context, "name", "the name", "corosync may take the wrong node for the local one.")
-    yield from _twice(context, "nodeid", "nodeid", "Two nodes with the same number break the ring.")
+    yield from _duplicates(context, "name", "the name", "corosync may identify the wrong node as the local node.")
+    yield from _duplicates(context, "nodeid", "nodeid", "Duplicate node IDs break the cluster.")
     for second in context.sections_at("nodelist")[1:]:
-        why = "Its first node overwrites the first node of the other one, and so on. Put all nodes into one."
+        why = "Its nodes overwrite those of the first nodelist, position by position. Put all nodes in one nodelist."
         yield context.at(second.head, "key").error("second-nodelist", "There is a second nodelist.", why)
     for _, line, key in context.options:
         if key == "nodelist.node.name" and line.value and not is_host_name(to_display(line.value)):
-            why = "corosync and Pacemaker know a node by what `uname -n` prints there."
-            message = f"{to_display(line.value)} can be no host name."
+            why = "corosync and Pacemaker identify a node by the output of `uname -n` on that node."
+            message = f"{to_display(line.value)} is not a valid host name."
             yield context.at(line, "value").warning("name-unusable", message, why)
     yield from _addresses(context)
     yield from _missing_addresses(context)
@@ -45,14 +45,16 @@ def _node_count(context: LintContext) -> Iterator[Diagnostic]:
     if count > MAX_NODES:
         message = f"The nodelist has {count} nodes, but corosync supports at most {MAX_NODES}."
         yield place.error("many-nodes", message, "Split the nodes into several clusters.")
-    elif count > _MANY:
-        why = f"Clusters of more than {_MANY} nodes are rare. The token timeout grows to {context.timers.token} ms."
+    elif count > _MANY_NODES:
+        why = (
+            f"Clusters of more than {_MANY_NODES} nodes are rare. The token timeout grows to {context.timers.token} ms."
+        )
         yield place.warning("many-nodes", f"The nodelist has {count} nodes.", why)
     elif count == 1:
         yield place.info("single-node", "The nodelist has only one node.", "If this node fails, the cluster is down.")
 
 
-def _twice(context: LintContext, name: str, what: str, consequence: str) -> Iterator[Diagnostic]:
+def _duplicates(context: LintContext, name: str, what: str, consequence: str) -> Iterator[Diagnostic]:
     first: dict[str, int] = {}
     for section in context.sections_at("nodelist.node"):
         line = section.option(name)
@@ -61,7 +63,7 @@ def _twice(context: LintContext, name: str, what: str, consequence: str) -> Iter
         value = line.value.lstrip("+0") or "0" if name == "nodeid" else line.value
         if value in first:
             message = f"Another node has {what} {to_display(line.value)}."
-            why = f"It is in line {first[value]}. {consequence}"
+            why = f"The other occurrence is at line {first[value]}. {consequence}"
             yield context.at(line, "value").error(f"{name}-twice", message, why)
         first.setdefault(value, line.number)
 
@@ -79,39 +81,42 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
             continue
         if placed.link >= limit:
             message = f"There is no link {placed.link}."
-            yield context.at(line, "key").error("link-number", message, f"Links have numbers from 0 to {limit - 1}.")
+            yield context.at(line, "key").error("link-number", message, f"Link numbers range from 0 to {limit - 1}.")
         before = seen.setdefault(address or line.value.lower(), line.number)
         if before != line.number:
-            why = f"Line {before} has it too. corosync accepts that, and the ring breaks."
+            why = f"Line {before} has the same address. corosync accepts this, but the cluster will not work."
             yield place.error("address-twice", f"{shown} is also the address of another node or link.", why)
         if address is not None and (fault := address_fault(line.value)):
             is_short = line.value.count(".") < 3
-            meant = meant_address(line.value)
-            why = "An IPv4 address has four numbers." if is_short else "A number that begins with 0 is octal."
-            fix = write_value(line, meant) if meant else None
+            intended = intended_address(line.value)
+            why = "An IPv4 address has four numbers." if is_short else "A number with a leading 0 is read as octal."
+            fix = write_value(line, intended) if intended else None
             yield place.error("address-short" if is_short else "address-octal", f"{shown} {fault}.", why, fix=fix)
         if address is None:
-            yield _name(context, placed)
+            yield _host_name(context, placed)
         elif address.is_loopback and len(context.nodes) > 1:
-            why = "The other nodes reach only themselves there. Write the node's address in the ring's network."
-            yield place.error("address-loopback", f"{shown} is each node itself.", why)
+            why = "The other nodes cannot reach this node on loopback. Use the node's address in the cluster network."
+            yield place.error("address-loopback", f"{shown} is a loopback address.", why)
         elif address.is_multicast or address.is_unspecified:
-            yield place.error("node-address", f"{shown} is no address of a node.")
+            yield place.error("node-address", f"{shown} cannot be used as a node address.")
         if address is not None and placed.node.position == 0:
             other = networks.setdefault(_network(address), placed)
             if other.link != placed.link:
-                why = f"So is line {other.line.number}. Two links help only if they use different networks."
-                message = f"Link {placed.link} and link {other.link} seem to be in one network."
+                why = (
+                    f"The other address is at line {other.line.number}. Links are redundant only if they use different "
+                    "networks."
+                )
+                message = f"Link {placed.link} and link {other.link} appear to be in the same network."
                 yield place.warning("addresses-one-network", message, why)
 
 
 def _network(address: Address) -> tuple[int, int]:
-    """What addresses that are probably in one network have in common: a /24, or a /64 of IPv6."""
+    """Return a key for the probable network of an address: a /24 for IPv4, or a /64 for IPv6."""
     return address.version, int(address) >> (8 if address.version == 4 else 64)
 
 
 def _swapped(context: LintContext) -> Iterator[Diagnostic]:
-    """Nodes with the address of one link on another: then each link joins two networks, and one fault takes both."""
+    """Report nodes whose addresses on two links are swapped, so that one network failure affects both links."""
     networks: dict[int, Counter[object]] = {}
     for placed in context.addresses:
         if placed.address is not None:
@@ -122,14 +127,15 @@ def _swapped(context: LintContext) -> Iterator[Diagnostic]:
         if one.address is None or other.address is None or one.link == other.link:
             continue
         if usual[one.link] == _network(other.address) != _network(one.address) == usual[other.link]:
-            message = f"ring{one.link}_addr and ring{other.link}_addr of this node seem to be exchanged."
-            why = "Each link joins two networks then, and one broken cable takes both links down."
+            message = f"ring{one.link}_addr and ring{other.link}_addr of this node appear to be swapped."
+            why = "Each link then spans two networks, and a single cable failure takes both links down."
             edits = (one.line.with_value(other.line.value), other.line.with_value(one.line.value))
-            yield context.at(one.line, "value").warning("links-swapped", message, why, fix=Fix("exchange them", edits))
+            fix = Fix("swap the addresses", edits)
+            yield context.at(one.line, "value").warning("links-swapped", message, why, fix=fix)
 
 
-def _name(context: LintContext, placed: PlacedAddress) -> Diagnostic:
-    """What is to say of a name in the place of an address: what it means on each node that is known."""
+def _host_name(context: LintContext, placed: PlacedAddress) -> Diagnostic:
+    """Return the diagnostic for a host name in the nodelist, based on how each known node resolves it."""
     name = to_display(placed.line.value)
     place = context.at(placed.line, "value")
     answers = dict(context.environment.resolved_names)
@@ -143,13 +149,13 @@ def _name(context: LintContext, placed: PlacedAddress) -> Diagnostic:
         failing += [node] if name in by_name and not by_name[name] else []
     if loopback and len(context.nodes) > 1:
         where = ", ".join(loopback)
-        why = f"That is so on {where}. Put the node's address into /etc/hosts there, or write the address here."
+        why = f"This happens on {where}. Correct the name in /etc/hosts there, or use an IP address in the nodelist."
         return place.error("address-loopback", f"The name {name} resolves to a loopback address.", why)
     if failing:
-        why = "corosync does not start there. Put the name into /etc/hosts on that node, or write the address here."
+        why = "corosync will not start there. Add the name to /etc/hosts, or use an IP address in the nodelist."
         return place.error("node-address", f"The name {name} does not resolve on {', '.join(failing)}.", why)
-    why = "corosync does not start on a node that cannot resolve it. An address is safer."
-    return place.info("address-is-name", f"{name} is a name, not an address.", why)
+    why = "corosync does not start on a node that cannot resolve the name. An IP address is more reliable."
+    return place.info("address-is-name", f"{name} is a host name, not an IP address.", why)
 
 
 def _is_loopback(text: str) -> bool:
@@ -158,24 +164,27 @@ def _is_loopback(text: str) -> bool:
 
 
 def _missing_addresses(context: LintContext) -> Iterator[Diagnostic]:
-    """Links that some nodes lack. The daemon reports only those that the local node lacks."""
+    """Report nodes that lack an address on some link. The daemon reports this only for the local node."""
     links = {placed.link for placed in context.addresses}
     for node in context.nodes:
         missing = ", ".join(f"ring{link}_addr" for link in sorted(links - node.addresses.keys()))
         place = context.at(node.line, "key")
         message = f"This node has no {missing}."
         if missing and context.release.grammar >= 3:
-            why = "Other nodes have one. corosync does not start where the links differ."
+            why = (
+                "Other nodes have an address on that link. corosync does not start unless all nodes have the same "
+                "links."
+            )
             yield place.error("link-count", message, why, stage="start")
-        elif missing and node.addresses:  # one without any is refused by the parser
-            why = "Other nodes have one. corosync starts, and that ring does not reach this node."
+        elif missing and node.addresses:  # the parser rejects a node without any address
+            why = "Other nodes have an address on that ring. corosync starts, but the ring does not reach this node."
             yield place.warning("link-count", message, why)
 
 
 def lint_links(context: LintContext) -> Iterator[Diagnostic]:
-    """Links and transport: interface sections without a link, multicast, IP families."""
+    """Report problems with links and the transport, such as unused interface sections, multicast and IP families."""
     yield from _interfaces(context)
-    yield from _elsewhere(context)
+    yield from _unassigned_addresses(context)
     yield from _families(context)
     transport = context.option("totem.transport")
     if context.transport == "udp":
@@ -189,8 +198,8 @@ def lint_links(context: LintContext) -> Iterator[Diagnostic]:
             why = "Use knet_transport: udp, which is the default."
             yield context.at(line, "value").warning("sctp", "sctp is deprecated since corosync 3.1.10.", why)
     if context.transport in ("udp", "udpu") and context.release.grammar >= 3:
-        why = "`corotui ready --apply` changes the ring to knet, by a restart of all nodes at once."
-        message = f"corosync 3.2 has no transport {context.transport}."
+        why = "Run `corotui ready --apply` to switch to knet. This restarts corosync on all nodes simultaneously."
+        message = f"corosync 3.2 no longer supports the {context.transport} transport."
         yield context.at(transport, "value").warning("transport-ends", message, why)
 
 
@@ -215,12 +224,12 @@ def _interfaces(context: LintContext) -> Iterator[Diagnostic]:
         old = section.option("ringnumber")
         given = section.option("linknumber") if is_v3 else old
         if is_v3 and old is not None:
-            why = "corosync 3 calls it linknumber. Without linknumber the whole section applies to link 0."
+            why = "corosync 3 uses linknumber instead. Without linknumber, the whole section applies to link 0."
             is_harmless = given is not None or parse_integer(old.value) == 0
             yield context.at(old, "key").diagnostic(
                 Severity.INFO if is_harmless else Severity.ERROR,
                 "ringnumber",
-                f"corosync 3 does not read ringnumber{', only linknumber' if given else ''}.",
+                f"corosync 3 ignores ringnumber{' and uses linknumber' if given else ''}.",
                 why,
                 fix=None if given else write_key(old, "linknumber"),
             )
@@ -232,15 +241,15 @@ def _interfaces(context: LintContext) -> Iterator[Diagnostic]:
         place = context.at(section.head, "key") if given is None else context.at(given, "value")
         first = first_lines.setdefault(number, section.head.number)
         if first != section.head.number and any(line is not given for line in section.options):
-            why = f"The first is in line {first}. If both sections set an option, this section takes precedence."
+            why = f"The first is at line {first}. If both sections set an option, this section takes precedence."
             yield place.warning("link-twice", f"There is a second interface section for link {number}.", why)
         if context.nodes and used and number not in used and number < MAX_LINKS:
-            why = f"No node has a ring{number}_addr. With other options in the section corosync 3 does not start."
-            yield place.warning("link-unused", f"No node is on link {number}.", why)
+            why = f"No node has a ring{number}_addr. corosync 3 does not start if the section contains other options."
+            yield place.warning("link-unused", f"No node uses link {number}.", why)
 
 
-def _elsewhere(context: LintContext) -> Iterator[Diagnostic]:
-    """Nodes whose host does not have the address that the file gives them."""
+def _unassigned_addresses(context: LintContext) -> Iterator[Diagnostic]:
+    """Report addresses in the nodelist that are not configured on their node."""
     host = context.environment.host
     known = dict(context.environment.addresses)
     if host is not None and host.addresses is not None and host.hostname is not None:
@@ -250,58 +259,69 @@ def _elsewhere(context: LintContext) -> Iterator[Diagnostic]:
     for placed in context.addresses:
         own = {parse_address(text.partition("/")[0]) for text in known.get(placed.node.name, ())}
         if own and placed.address is not None and placed.address not in own:
-            why = "corosync starts and this link stays down; with udpu it does not start. Correct the address, or give "
-            message = f"{placed.node.name} has no address {placed.line.value}."
-            yield context.at(placed.line, "value").error("address-elsewhere", message, f"{why}it to an interface.")
+            why = (
+                "With knet this link stays down, and with udpu corosync does not start. Correct the address, or "
+                "assign it to an interface."
+            )
+            message = f"{placed.node.name} does not have the address {placed.line.value}."
+            yield context.at(placed.line, "value").error("address-elsewhere", message, why)
 
 
 _MAY_CARRY_MULTICAST = frozenset({"openstack", "digitalocean"})
-"""Clouds in which multicast works or not, depending on how they are set up."""
+"""Clouds in which multicast support depends on the setup."""
 
 
 def _multicast(context: LintContext) -> Iterator[Diagnostic]:
     place = context.at(context.option("totem.transport") or context.option("totem.version"), "value")
     better = "knet" if context.release.grammar >= 3 else "udpu"
     if context.environment.cloud and context.environment.cloud not in _MAY_CARRY_MULTICAST:
-        why = f"The nodes never hear each other there. Use {better}."
-        yield place.error("multicast-cloud", "The transport udp needs multicast, and this cloud carries none.", why)
+        why = f"The nodes will not be able to reach each other. Use the {better} transport."
+        message = "The udp transport requires multicast, which this cloud does not support."
+        yield place.error("multicast-cloud", message, why)
     elif not any(placed.key == "totem.interface.broadcast" for placed in context.options):
-        why = f"Where switches or clouds drop it, the nodes never hear each other. {better} needs none."
-        yield place.info("multicast", "The transport udp needs multicast.", why)
+        why = (
+            f"If a switch or cloud drops multicast, the nodes cannot reach each other. {better} does not need "
+            "multicast."
+        )
+        yield place.info("multicast", "The udp transport requires multicast.", why)
 
 
 CLOUD_TOKEN = 10_000
-"""Token timeout in ms for a cloud, where machines pause for seconds."""
-_SHORT_TOKEN = 1000  # ms: below, a busy host is too slow
+"""The token timeout in ms for cloud instances, which can pause for several seconds."""
+_SHORT_TOKEN = 1000  # ms; a busy host can miss a shorter timeout
 
 
 def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
-    """Timers that corosync accepts and that do not fit each other or the network."""
+    """Report timers that corosync accepts, but that do not suit each other or the network."""
     times = context.timers
     consensus = context.option("totem.consensus")
     wanted = times.token * 12 // 10
     if consensus is not None and context.cmap.number("totem.consensus") and times.consensus < wanted:
-        why = f"With a token of {times.token} ms it should be at least {wanted} ms: otherwise a slow node leaves the "
-        why += "ring, joins and leaves again. Without the line corosync computes it."
-        message = f"consensus is {times.consensus} ms, token {times.token} ms."
+        why = (
+            f"consensus should be at least {wanted} ms. Otherwise a slow node may repeatedly leave and rejoin the "
+            "cluster. Remove consensus to let corosync calculate it."
+        )
+        message = f"consensus ({times.consensus} ms) is too short for a token timeout of {times.token} ms."
         severity = Severity.ERROR if times.consensus < times.token else Severity.WARNING
         place = context.at(consensus, "value")
-        yield place.diagnostic(severity, "consensus-short", message, why, fix=take_out(consensus))
+        yield place.diagnostic(severity, "consensus-short", message, why, fix=remove_line(consensus))
     yield from _token(context)
     for link in context.links if context.transport == "knet" else ():
         timeout = link.ping_timeout_ms(times)
         interval = link.ping_interval_ms(times)
         base = f"totem.interface.{link.number}.knet_ping_"
         if link.timeout and len(context.links) > 1 and timeout >= times.token:
-            why = f"The token is lost after {times.token} ms, before the other link takes over."
-            message = f"Link {link.number} counts as down only after {timeout} ms."
+            why = f"The token times out after {times.token} ms, before traffic fails over to another link."
+            message = f"Link {link.number} is marked down only after {timeout} ms."
             yield context.at(context.cmap.line(f"{base}timeout"), "value").warning("ping-timeout-long", message, why)
         if interval >= timeout:
-            why = f"With a timeout of {timeout} ms every ping is too late, and the link goes up and down for ever. "
-            why += "Without the line corosync computes both from the token."
+            why = (
+                f"With a ping timeout of {timeout} ms, every ping is too late and the link flaps continuously. Remove "
+                "this option to let corosync derive it from the token timeout."
+            )
             message = f"Link {link.number} is pinged only every {interval} ms."
             line = context.document.lines[context.cmap.line(f"{base}interval", f"{base}timeout") - 1]
-            yield context.at(line, "value").error("ping-interval-long", message, why, fix=take_out(line))
+            yield context.at(line, "value").error("ping-interval-long", message, why, fix=remove_line(line))
 
 
 def _token(context: LintContext) -> Iterator[Diagnostic]:
@@ -314,29 +334,31 @@ def _token(context: LintContext) -> Iterator[Diagnostic]:
     place = context.at(line or version, part)
     latency = context.environment.latency_ms
     if context.environment.cloud and base < CLOUD_TOKEN:
-        why = f"Machines in a cloud pause for seconds at times. With {CLOUD_TOKEN} ms a pause does not break the ring."
+        why = f"Cloud instances can pause for several seconds. A timeout of {CLOUD_TOKEN} ms tolerates such pauses."
         fix = None
         if line is not None:
             fix = write_value(line, str(CLOUD_TOKEN))
         elif version is not None:
             fix = add_below(context.document, version, f"token: {CLOUD_TOKEN}")
-        yield place.warning("token-cloud", f"token is {base} ms in a cloud.", why, fix=fix)
+        yield place.warning("token-cloud", f"A token timeout of {base} ms is too short for a cloud.", why, fix=fix)
     elif 30 <= times.token < _SHORT_TOKEN and line is not None:
         default = 3000 if context.release >= LONGER_TOKEN_SINCE else 1000
-        why = f"A busy host may be delayed as long. The release's default is {default} ms."
-        yield place.warning("token-short", f"token is {times.token} ms.", why)
+        why = f"A busy host can be delayed for that long. The default in this release is {default} ms."
+        yield place.warning("token-short", f"The token timeout is only {times.token} ms.", why)
     if latency is not None and members > 1:
         round_ms = latency / 2 * members
         if times.token_retransmit < round_ms * 2:
             wanted = int(round_ms * 2 * (times.retransmits + 0.2)) + 1
-            why = f"The token takes about {round_ms:.0f} ms around {members} nodes and is sent again after "
-            why += f"{times.token_retransmit} ms. token: {wanted} leaves room."
-            message = f"token is {times.token} ms with {latency:g} ms between the nodes."
+            why = (
+                f"The token needs about {round_ms:.0f} ms to pass {members} nodes, and is retransmitted after "
+                f"{times.token_retransmit} ms. Set token to at least {wanted}."
+            )
+            message = f"A token timeout of {times.token} ms is too short for a latency of {latency:g} ms."
             yield place.warning("token-latency", message, why)
 
 
 def lint_security(context: LintContext) -> Iterator[Diagnostic]:
-    """Encryption, keys, and the two options that identify the file: cluster_name and config_version."""
+    """Report problems with encryption and keys, and a missing cluster_name or config_version."""
     totem = context.sections_at("totem")
     if not totem:
         return
@@ -348,35 +370,44 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
     key = context.option("totem.key")
     if release.grammar >= 2 and effective_crypto(context.cmap, release) == ("none", "none"):
         is_knet = context.transport == "knet"
-        why = "Anyone in the network can read the ring's traffic and join it; corosync 3.2 does not talk to it."
+        why = (
+            "Anyone on the network can read cluster traffic and join the cluster. corosync 3.2 nodes cannot join an "
+            "unencrypted cluster."
+        )
         if is_knet:
-            why += " Set crypto_cipher: aes256 and crypto_hash: sha256; all nodes need the same authkey then."
+            why += " Set crypto_cipher: aes256 and crypto_hash: sha256, and install the same authkey on all nodes."
         severity = Severity.WARNING if is_knet or release.grammar < 3 else Severity.INFO
         place = context.at(cipher or secauth or head, "key")
-        yield place.diagnostic(severity, "unencrypted", "The ring is not encrypted.", why)
+        yield place.diagnostic(severity, "unencrypted", "Cluster traffic is not encrypted.", why)
     if release.enforces_encryption and cipher is None and secauth is None:
-        why = "This release encrypts then, and nodes with an older one do not hear it. Set crypto_cipher: aes256 and "
-        yield context.at(head, "key").warning("cipher-missing", "No cipher is named.", why + "crypto_hash: sha256.")
+        why = (
+            "This release encrypts by default, so it cannot communicate with nodes that run an older release. Set "
+            "crypto_cipher: aes256 and crypto_hash: sha256."
+        )
+        yield context.at(head, "key").warning("cipher-missing", "crypto_cipher is not set.", why)
     for line, better in ((digest, "sha256"), (cipher, "aes256")):
         if line is not None and line.value in ("md5", "sha1", "3des"):
-            why = "It still works. To change it, reload with the new value on all nodes."
+            why = "The algorithm still works. To replace it, set the new value on all nodes and reload."
             if release < CRYPTO_RELOADS_SINCE:
-                why = "It still works. To change it, stop corosync on all nodes, write the new value, and start them."
+                why = (
+                    "The algorithm still works. To replace it, stop corosync on all nodes, set the new value, and "
+                    "start corosync again."
+                )
             place = context.at(line, "value")
             fix = write_value(line, better)
-            yield place.info("weak-hash", f"{line.value} is too weak.", why, fix=fix)
+            yield place.info("weak-hash", f"{line.value} is a weak algorithm.", why, fix=fix)
     if secauth is not None and cipher is not None and digest is not None:
         why = "crypto_cipher and crypto_hash override it. Remove secauth."
-        yield context.at(secauth, "key").info("secauth", "secauth has no effect.", why, fix=take_out(secauth))
+        yield context.at(secauth, "key").info("secauth", "secauth has no effect.", why, fix=remove_line(secauth))
     if key is not None:
-        why = f"Anyone may read this file. Put the key into {AUTHKEY_PATH}, owner root, mode 0400."
-        yield context.at(key, "key").warning("key-inline", "The key is in the file.", why)
+        why = f"This file is often world-readable. Move the key to {AUTHKEY_PATH}, with owner root and mode 0400."
+        yield context.at(key, "key").warning("key-inline", "The encryption key is stored in corosync.conf.", why)
     if release.grammar >= 2 and context.nodes:
         place = context.at(head, "key")
         if context.option("totem.cluster_name") is None:
-            why = "Pacemaker's tools and a quorum device need it."
+            why = "Pacemaker's tools and a quorum device require a cluster name."
             yield place.info("cluster-name-missing", "The cluster has no cluster_name.", why)
         if context.option("totem.config_version") is None:
-            why = "If it is raised with each change, corosync notices a node that has an older file."
+            why = "If config_version is increased with each change, corosync detects nodes that have an outdated file."
             fix = add_below(context.document, head, "config_version: 1")
             yield place.info("config-version-missing", "The file has no config_version.", why, fix=fix)

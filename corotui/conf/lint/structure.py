@@ -26,7 +26,7 @@ def _repeated_sections(context: LintContext) -> Iterator[Diagnostic]:
         first = first_lines.setdefault(section.name, section.head.number)
         if first != section.head.number and section.name not in REPEATABLE_SECTIONS_V1:
             message = f"There is a second {to_display(section.name)} section."
-            why = f"corosync 1.x reads only the section in line {first}. Merge the two sections."
+            why = f"corosync 1.x reads only the section at line {first}. Merge the two sections."
             yield context.at(section.head, "key").error("section-twice", message, why)
 
 

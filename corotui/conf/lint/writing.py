@@ -1,4 +1,4 @@
-"""How the file is written: blanks, names that no release reads, options set twice, values without a meaning."""
+"""Checks for unknown names, repeated options and values that corosync accepts but ignores."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from functools import lru_cache
 from corotui.conf import options
 from corotui.conf.cmap import leading_integer, parse_integer
 from corotui.conf.constants import MAX_LINKS
-from corotui.conf.diagnostic import Diagnostic, Fix, take_out, write_key, write_value
+from corotui.conf.diagnostic import Diagnostic, Fix, remove_line, write_key, write_value
 from corotui.conf.document import Document, Section
 from corotui.conf.lint.context import LintContext, PlacedOption
 from corotui.conf.lint.quorum import DEVICE_SECTIONS
@@ -18,12 +18,12 @@ from corotui.conf.options import Option
 from corotui.conf.syntax import ConfLine, TextEdit, child_path, to_display
 from corotui.conf.version import Version
 
-# Sections with options of any name: the operator chooses the names, or other programs read them.
+# Sections that allow any option name, because the operator chooses the names or other programs read them.
 _FREE = ("logging.logging_daemon", "resources", "uidgid", "totem.interface.member")
 
 
 def lint_names(context: LintContext) -> Iterator[Diagnostic]:
-    """Options and sections that no release reads, or only other releases, and options that are set twice."""
+    """Report options and sections that this release ignores, and options that are set twice."""
     release = context.release
     sections = list(context.document.root.walk())
     ignored = {section.path for section in sections if not options.is_section_known(section.path, release)}
@@ -49,29 +49,34 @@ def _section(context: LintContext, section: Section) -> Diagnostic:
     name = to_display(section.name)
     if path in options.SECTIONS:
         since = min(option.since for option in options.ALL if option.section.startswith(path))
-        why = f"It is read from {since} on." if since > release else "Only earlier releases read it. Take it out."
+        why = f"It requires corosync {since} or later." if since > release else "Only older releases use it. Remove it."
         if path in ("service", "aisexec"):
-            why = "It loaded plug-ins in 1.x. Later releases ignore it: Pacemaker starts by itself now."
+            why = (
+                "In 1.x this section loaded plugins. Later releases ignore it, and Pacemaker runs as a separate "
+                "service."
+            )
         elif path == "totem.interface.member":
-            why = "Only earlier releases read it. `corotui conf convert` makes a node of each member."
-        return place.warning("other-release-section", f"corosync {release} reads no section {name}.", why)
+            why = "Only older releases use it. Run `corotui conf convert` to convert the members to a nodelist."
+        return place.warning("other-release-section", f"corosync {release} ignores the {name} section.", why)
     outer = path.removesuffix(section.name)
     known = (
         option.section.removeprefix(outer).partition(".")[0]
         for option in options.ALL
         if option.section.startswith(outer) and option.is_known(release)
     )
-    near = _near(section.name, tuple(dict.fromkeys(filter(None, known))))
-    message = f"There is no section {name}{f'; {near}?' if near else ' here.'}"
-    why = "It has no effect."
-    fix = write_key(section.head, near) if near else close_above(context.document, section)
-    if fix and not near:
-        why = "It belongs outside of the section around it: a closing brace is missing above."
+    closest = _closest_name(section.name, tuple(dict.fromkeys(filter(None, known))))
+    message = (
+        f"Unknown section {name}. Did you mean {closest}?" if closest else f"The section {name} is not valid here."
+    )
+    why = "corosync ignores this section."
+    fix = write_key(section.head, closest) if closest else close_above(context.document, section)
+    if fix and not closest:
+        why = "This section belongs outside the enclosing section. A closing brace is missing above it."
     return place.warning("unknown-section", message, why, fix=fix)
 
 
 def close_above(document: Document, section: Section) -> Fix | None:
-    """The fix for a section that belongs further out; None for one that is where it belongs."""
+    """Return a fix that closes the enclosing sections if this section is nested by accident, otherwise None."""
     outer = section.path.removesuffix(section.name).removesuffix(".")
     braces = 0
     while outer in options.SECTIONS and child_path(outer, section.name) not in options.SECTIONS:
@@ -81,20 +86,20 @@ def close_above(document: Document, section: Section) -> Fix | None:
         return None
     head = section.head
     closing = f"{document.text[head.start : head.key_start]}}}\n" * braces
-    return Fix(f"close the section above line {head.number}", (TextEdit(head.start, head.start, closing),))
+    return Fix(f"add a closing brace above line {head.number}", (TextEdit(head.start, head.start, closing),))
 
 
 def _other_release(context: LintContext, placed: PlacedOption, option: Option) -> Diagnostic:
     release = context.release
     line = placed.line
-    message = f"corosync {release} does not read {to_display(line.key)}."
+    message = f"corosync {release} ignores {to_display(line.key)}."
     fix = None
     if option.until is not None and release >= option.until:
-        why = f"Only releases before {option.until} read it. Take it out."
-        fix = take_out(line)
+        why = f"Only releases before {option.until} use this option. Remove it."
+        fix = remove_line(line)
     else:
         since = option.gap[1] if option.gap is not None and release >= option.gap[0] else option.since
-        why = f"It is read from {since} on."
+        why = f"This option requires corosync {since} or later."
     return context.at(line, "key").warning("other-release-option", message, why, fix=fix)
 
 
@@ -102,28 +107,29 @@ def _unknown_option(context: LintContext, placed: PlacedOption) -> Diagnostic:
     line = placed.line
     section = placed.section.path
     release = context.release
-    hint = f" in {to_display(section)}." if section else " here."
-    why = "It has no effect."
+    name = to_display(line.key)
+    where = f"in the {to_display(section)} section" if section else "at the top level"
+    message = f"Unknown option {name} {where}."
+    why = "corosync ignores this option."
     known = [option.name for option in options.options_in_section(section, release) if option.name != "ringX_addr"]
     known += [f"ring{link}_addr" for link in range(MAX_LINKS)] if section == "nodelist.node" else []
-    near = _near(line.key, tuple(known))
-    if near:
-        hint = f"; {near}?"
+    closest = _closest_name(line.key, tuple(known))
+    if closest:
+        message = f"Unknown option {name}. Did you mean {closest}?"
     else:
         sections = _sections_of(release)
-        meant = line.key if line.key in sections else _near(line.key, tuple(sections))
-        if meant == line.key:
-            hint = f"{hint[:-1]}; it belongs into {sections[meant]}."
-        elif meant:
-            why = f"{meant}, if that is meant, belongs into the section {sections[meant]}. Here it has no effect."
-    message = f"There is no option {to_display(line.key)}{hint}"
-    fix = write_key(line, near) if near else None
+        intended = line.key if line.key in sections else _closest_name(line.key, tuple(sections))
+        if intended == line.key:
+            message = f"The option {name} belongs in the {sections[intended]} section, not {where}."
+        elif intended:
+            why += f" If you meant {intended}, set it in the {sections[intended]} section."
+    fix = write_key(line, closest) if closest else None
     return context.at(line, "key").warning("unknown-option", message, why, fix=fix)
 
 
 @lru_cache(maxsize=16)
 def _sections_of(release: Version) -> dict[str, str]:
-    """Names of options that stand in one section only, with that section."""
+    """Return the section of each option name that is valid in only one section."""
     sections: dict[str, set[str]] = {}
     for option in options.ALL:
         if option.is_known(release):
@@ -132,16 +138,16 @@ def _sections_of(release: Version) -> dict[str, str]:
 
 
 @lru_cache(maxsize=4096)
-def _near(name: str, names: tuple[str, ...]) -> str:
-    """The name that was probably meant, "" if none is similar."""
+def _closest_name(name: str, names: tuple[str, ...]) -> str:
+    """Return the most similar name, or "" if no name is similar."""
     folded = name.lower().replace("-", "_")
     return next(iter(difflib.get_close_matches(folded, names, 1, 0.8)), "")
 
 
 def _duplicates(context: LintContext, ignored: Collection[str]) -> Iterator[Diagnostic]:
-    """`ignored`: sections that the release does not read."""
+    """Report options that are set twice, except in the `ignored` sections, which this release does not read."""
     several = len(context.sections_at("nodelist")) > 1
-    # corosync 3 takes each interface section with a ringnumber for link 0, which is an error of its own.
+    # corosync 3 applies every interface section with a ringnumber to link 0. That is reported separately.
     misread = context.release.grammar >= 3 and context.option("totem.interface.ringnumber") is not None
     nodes = Counter(key.rpartition(".")[0] for key, _, _ in context.cmap.duplicates if key.startswith("nodelist."))
     for key, earlier, later in context.cmap.duplicates:
@@ -154,77 +160,78 @@ def _duplicates(context: LintContext, ignored: Collection[str]) -> Iterator[Diag
             continue
         if nodes[node] > 1:
             yield _second_node(context, node, later)
-            nodes[node] = -1  # the other options of this second node are not reported one by one
+            nodes[node] = -1  # report the second node only once
         elif nodes[node] >= 0:
-            why = f"Line {later} sets it, too, and that value holds."
-            fix = take_out(line)
+            why = f"Line {later} sets the same option and takes precedence."
+            fix = remove_line(line)
             yield context.at(line, "key").warning("set-twice", f"{to_display(line.key)} is set twice.", why, fix=fix)
 
 
 def _second_node(context: LintContext, node: str, number: int) -> Diagnostic:
-    """Two nodes in one section, of which the second begins at a line."""
+    """Return the diagnostic for two nodes in one section. The second node begins at line `number`."""
     line = context.document.lines[number - 1]
     head = context.sections_at("nodelist.node")[int(node.rpartition(".")[2])].head
     indent = context.document.text[head.start : head.key_start]
-    fix = Fix("begin another node here", (TextEdit(line.start, line.start, f"{indent}}}\n{indent}node {{\n"),))
-    why = "Its options replace those of the first one, which is then missing in the ring."
-    return context.at(line).error("set-twice", "A second node begins here, in the section of another.", why, fix=fix)
+    fix = Fix("start a new node section", (TextEdit(line.start, line.start, f"{indent}}}\n{indent}node {{\n"),))
+    why = "Its options overwrite those of the first node, so the first node is missing from the cluster."
+    message = "A second node begins here, inside another node's section."
+    return context.at(line).error("set-twice", message, why, fix=fix)
 
 
 def lint_values(context: LintContext) -> Iterator[Diagnostic]:
-    """Values that corosync accepts and that have no meaning: with comments, unknown words, numbers out of range."""
+    """Report values that corosync accepts but that are empty, unknown, out of range or unused."""
     for _, line, key in context.options:
         option = options.find(key)
         if option is None:
             continue
         if not line.value:
-            if key != "quorum.device.model":  # empty, it means no device
+            if key != "quorum.device.model":  # an empty model means no device
                 message = f"{to_display(line.key)} has no value."
-                why = "Give it a value, or take the line out."
+                why = "Set a value, or remove the line."
                 yield context.at(line, "key").warning("empty-value", message, why)
         elif option.is_known(context.release):
-            # A wrong value in a section of the device keeps corosync-qdevice from starting: `lint_device` reports it.
-            if option.section not in DEVICE_SECTIONS and not _has_meaning(option, line.value):
-                yield _without_meaning(context, line, option)
+            # `lint_device` reports invalid device values, because they prevent corosync-qdevice from starting.
+            if option.section not in DEVICE_SECTIONS and not _is_usable(option, line.value):
+                yield _unusable_value(context, line, option)
             is_replaced = line.key in ("bindnetaddr", "memberaddr") and context.nodes
             if is_replaced or (option.transports and context.transport not in option.transports):
                 yield _other_transport(context, line, option)
 
 
-def _has_meaning(option: Option, value: str) -> bool:
-    """Whether corosync makes of a value that it accepts what the operator wants."""
+def _is_usable(option: Option, value: str) -> bool:
+    """False if corosync accepts the value, but ignores it or cannot use it."""
     if option.kind == "choice":
         return option.strict or value in option.values
     if option.kind != "number" or option.low is None or option.high is None or parse_integer(value, "u64") is None:
         return True
     number = leading_integer(value)
     if option.key in ("totem.version", "nodelist.node.nodeid", "totem.interface.linknumber"):
-        return True  # refused
+        return True  # reported as a daemon error
     if option.section == "totem" and option.unit in ("ms", "%") and 0 <= number < option.low:
-        return True  # the rules of the timers say it better
+        return True  # the timer checks give a better message
     return option.low <= number <= option.high or (number == 0 and bool(option.zero_means))
 
 
-def _without_meaning(context: LintContext, line: ConfLine, option: Option) -> Diagnostic:
+def _unusable_value(context: LintContext, line: ConfLine, option: Option) -> Diagnostic:
     place = context.at(line, "value")
     name = to_display(line.key)
     value = to_display(line.value)
-    why = f"It takes {option.describe_values()} {option.unit}".rstrip() + "."
+    why = f"The valid values are {option.describe_values()} {option.unit}".rstrip() + "."
     if option.kind == "number":
-        return place.warning("out-of-range", f"{name}: {value} has no meaning.", why)
+        return place.warning("out-of-range", f"{name}: {value} is out of range.", why)
     default = option.default_in(context.release)
     lower = value.lower()
-    why += f" corosync uses {default}." if default else ""
+    why += f" corosync uses the default ({default}) instead." if default else ""
     fix = write_value(line, lower) if lower in option.values else None
-    return place.warning("value-ignored", f"{name} does not take {value}.", why, fix=fix)
+    return place.warning("value-ignored", f"{value} is not a valid value for {name}.", why, fix=fix)
 
 
 def _other_transport(context: LintContext, line: ConfLine, option: Option) -> Diagnostic:
     place = context.at(line, "key")
     name = to_display(line.key)
     if line.key in ("bindnetaddr", "memberaddr") and context.nodes:
-        fix = take_out(line) if line.key == "bindnetaddr" else None  # a member may be a node that the nodelist lacks
-        message = f"{name} is not used with a nodelist."
-        return place.warning("ignored-with-nodelist", message, "The addresses of the nodelist are used.", fix=fix)
-    why = f"It has an effect only with {' and '.join(option.transports)}."
-    return place.info("ignored-by-transport", f"The transport {context.transport} does not use {name}.", why)
+        fix = remove_line(line) if line.key == "bindnetaddr" else None  # a member may be missing from the nodelist
+        message = f"{name} is ignored if there is a nodelist."
+        return place.warning("ignored-with-nodelist", message, "corosync uses the nodelist addresses.", fix=fix)
+    why = f"This option applies only to {' and '.join(option.transports)}."
+    return place.info("ignored-by-transport", f"The {context.transport} transport does not use {name}.", why)

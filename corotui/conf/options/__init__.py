@@ -1,7 +1,7 @@
-"""Every option of corosync.conf, of every release, as data: the TOML files beside this one.
+"""The options of corosync.conf in all releases, loaded from the TOML files in this package.
 
-Each table is named by the option's path. `doc`, `kind` and `change` are required, the other keys are those of
-`Option`; `also` lists further sections that have the same option.
+Each table is named after the option's path, and its keys are the fields of `Option`. `doc`, `kind` and `change` are
+required. `also` lists other sections that have the same option.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ NUMBER_RANGES: Final[dict[NumberType, tuple[int, int]]] = {
     "i32": (-0x80000000, 0x7FFFFFFF),
     "u64": (0, 0xFFFFFFFFFFFFFFFF),
 }
-"""The smallest and the largest number of each type."""
+"""The minimum and maximum value of each type."""
 
 APPLY_METHODS: dict[ApplyMethod, str] = {
     "reload": "a reload",
-    "rolling": "a restart of one node after the other",
-    "stop": "a stop of all nodes at once",
-    "none": "nothing",
+    "rolling": "a rolling restart",
+    "stop": "a full cluster stop",
+    "none": "no reload or restart",
 }
 
 
@@ -45,70 +45,74 @@ class Option:
     """An option of corosync.conf."""
 
     key: str
-    """Path in the file: sections and name joined by dots. X stands for a number ("ringX_addr"), NAME for a word."""
+    """The dotted path of the option. X stands for a number ("ringX_addr"), and NAME for any name."""
     kind: Literal["number", "choice", "text", "address", "path", "words"]
-    """What kind of value it takes."""
+    """The kind of value."""
     doc: str
-    """What the option does, in one line."""
+    """A one-line description."""
     change: ApplyMethod
-    """What it takes until a change of the option holds."""
+    """How a change of the option takes effect."""
     since: Version = _FIRST
-    """First release that reads the option."""
+    """The first release that reads the option."""
     until: Version | None = None
-    """First release that does not read it any more, None if all later ones do."""
+    """The first release that no longer reads the option, or None."""
     gap: tuple[Version, Version] | None = None
-    """Releases from the first version to before the second do not read the option, although earlier ones do: 2.4 was
-    continued beside 3.0."""
+    """A range of releases (end excluded) that ignore the option, although earlier and later releases read it.
+
+    Such gaps exist because 2.4 was maintained in parallel with 3.0.
+    """
     default: str = ""
-    """Default as text, "" if there is none."""
+    """The default as text, or "" if there is no default."""
     defaults: tuple[tuple[Version, str], ...] = ()
-    """Later defaults: (first release, default), in rising order."""
+    """The defaults of later releases as (first release, default), oldest first."""
     unit: str = ""
-    """Unit of a number, such as "ms", or ""."""
+    """The unit of a number, such as "ms", or ""."""
     type: NumberType = "u32"
-    """How corosync keeps a number; its parser refuses one that does not fit."""
+    """The type in which corosync stores a number. The parser rejects a value that does not fit."""
     low: int | None = None
-    """Smallest number that makes sense; that of the type if the table has none."""
+    """The smallest sensible number. Defaults to the minimum of the type."""
     high: int | None = None
-    """Largest number that makes sense; that of the type if the table has none."""
+    """The largest sensible number. Defaults to the maximum of the type."""
     zero_means: str = ""
-    """What 0 means, where that is special."""
+    """The special meaning of 0, if any."""
     values: tuple[str, ...] = ()
-    """Values of a choice; for a number the words that may stand for one."""
+    """The values of a choice, or the symbolic names of a number."""
     earlier: tuple[tuple[Version, tuple[str, ...]], ...] = ()
-    """Other values of a choice in releases before one, the oldest first."""
+    """The values of a choice in older releases as (first release with other values, values), oldest first."""
     transports: tuple[str, ...] = ()
-    """Transports with which the option has an effect, empty for all."""
+    """The transports that use the option. Empty if all transports use it."""
     strict: bool = True
-    """Whether corosync refuses other values."""
+    """True if corosync rejects invalid values."""
     required: bool = False
-    """Whether its section needs it."""
+    """True if the option is mandatory in its section."""
     moves_since: Version | None = None
-    """First release in which a change of this option of a link holds after two reloads, of which the first takes the
-    link out and the second adds it again; None if that does not work."""
+    """The first release in which this link option can be changed by two reloads, or None.
+
+    The first reload removes the link, and the second reload adds it again.
+    """
 
     @property
     def section(self) -> str:
-        """The path of its section, "" at the top."""
+        """The path of the option's section, or "" at the top level."""
         return self.key.rpartition(".")[0]
 
     @property
     def name(self) -> str:
-        """The last part of the path."""
+        """The last component of the path."""
         return self.key.rpartition(".")[2]
 
     def is_known(self, release: Version) -> bool:
-        """Whether that release reads the option."""
+        """True if this release reads the option."""
         if self.gap is not None and self.gap[0] <= release < self.gap[1]:
             return False
         return self.since <= release and (self.until is None or release < self.until)
 
     def default_in(self, release: Version) -> str:
-        """The default of that release as text; "" if there is none."""
+        """Return the default in this release as text, or "" if there is no default."""
         return next((later for first, later in reversed(self.defaults) if release >= first), self.default)
 
     def values_in(self, release: Version) -> tuple[str, ...]:
-        """The values of a choice in that release."""
+        """Return the values of a choice in this release."""
         values = next((values for end, values in self.earlier if release < end), self.values)
         if self.key == "totem.transport" and release.has_only_knet:
             return ("knet",)
@@ -116,22 +120,23 @@ class Option:
         return values[1:] if is_refused else values  # "none" comes first
 
     def describe_values(self) -> str:
-        """Which values may be written, as text for people."""
+        """Describe the valid values for users."""
         if self.kind == "choice":
             return ", ".join(self.values)
         if self.kind == "number":
             return f"{self.low} to {self.high}"
-        return {"address": "an address or a name", "path": "a path", "words": "words"}.get(self.kind, "text")
+        descriptions = {"address": "an IP address or host name", "path": "a path", "words": "a list of words"}
+        return descriptions.get(self.kind, "text")
 
     def _defaults_json(self) -> dict[str, str]:
         defaults = {str(first): default for first, default in self.defaults}
-        # Scripts know the defaults of 3.2 by the name of the development branch that became that release.
+        # Existing scripts look up the defaults of 3.2 under "main", the branch that became that release.
         if "3.2.0" in defaults:
             defaults["main"] = defaults["3.2.0"]
         return defaults
 
     def to_json(self) -> dict[str, object]:
-        """All fields, releases as text."""
+        """Return all fields, with releases as strings."""
         return {
             "key": self.key,
             "doc": self.doc,
@@ -155,7 +160,7 @@ class Option:
 
 
 def _load() -> tuple[Option, ...]:
-    """All options, in the order of the files."""
+    """Load all options in file order."""
     options = []
     for table in ("totem", "interface", "nodelist", "quorum", "logging", "system", "older"):
         for key, entry in tomllib.loads(Path(__file__).with_name(f"{table}.toml").read_text("utf-8")).items():
@@ -169,13 +174,13 @@ def _load() -> tuple[Option, ...]:
 
 
 def _field(name: str, value: Any) -> Any:
-    """A value of a table as `Option` has it."""
+    """Convert a TOML value to the type of the `Option` field."""
     if name in ("since", "until", "moves_since"):
         return parse_version(value)
     if name == "gap":
         return tuple(map(parse_version, value))
     if name in ("defaults", "earlier"):
-        return tuple((parse_version(release), _field("", each)) for release, each in value)
+        return tuple((parse_version(release), _field("", item)) for release, item in value)
     return tuple(value) if isinstance(value, list) else value
 
 
@@ -195,7 +200,7 @@ SECTIONS: frozenset[str] = frozenset(
 
 @cache
 def find(key: str) -> Option | None:
-    """The option at a path of the file ("nodelist.node.ring1_addr"); None for what no release reads."""
+    """Return the option at a path such as "nodelist.node.ring1_addr", or None if no release has it."""
     section, _, name = key.rpartition(".")
     if section == "nodelist.node" and _RING(name):
         name = "ringX_addr"
@@ -205,7 +210,7 @@ def find(key: str) -> Option | None:
 
 
 def find_by_map_key(key: str) -> Option | None:
-    """The option for a key of the daemon's map, which has the number of a link or the name of a subsystem in it."""
+    """Return the option for a cmap key, which may include a link number or a subsystem name."""
     if match := _INTERFACE(key):
         return find(f"totem.interface.{'member.memberaddr' if match[1].startswith('member.') else match[1]}")
     if match := _SUBSYS(key):
@@ -218,13 +223,13 @@ def find_by_map_key(key: str) -> Option | None:
 
 
 def options_in_section(section: str, release: Version) -> tuple[Option, ...]:
-    """The options of a section that a release reads."""
+    """Return the options of a section that this release reads."""
     return tuple(option for option in ALL if option.section == section and option.is_known(release))
 
 
 @lru_cache(maxsize=4096)
 def find_by_name(name: str) -> tuple[Option, ...]:
-    """Options by their path, by name ("token"), or all of a section ("quorum"); upper and lower case are equal."""
+    """Find options by path, by name ("token") or by section ("quorum"), ignoring case."""
     exact = find(name) or find(name.lower()) or find(f"nodelist.node.{name.lower()}")
     if exact is not None:
         return (exact,)
@@ -235,21 +240,21 @@ def find_by_name(name: str) -> tuple[Option, ...]:
 
 
 def similar_names(name: str) -> tuple[str, ...]:
-    """Names of options that are similar, the most similar first."""
+    """Return similar option names, best match first."""
     names = list(dict.fromkeys(option.name for option in ALL))
     return tuple(difflib.get_close_matches(name.lower().rpartition(".")[2], names, 3, 0.7))
 
 
 @lru_cache(maxsize=4096)
 def is_section_known(path: str, release: Version) -> bool:
-    """Whether that release reads anything in a section of that path or below it."""
+    """True if this release reads any option in the section or its subsections."""
     return not path or any(f"{option.section}.".startswith(f"{path}.") and option.is_known(release) for option in ALL)
 
 
 def explain(option: Option, release: Version) -> tuple[str, ...]:
-    """Describes an option in a few lines."""
+    """Return the lines that describe an option."""
     lines = [option.key, f"  {option.doc}"]
-    lines.append(f"  takes     {option.describe_values()}{' ' + option.unit if option.unit else ''}")
+    lines.append(f"  values    {option.describe_values()}{' ' + option.unit if option.unit else ''}")
     if option.zero_means:
         lines.append(f"  0 means   {option.zero_means}")
     default = option.default_in(release)
@@ -258,20 +263,20 @@ def explain(option: Option, release: Version) -> tuple[str, ...]:
     elif default:
         lines.append(f"  default   {default}{f' {option.unit}' if option.unit and default.isdecimal() else ''}")
     if option.transports:
-        lines.append(f"  only with {', '.join(option.transports)}")
-    lines.append(f"  a change needs {APPLY_METHODS[option.change]}")
+        lines.append(f"  transport {', '.join(option.transports)}")
+    lines.append(f"  change    needs {APPLY_METHODS[option.change]}")
     lines.append(f"  releases  {_releases(option)}")
     if not option.is_known(release):
-        lines.append(f"  corosync {release} does not read it")
+        lines.append(f"  corosync {release} ignores this option")
     if not option.strict:
-        lines.append("  corosync does not check it: another value is accepted and has no effect")
+        lines.append("  corosync does not validate this option, so an invalid value is accepted and has no effect")
     return tuple(lines)
 
 
 def _releases(option: Option) -> str:
-    first = "all" if option.since <= _FIRST else f"from {option.since}"
     if option.gap is not None:
-        return f"{first} to before {option.gap[0]}, and from {option.gap[1]}"
-    if option.until is None:
-        return first
-    return f"before {option.until}" if first == "all" else f"{first}, before {option.until}"
+        start = "" if option.since <= _FIRST else f"from {option.since} "
+        return f"{start}until {option.gap[0]} (exclusive), and from {option.gap[1]}"
+    if option.since <= _FIRST:
+        return "all" if option.until is None else f"before {option.until}"
+    return f"from {option.since}" if option.until is None else f"from {option.since} until {option.until} (exclusive)"

@@ -349,7 +349,7 @@ def _movable_links(inputs: PlanInputs, changes: Sequence[SettingChange]) -> tupl
     running = [running_links(snapshot.cmap) for snapshot in inputs.snapshots.values()]
     target = inputs.target_summary
     kept = set.intersection(*running, *(set(links) for links in target.addresses.values())) - moved
-    members_change = any(change.is_presence and change.what.startswith("node ") for change in changes)
+    members_change = any(change.changes_membership for change in changes)
     are_named = all(target.node_names.get(number) for number in target.addresses)
     all_are_members = len(inputs.main_ring) == len(running)
     can_move = kept and are_named and all_are_members and not members_change
