@@ -17,7 +17,7 @@ from corotui.conf.damage import find_damage, foreign_lines
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Severity, Stage, add_below, remove_line, write_value
 from corotui.conf.document import RING_ADDRESS, Document, conf_nodes, member_addresses, option_value, parse
 from corotui.conf.host import Host, intended_address, parse_address
-from corotui.conf.lint import logging, quorum, ring, structure, writing
+from corotui.conf.lint import cluster, logging, names_and_values, quorum, structure
 from corotui.conf.lint.context import Environment, build_context
 from corotui.conf.size import find_excess
 from corotui.conf.syntax import (
@@ -49,15 +49,15 @@ _RESTATES = {
 }
 """For each code, the codes of daemon errors that already report the same problem on the same line."""
 _LINTS = (
-    writing.lint_names,
-    writing.lint_values,
+    names_and_values.lint_names,
+    names_and_values.lint_values,
     structure.lint_structure,
-    ring.lint_nodes,
-    ring.lint_links,
+    cluster.lint_nodes,
+    cluster.lint_links,
     quorum.lint_quorum,
     quorum.lint_device,
-    ring.lint_timers,
-    ring.lint_security,
+    cluster.lint_timers,
+    cluster.lint_security,
     logging.lint_logging,
 )
 
@@ -350,7 +350,9 @@ def _close_section(document: Document, last: ConfLine) -> Fix:
 
     The brace goes before the first section that belongs outside, because that section has no effect while it is nested.
     """
-    above = next(filter(None, (writing.close_above(document, section) for section in document.root.walk())), None)
+    above = next(
+        filter(None, (names_and_values.close_above(document, section) for section in document.root.walk())), None
+    )
     gap = "" if last.next_start > last.end else "\n"
     return above or Fix("add the closing brace", (TextEdit(last.next_start, last.next_start, f"{gap}}}\n"),))
 

@@ -12,7 +12,7 @@ from corotui.conf.diagnostic import Severity
 from corotui.conf.document import parse
 from corotui.conf.effects import new_ring_port
 from corotui.conf.host import address_fault, parse_address
-from corotui.conf.lint.ring import CLOUD_TOKEN
+from corotui.conf.lint.cluster import CLOUD_TOKEN
 from corotui.conf.version import Version
 from corotui.errors import UsageError
 
@@ -46,16 +46,16 @@ class RingSpec:
     """True to use a longer token timeout, because cloud instances can pause for seconds."""
 
 
-def generate_conf(ring: RingSpec) -> bytes:
+def generate_conf(spec: RingSpec) -> bytes:
     """Return a new file: knet for 3.x, udpu with a nodelist for 2.x, udpu with member sections for 1.x.
 
     Raises UsageError if there are no nodes, if a name, ID or address is duplicated, if a value cannot be written, or if
     corosync would reject an address.
     """
-    _validate_spec(ring)
-    release = ring.release
-    nodes = [nodelist_text(ring.nodes), _quorum(ring)] if release.grammar > 1 else []
-    blocks = [_totem(ring), *nodes, _LOGGING]
+    _validate_spec(spec)
+    release = spec.release
+    nodes = [nodelist_text(spec.nodes), _quorum(spec)] if release.grammar > 1 else []
+    blocks = [_totem(spec), *nodes, _LOGGING]
     conf = "\n".join(blocks).encode("utf-8")
     error = next((item for item in check(parse(conf), release=release) if item.severity is Severity.ERROR), None)
     if error is not None:
@@ -74,39 +74,39 @@ _LOGGING = """logging {
 """
 
 
-def _totem(ring: RingSpec) -> str:
+def _totem(spec: RingSpec) -> str:
     """Return the start of the file, up to the end of the totem section."""
-    grammar = ring.release.grammar
-    links = range(len(ring.nodes[0].addresses))
+    grammar = spec.release.grammar
+    links = range(len(spec.nodes[0].addresses))
     text = "# Keep this file identical on all nodes. Put comments on separate lines.\n"
     if grammar == 1:
         text += "compatibility: whitetank\n\ntotem {\n    version: 2\n    token: 10000\n    transport: udpu\n"
     else:
-        text += f"totem {{\n    version: 2\n    cluster_name: {ring.cluster_name}\n    config_version: 1\n"
+        text += f"totem {{\n    version: 2\n    cluster_name: {spec.cluster_name}\n    config_version: 1\n"
         text += f"    transport: {'knet' if grammar >= 3 else 'udpu'}\n"
-        if ring.cloud:
+        if spec.cloud:
             text += f"    # Cloud instances can pause for several seconds.\n    token: {CLOUD_TOKEN}\n"
     if grammar >= 3:
-        return text + (_ENCRYPTED if ring.crypto else _UNENCRYPTED) + "}\n"
+        return text + (_ENCRYPTED if spec.crypto else _UNENCRYPTED) + "}\n"
     if len(links) > 1:
         text += "    rrp_mode: passive\n"
-    if grammar == 2 and any(6 in _families(ring, link) for link in links):
+    if grammar == 2 and any(6 in _families(spec, link) for link in links):
         text += "    ip_version: ipv6\n"
-    text += f"    secauth: {'on' if ring.crypto else 'off'}\n"
+    text += f"    secauth: {'on' if spec.crypto else 'off'}\n"
     if grammar == 1 or len(links) > 1:
-        text += "".join(_interface(ring, link) for link in links)
+        text += "".join(_interface(spec, link) for link in links)
     return text + "}\n"
 
 
-def _interface(ring: RingSpec, link: int) -> str:
+def _interface(spec: RingSpec, link: int) -> str:
     """Return an interface section for 1.x or 2.x. 1.x has no nodelist, so the section lists network and members."""
     network = members = ""
-    if ring.release.grammar == 1:
-        network = f"        bindnetaddr: {_network(ring, link)}\n"
+    if spec.release.grammar == 1:
+        network = f"        bindnetaddr: {_network(spec, link)}\n"
         members = "".join(
-            f"        member {{\n            memberaddr: {node.addresses[link]}\n        }}\n" for node in ring.nodes
+            f"        member {{\n            memberaddr: {node.addresses[link]}\n        }}\n" for node in spec.nodes
         )
-    port = new_ring_port(link, ring.release.grammar)
+    port = new_ring_port(link, spec.release.grammar)
     return f"    interface {{\n        ringnumber: {link}\n{network}        mcastport: {port}\n{members}    }}\n"
 
 
@@ -120,18 +120,18 @@ def nodelist_text(nodes: Sequence[NodeSpec]) -> str:
     return out + "}\n"
 
 
-def _quorum(ring: RingSpec) -> str:
+def _quorum(spec: RingSpec) -> str:
     two = ""
-    if len(ring.nodes) == 2:
+    if len(spec.nodes) == 2:
         two = f"    {TWO_NODE_COMMENT}\n    two_node: 1\n"
     return f"quorum {{\n    provider: corosync_votequorum\n{two}}}\n"
 
 
-def _network(ring: RingSpec, link: int) -> str:
-    if link < len(ring.networks):
-        return _given_network(ring.networks[link], [node.addresses[link] for node in ring.nodes])
+def _network(spec: RingSpec, link: int) -> str:
+    if link < len(spec.networks):
+        return _given_network(spec.networks[link], [node.addresses[link] for node in spec.nodes])
     try:
-        return str(ip_network(f"{ip_address(ring.nodes[0].addresses[link])}/24", strict=False).network_address)
+        return str(ip_network(f"{ip_address(spec.nodes[0].addresses[link])}/24", strict=False).network_address)
     except ValueError as error:
         raise UsageError(
             f"bindnetaddr requires the network of ring {link}",
@@ -152,9 +152,9 @@ def _given_network(text: str, addresses: Sequence[str]) -> str:
     return str(network.network_address)
 
 
-def _families(ring: RingSpec, link: int) -> set[int]:
+def _families(spec: RingSpec, link: int) -> set[int]:
     """Return the IP versions of the addresses on a link. Host names are ignored."""
-    addresses = (parse_address(node.addresses[link]) for node in ring.nodes)
+    addresses = (parse_address(node.addresses[link]) for node in spec.nodes)
     return {address.version for address in addresses if address is not None}
 
 
@@ -162,19 +162,19 @@ def _invalid_input(what: str) -> UsageError:
     return UsageError(what, next_step="Correct the input and try again.")
 
 
-def _validate_spec(ring: RingSpec) -> None:
+def _validate_spec(spec: RingSpec) -> None:
     """Reject input that cannot be written to a file. `check` validates the generated file afterwards."""
-    if not ring.nodes or len({len(node.addresses) for node in ring.nodes}) > 1 or not ring.nodes[0].addresses:
+    if not spec.nodes or len({len(node.addresses) for node in spec.nodes}) > 1 or not spec.nodes[0].addresses:
         raise _invalid_input("Every node needs an address on each link.")
-    addresses = [address for node in ring.nodes for address in node.addresses]
-    for text in (ring.cluster_name, *(node.name for node in ring.nodes), *addresses):
+    addresses = [address for node in spec.nodes for address in node.addresses]
+    for text in (spec.cluster_name, *(node.name for node in spec.nodes), *addresses):
         if not text or text != text.strip() or any(ch in text for ch in "{}\r\n\0") or len(text.encode()) > 200:
             raise _invalid_input(f"{text!r} cannot be written to corosync.conf.")
     for address in addresses:
         if fault := address_fault(address):
             raise _invalid_input(f"{address} {fault}.")
-    if ring.release.grammar == 1 and 6 in _families(ring, 0):
+    if spec.release.grammar == 1 and 6 in _families(spec, 0):
         raise UsageError(
-            f"corosync {ring.release} requires a different file on each node for IPv6.",
+            f"corosync {spec.release} requires a different file on each node for IPv6.",
             next_step="Use IPv4 addresses or a newer corosync release.",
         )

@@ -356,7 +356,7 @@ def test_several_kinds_of_damage_are_one_diagnostic() -> None:
     (found,) = checked(data)
     assert found.code == "utf-16"
     assert found.fix is not None
-    assert found.fix.apply(data).startswith(b"totem {\n")
+    assert found.fix.apply(data).startswith(b"totem {\r\n")
     assert apply_fixes(parse(data))[0].data.count(b": ") == VALID.count(b": ")
     assert not check(apply_fixes(parse(data))[0])
 

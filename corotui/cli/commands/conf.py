@@ -247,8 +247,8 @@ def _explain(args: argparse.Namespace, out: Output) -> int:
 
 def _new(args: argparse.Namespace, out: Output) -> int:
     nodes = tuple(_parse_nodes(args.nodes))
-    ring = RingSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), bool(args.cloud))
-    return _print_conf(generate_conf(ring), out, {})
+    spec = RingSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), bool(args.cloud))
+    return _print_conf(generate_conf(spec), out, {})
 
 
 def _parse_nodes(texts: Iterable[str]) -> Iterator[NodeSpec]:
