@@ -8,9 +8,8 @@ from corotui.cluster.events import Event, StepChanged
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, known_errors
 from corotui.rollout.history.journal import COMMIT
-from corotui.workflow import headless
 from corotui.workflow.workflow import Workflow
-from tests.support.open_workflow import opened, rolled_out
+from tests.support.open_workflow import opened, planned_setup, recovered, rolled_out
 from tests.support.rollout.machines import Machine
 from tests.support.unwritable import set_writable
 
@@ -29,12 +28,12 @@ async def test_directory_made_unwritable_in_the_commit_is_readable_and_recoverab
         assert all("`corotui recover`" in error.next_step for error in known_errors(raised.value))
         await workflow.close()
         reader = opened(directory, machines)
-        await headless.preview(reader)
+        await planned_setup(reader)
         await reader.ring.query()
         assert reader.state.interrupted
         await reader.close()
     finally:
         set_writable(directory.path, writable=True)
     later = opened(directory, machines)
-    await later.recovery.recover()
+    await recovered(later)
     assert later.state.outcome.healthy
