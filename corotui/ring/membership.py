@@ -130,17 +130,17 @@ def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
     return tuple(sorted(parts, key=lambda part: (-len(part.reporters), -len(part.members), part.reporters)))
 
 
-def unheard_majority(views: Sequence[NodeView], heard: Sequence[NodeView]) -> tuple[str, ...]:
+def unheard_majority(views: Sequence[NodeView], responding: Sequence[NodeView]) -> tuple[str, ...]:
     """Return the unreachable nodes if together they could have quorum; otherwise an empty tuple.
 
-    `heard` has the views of the responding nodes, none of which has quorum. Members of their partitions cannot have
+    `responding` has the views of the other nodes, none of which has quorum. Members of their partitions cannot have
     quorum, nor can stopped or hung nodes. All other nodes are assumed to have the most votes possible.
     """
-    members = {name for view in heard for name in (view.name, *view.members)}
+    members = {name for view in responding for name in (view.name, *view.members)}
     unheard = [view for view in views if view.name not in members and not view.hung]
     unheard = [view for view in unheard if view.running or not view.reachable]
     known = len(views) - len(unheard)
-    for view in heard:
+    for view in responding:
         if view.expected_votes is None or view.total_votes is None or view.quorum is None:
             is_possible = 2 * len(unheard) > len(views)
         else:
@@ -148,7 +148,7 @@ def unheard_majority(views: Sequence[NodeView], heard: Sequence[NodeView]) -> tu
             is_possible = view.expected_votes - view.total_votes - others >= view.quorum
         if not is_possible:
             return ()
-    if not heard and 2 * len(unheard) <= len(views):
+    if not responding and 2 * len(unheard) <= len(views):
         return ()
     return tuple(view.name for view in unheard)
 

@@ -125,7 +125,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     """Return the view of a node that responded. IDs that are not in `names` are looked up in the running nodelist."""
     queries = {name: section for name, section in report.sections.items() if name != "version"}
     hung_tools = describe_limits(queries or report.sections)[0]  # empty if the script ended early
-    answers = bool(report.cmap) or report.quorum is not None or report.status is not None
+    responded = bool(report.cmap) or report.quorum is not None or report.status is not None
     running_names = {node.nodeid: node.label for node in running_nodes(report.cmap, ()) if node.nodeid is not None}
     known = {**running_names, **names}
     if report.node_id is not None:
@@ -137,7 +137,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
     if hung_tools:
         reason = ErrorReason.TIMEOUT
         error = "; ".join(hung_tools)
-    elif answers:
+    elif responded:
         error = _explain_missing_quorum(report, flags)
         reason = ErrorReason.OTHER if error else None
     else:
@@ -152,13 +152,13 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         reachable=True,
         taken_at=report.taken_at,
         corosync_version=version[1] if version else "",
-        running=answers or bool(hung_tools) or refuses,
+        running=responded or bool(hung_tools) or refuses,
         hung=bool(hung_tools),
         node_id=report.node_id,
         ring_id=quorum.ring_id,
         quorate=quorate,
         members=tuple(named[member] for member in ids),
-        links=_links(report, named, ids) if answers else (),
+        links=_links(report, named, ids) if responded else (),
         votes=quorum.votes,
         expected_votes=quorum.expected_votes,
         total_votes=quorum.total_votes,
@@ -293,12 +293,12 @@ def error_code(text: str) -> int | None:
 
 def _explain_failure(report: NodeReport) -> tuple[ErrorReason, str]:
     """Return the reason and the message for a report in which no corosync tool returned a result."""
-    answers = [report.sections.get(name, MISSING_SECTION) for name in ("cmap", "objects", "cfgtool", "quorumtool")]
-    if all(section.exit_code in (127, None) and not section.text for section in answers):
+    outputs = [report.sections.get(name, MISSING_SECTION) for name in ("cmap", "objects", "cfgtool", "quorumtool")]
+    if all(section.exit_code in (127, None) and not section.text for section in outputs):
         if report.sections.get("version", MISSING_SECTION).exit_code == 127:
             return ErrorReason.NOT_INSTALLED, "corosync is not installed"
         return ErrorReason.NOT_INSTALLED, "corosync's tools are not installed"
-    for section in answers:
+    for section in outputs:
         code = error_code(section.text)
         if code is None:
             continue
@@ -308,7 +308,7 @@ def _explain_failure(report: NodeReport) -> tuple[ErrorReason, str]:
         if reason is ErrorReason.BUSY and "objects" in report.sections:
             reason = ErrorReason.NOT_RUNNING  # 1.4 returns "try again" if no daemon runs
         return reason, ERROR_TEXTS[reason]
-    raw = next((section.text for section in answers if section.text.strip()), "")
+    raw = next((section.text for section in outputs if section.text.strip()), "")
     if "initialize" in raw or "initialise" in raw:
         return ErrorReason.NOT_RUNNING, ERROR_TEXTS[ErrorReason.NOT_RUNNING]
     return ErrorReason.OTHER, one_line(raw, limit=_MAX_ERROR_LENGTH) or "corosync's tools printed nothing"

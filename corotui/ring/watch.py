@@ -94,15 +94,15 @@ class _WatchState:
         self._poller_ended = True
         self._changed.set()
 
-    def record(self, name: str, answer: NodeReport | CorotuiError) -> None:
+    def record(self, name: str, result: NodeReport | CorotuiError) -> None:
         """Store a node's report or error."""
-        if isinstance(answer, NodeReport):
-            self._reports[name] = answer
-            if answer.node_id is not None:
-                self._ids[answer.node_id] = name
+        if isinstance(result, NodeReport):
+            self._reports[name] = result
+            if result.node_id is not None:
+                self._ids[result.node_id] = name
             self._errors.pop(name, None)
         else:
-            self._errors[name] = answer
+            self._errors[name] = result
         self._changed.set()
 
     async def wait_for_first_answers(self) -> None:

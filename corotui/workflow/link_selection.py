@@ -79,7 +79,7 @@ def judge_typed_link(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
         if used.network == network:
             raise UsageError(f"{network} is already link {number}.", changed="")
     if not link.usable:
-        raise UsageError(f"{network} cannot be used as a link: {link.reason}.", changed="")
+        raise UsageError(f"{network} cannot be a link: {link.reason}.", changed="")
     beside = "; ".join(dict.fromkeys(why for used in selected.values() if (why := why_not_beside(link, used))))
     notes = "; ".join(filter(None, (beside, *link.notes)))
     message = f"{network} reaches every node."

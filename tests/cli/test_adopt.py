@@ -85,7 +85,7 @@ def test_nodes_whose_names_cluster_toml_cannot_have_are_called_by_their_numbers(
 @pytest.mark.parametrize(
     ("node_facts", "what"),
     [
-        (CUT, "bytes, of which 7 were read"),
+        (CUT, "only 7 of"),
         (facts("node1", conf="totem {\n}\n"), "no nodelist"),
         (facts("node1"), f"no {CONF_PATH}"),
     ],

@@ -111,7 +111,7 @@ def test_a_link_comes_and_goes_in_one_rollout(directory: Directory, run: Command
         verb, link = words.split()
         run("link", verb, directory.path, link, "--yes")
         assert {link for node in conf_nodes(parse(directory.read_conf() or b"")) for link in node.addresses} == links
-    assert "keeps at least one link" in run("link", "remove", directory.path, "1", "--yes", code=2).err
+    assert "last link" in run("link", "remove", directory.path, "1", "--yes", code=2).err
 
 
 def test_a_removal_is_told_where_the_new_key_is_refused(

@@ -26,7 +26,7 @@ ENCRYPTED = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
     [
         ("3.1.9", ENCRYPTED, "", 0, "healthy, 2 of 2 nodes; ready for corosync 3.2"),
         ("3.1.9", {"totem.transport": "knet"}, "encryption", 1, "no stop"),
-        ("3.1.9", {"totem.transport": "udpu"}, "knet", 1, "seconds without quorum"),
+        ("3.1.9", {"totem.transport": "udpu"}, "knet", 1, "loss of quorum"),
         ("1.4.2", {}, "corosync-3", 1, "in three steps"),
         ("3.1.9", {}, None, 1, "healthy, 2 of 2 nodes"),
     ],

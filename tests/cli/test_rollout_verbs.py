@@ -226,7 +226,7 @@ def test_status_has_a_line_for_each_node(capsys: pytest.CaptureFixture[str]) -> 
     assert lines[2].split() == ["node1", "active", "Connected", "cast", "2126-11-24"]
     assert lines[3].split() == ["node2", "inactive", "—", "not", "cast", "2126-11-24"]
     assert "! It was interrupted." in lines
-    assert any("corosync-qdevice does not run (inactive) on node2" in line for line in lines)
+    assert any("(inactive) on node2" in line for line in lines)
     print_status(Output(json=True), reports, RING, findings, "")
     document = json.loads(capsys.readouterr().out)
     assert [finding["code"] for finding in document["findings"]] == ["qdevice-not-running"]

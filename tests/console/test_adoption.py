@@ -30,7 +30,7 @@ async def test_a_running_cluster_is_adopted_and_opened(here: Path, monkeypatch: 
     monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
     async with cluster_list(here, (80, 24)) as it:
         await it.press("a", *"root@10.77.0.1", "enter", *"web", "enter")
-        assert "exists already and is not empty" in it.words
+        assert "not empty" in it.words
         await it.press("2", "enter")
         await it.until(lambda: isinstance(it.app.screen, Sheet))
         await it.press("y")

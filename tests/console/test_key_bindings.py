@@ -138,7 +138,7 @@ LOST_JOURNAL = replace(console_states.planned(), lost_journal="That is not known
 FIRST = "There is no earlier corosync.conf to restore."
 REASONS = {
     "There is no node yet.": (console_states.empty(), "x"),
-    "There is no node yet. Add one.": (console_states.empty(), "enter"),
+    "Add a node first.": (console_states.empty(), "enter"),
     "There is no command 'frobnicate'.": (console_states.fresh(), "colon", *"frobnicate", "enter"),
     "The nodes do not have different keys.": (console_states.planned(), "c"),
     "corosync.conf does not name this node.": (console_states.fresh(), "X"),
@@ -264,7 +264,7 @@ async def test_links_are_chosen_proved_and_taken() -> None:
 async def test_a_network_is_judged_while_it_is_typed() -> None:
     async with console(console_states.network(), (100, 30)) as it:
         await it.press("a", *"10.77.0.0")
-        assert "10.77.0.0 is no network." in it.words or "10.77.0.0/24 is link 0 already." in it.words
+        assert "10.77.0.0 is not a network" in it.words or "10.77.0.0/24 is already link 0" in it.words
         await it.press(*"/24")
         assert "10.77.0.0/24 is link 0 already." in it.words
         await it.press("enter")

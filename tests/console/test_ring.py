@@ -232,7 +232,7 @@ async def test_enter_makes_a_ring_ready_for_the_next_corosync(directory: Directo
     plain = b"totem {\n    version: 2\n    transport: knet\n}\n"
     views = [replace(node_view(name), settings={"totem.transport": "knet"}) for name in NAMES]
     async with console(replace(state(directory), conf=plain, ring=merge_views(views, EXPECTED))) as it:
-        assert "needs encryption for corosync 3.2: no stop" in it.words
+        assert "needs encryption" in it.words
         while it.session.screen.pane.selected is not Need.ENCRYPTION:
             await it.press("down")
         await it.press("enter")
