@@ -135,7 +135,7 @@ def test_released_event_texts_still_match_as_hook_patterns(record: Path, tmp_pat
     file.write_text("".join(f'[[hook]]\ncommand = ["true"]\nevents = ["{pattern}"]\n' for pattern in patterns))
     events = ring_events()
     hooks = zip(patterns, read_hooks(file), strict=True)
-    assert [pattern for pattern, hook in hooks if not any(map(hook.wants, events))] == []
+    assert [pattern for pattern, hook in hooks if not any(map(hook.matches, events))] == []
 
 
 def unknown(value: Any, shape: Shape, at: str = "") -> Iterator[str]:
