@@ -1,10 +1,10 @@
-"""Records the console on a real practice cluster: an asciicast, and an animated SVG for the README.
+"""Records the console on a real practice cluster, as an asciicast and as an animated SVG for the README.
 
     python -m tests.recording            # screenshots/recording.cast and recording.svg
-    python -m tests.recording --film     # the SVG again, from the recording.cast that is there
+    python -m tests.recording --film     # regenerate the SVG from the existing recording.cast
 
-Starts three bare nodes, sets up a ring on them by keys, breaks a node's firewall, asks the doctor, mends it, and
-removes everything again. Needs what `corotui practice` needs.
+Starts three bare nodes, sets up a cluster with key presses, blocks a node's firewall, runs the doctor, applies its fix,
+and removes the nodes again. It has the same requirements as `corotui practice`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from itertools import groupby, pairwise
 from pathlib import Path
 
 from corotui import practice
+from tests.support.nodes.console_driver import PROMPT
 from tests.support.screen_emulator import Look, Screen
 from tests.support.screen_film import render_film
 from tests.support.terminal import Terminal
@@ -29,13 +30,13 @@ FOLDER = Path(__file__).parent.parent / "screenshots"
 NAME = "recording"
 SIZE = (80, 24)
 PATIENCE = 300.0  # seconds to wait for a screen
-PAUSE = 0.6  # seconds without output after which there is something to see
-SHOWN = {True: 2.2, False: 0.8}  # seconds of a picture that waits for a key, and of one that does not
+PAUSE = 0.6  # seconds without output after which the screen counts as stable
+SHOWN = {True: 2.2, False: 0.8}  # seconds per picture, by whether it waits for a key
 STAND_IN = "mirror.example"
 
 
 class Recorder:
-    """Types keys into a console and keeps what it writes, with the time of each piece."""
+    """Types keys into a console and records its output with timestamps."""
 
     def __init__(self, console: Terminal) -> None:
         self.console = console
@@ -43,7 +44,7 @@ class Recorder:
         self.output: list[tuple[float, str, str]] = []
 
     def until(self, condition: Callable[[str], bool]) -> None:
-        """Reads until the text of the screen fulfils a condition and nothing more comes for a moment."""
+        """Read until the screen text meets a condition and the output has paused."""
         end = time.monotonic() + PATIENCE
         while time.monotonic() < end:
             if select.select([self.console.master], [], [], PAUSE + 0.1)[0]:
@@ -55,49 +56,49 @@ class Recorder:
         raise SystemExit(f"timed out on\n{self.console.screen.text}")
 
     def press(self, key: str, condition: Callable[[str], bool]) -> None:
-        """Types a key and waits for what it brings."""
+        """Press a key and wait until the screen meets a condition."""
         self.console.press(key)
         self.until(condition)
 
 
 def without_hosts(text: str) -> str:
-    """Puts a name of the same length in the place of each host in a URL: nobody's package mirror is shown."""
+    """Replace the host of each URL with a placeholder of the same length, to hide the local package mirror."""
     return re.sub(r"(?<=://)[\w.-]+", lambda host: STAND_IN[: len(host[0])].ljust(len(host[0]), "-"), text)
 
 
 def set_up(recorder: Recorder) -> None:
-    """Enter does each step, y agrees."""
+    """Press Enter for each step and y for each prompt until the cluster is quorate."""
     recorder.until(waits_for_a_key)
     while "quorate, 3 of 3 members" not in recorder.console.screen.text:
-        recorder.press("y" if "[n not now]" in recorder.console.screen.text else "Enter", waits_for_a_key)
+        recorder.press("y" if PROMPT in recorder.console.screen.text else "Enter", waits_for_a_key)
 
 
 def waits_for_a_key(text: str) -> bool:
-    """Whether the operator has to do something."""
-    return "[n not now]" in text or "↵" in text.splitlines()[-1] or "quorate, 3 of 3 members" in text
+    """True if the console is waiting for the operator."""
+    return PROMPT in text or "↵" in text.splitlines()[-1] or "quorate, 3 of 3 members" in text
 
 
-def break_and_mend(recorder: Recorder) -> None:
-    """The doctor names a firewall, and mends it."""
+def break_and_fix(recorder: Recorder) -> None:
+    """Inject a firewall fault, then diagnose and fix it with the doctor."""
     practice.inject("host-firewall", "node3", name=NAME)
     recorder.until(lambda text: "2 of 3 members" in text)
     recorder.press("d", lambda text: "certain" in text and "show the fix" in text)
-    recorder.press("Enter", lambda text: "[n not now]" in text)
-    recorder.press("y", lambda text: "Fixed: node3" in text and "3 of 3 members" in text)
+    recorder.press("Enter", lambda text: PROMPT in text)
+    recorder.press("y", lambda text: "Fixed:" in text and "3 of 3 members" in text)
 
 
 @dataclass(frozen=True)
 class Picture:
-    """A screen that stood for a moment."""
+    """A screen that was stable for a moment."""
 
     scene: tuple[str, ...]
-    """What it shows, without what goes on by itself: its title, its keys, and the ring."""
+    """The title, footer and header, without counters. Pictures with the same value belong to one scene."""
     waits: bool
     cells: list[list[Look]]
 
 
 def pictures(output: Sequence[tuple[float, str, str]]) -> list[Picture]:
-    """The first and the last picture of each scene."""
+    """Return the first and last picture of each scene."""
     screen = Screen(*SIZE)
     seen: list[Picture] = []
     for (at, _, text), (after, _, _) in pairwise([*output, (output[-1][0] + 9, "o", "")]):
@@ -114,20 +115,20 @@ def pictures(output: Sequence[tuple[float, str, str]]) -> list[Picture]:
 
 
 def film(cast: Path) -> str:
-    """The animated SVG of an asciicast."""
+    """Return the animated SVG of an asciicast."""
     _, *output = [json.loads(line) for line in cast.read_text().splitlines()]
     chosen = pictures(output)
-    return render_film([each.cells for each in chosen], [SHOWN[each.waits] for each in chosen[:-1]] + [5.0])
+    return render_film([picture.cells for picture in chosen], [SHOWN[picture.waits] for picture in chosen[:-1]] + [5.0])
 
 
 def record(cast: Path) -> None:
-    """Writes an asciicast, on a practice cluster of its own."""
+    """Record an asciicast on a temporary practice cluster."""
     cluster = practice.up(NAME, practice.Shape(nodes=3))
     try:
         console = Terminal(str(cluster.directory), size=SIZE)
         recorder = Recorder(console)
         set_up(recorder)
-        break_and_mend(recorder)
+        break_and_fix(recorder)
         console.press("q")
         console.end()
     finally:
@@ -138,7 +139,7 @@ def record(cast: Path) -> None:
 
 
 def main() -> int:
-    """Records unless that has been done, then makes the SVG."""
+    """Record the console unless --film is given, then write the SVG."""
     cast = FOLDER / "recording.cast"
     if "--film" not in sys.argv:
         record(cast)

@@ -3,8 +3,8 @@
     python -m tests.screenshots [FOLDER]
     python -m tests.screenshots --list      # only the list of clusters, which needs no nodes
 
-Starts three bare nodes with two links, sets up a ring on them by keys, breaks a node's firewall, asks the doctor, and
-removes everything again. Needs what `corotui practice` needs. The clusters of the list are made up.
+Starts three bare nodes with two links, sets up a cluster with key presses, blocks a node's firewall, runs the doctor,
+and removes the nodes again. It has the same requirements as `corotui practice`. The cluster list shows example data.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from textual.pilot import Pilot
 
 from corotui import practice
 from corotui.console.clusters import ClusterListScreen
+from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.editor import Editor
 from corotui.console.main_screen import MainScreen
@@ -60,7 +61,7 @@ class Camera:
         self._folder = folder
 
     async def until(self, condition: Callable[[WorkflowState], bool]) -> None:
-        """Waits until the state fulfils a condition."""
+        """Wait until the state meets a condition."""
         end = time.monotonic() + TIMEOUT
         while not condition(self._session.state):
             if time.monotonic() > end:
@@ -68,13 +69,14 @@ class Camera:
             await self._pilot.pause(0.1)
 
     async def idle(self) -> None:
-        """Waits until no work is running."""
+        """Wait until no work is running and any open dialog accepts keys."""
         await self._pilot.pause(0.3)
-        await self.until(lambda state: not state.busy)
+        await self.until(lambda state: not state.busy and not self._session.background.running)
         await self._pilot.pause(0.3)
+        await self.until(lambda _: not isinstance(self._app.screen, Dialog) or self._app.screen.accepts_keys)
 
     async def press(self, *keys: str) -> None:
-        """Presses keys and waits for what they start."""
+        """Press keys and wait for the resulting work to finish."""
         await self._pilot.press(*keys)
         await self.idle()
 
@@ -84,36 +86,36 @@ class Camera:
         return self._app.screen.query_one(Editor).text
 
     async def take_wide(self, name: str) -> None:
-        """Saves what a large screen shows as an SVG."""
+        """Save the screen at the large size as an SVG."""
         await self._pilot.resize_terminal(*WIDE)
         await self._pilot.pause(2)
         await self.take(name)
         await self._pilot.resize_terminal(*SIZE)
 
     async def take(self, name: str) -> None:
-        """Saves the screen as an SVG."""
+        """Save the screen as an SVG."""
         self._session.screen.render_all()
         await self._pilot.pause()
         save(self._app, self._folder / f"{name}.svg")
 
 
 def save(app: App[int], path: Path) -> None:
-    """Writes what an app shows as an SVG."""
-    # Some programs drop a blank at the beginning of a text without that.
+    """Write the app's screen as an SVG."""
+    # Without xml:space, some viewers drop leading spaces.
     svg = app.export_screenshot(title="corotui").replace("<svg ", '<svg xml:space="preserve" ', 1)
     path.write_text("\n".join(line.rstrip() for line in svg.splitlines()) + "\n")
     print(path)
 
 
 class GivenList(ClusterListScreen):
-    """The list of clusters with given answers: no node is asked."""
+    """A cluster list with fixed statuses that polls no node."""
 
     async def _survey(self) -> None:
         pass
 
 
 async def take_list(folder: Path) -> None:
-    """Takes the list of clusters, in a home directory of its own."""
+    """Take the screenshot of the cluster list, using a temporary home directory."""
     now = time.time()
     with tempfile.TemporaryDirectory() as home:
         os.environ.update(HOME=home, XDG_STATE_HOME=home)
@@ -132,7 +134,7 @@ async def take_list(folder: Path) -> None:
 
 
 async def take_all(camera: Camera) -> None:
-    """Goes from bare nodes to a ring and takes each step; then a fault and its diagnosis."""
+    """Take a screenshot of each step of the setup, then of a fault and its diagnosis."""
     await camera.press("enter")
     await camera.press("1")
     await camera.take("nodes")
@@ -179,7 +181,7 @@ def _reached(state: WorkflowState, step: str) -> bool:
 
 
 async def main() -> int:
-    """Takes all screenshots on a practice cluster of its own."""
+    """Take all screenshots on a temporary practice cluster."""
     named = [word for word in sys.argv[1:] if word != "--list"]
     folder = Path(named[0]) if named else Path(__file__).parent.parent / "screenshots"
     folder.mkdir(exist_ok=True)

@@ -1,15 +1,15 @@
-"""The console: Textual screens that show the state of the workflow and call it. They hold no logic of their own."""
+"""The console: Textual screens that display the state of the workflow and call its operations."""
 
 import os
 from contextlib import suppress
 
-# Textual reads both variables when it is imported. ESCDELAY: 25 ms after an Esc, instead of 100, no other key can begin
-# with it. TEXTUAL_COLOR_SYSTEM: the number of one of 256 colours takes half the bytes of red, green and blue.
+# Textual reads both variables on import. ESCDELAY: wait 25 ms instead of 100 ms for the rest of an escape sequence.
+# TEXTUAL_COLOR_SYSTEM: a 256-color code needs half the bytes of an RGB code.
 os.environ.setdefault("ESCDELAY", "25")
 os.environ.setdefault("TEXTUAL_COLOR_SYSTEM", "256")
 
-# Textual and rich believe LINES and COLUMNS more than the terminal. Some shells export them, and both stay as they are
-# when the terminal changes its size: the line of keys was then below the terminal's last line.
+# Textual and rich prefer LINES and COLUMNS to the real terminal size. Some shells export them, and they do not change
+# when the terminal is resized, which can push the footer off the screen.
 with suppress(OSError):
     if all(os.get_terminal_size()):  # a serial line does not know its size
         for name in ("LINES", "COLUMNS"):

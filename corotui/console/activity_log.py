@@ -1,6 +1,6 @@
-"""The log below the step: the exact commands, on which nodes, and how they ended.
+"""The activity log below the current step: the commands that ran, their nodes and their results.
 
-The same command on several nodes is one entry.
+The same command on several nodes is shown as one entry.
 """
 
 from __future__ import annotations
@@ -27,18 +27,18 @@ from corotui.console.widgets import RowList
 
 CAPACITY = 2000  # entries kept; the oldest output is dropped first
 _MERGE_WINDOW = 1.0  # seconds within which the same command on another node joins an entry
-_MERGE_DEPTH = 24  # newest entries that are searched for one to join
+_MERGE_DEPTH = 24  # number of recent entries that are candidates for merging
 
 _SCRIPTS = {
-    "evidence": "looked for causes on",
-    "facts": "examined",
-    "gap": "read what happened before on",
-    "pacemaker": "read the state of resources on",
-    "ring": "read the ring on",
-    "routes": "asked for the way to the others on",
-    "snapshot": "compared with the plan:",
+    "evidence": "collected evidence from",
+    "facts": "collected facts from",
+    "gap": "read earlier events from",
+    "pacemaker": "read the resource state on",
+    "ring": "read the cluster state on",
+    "routes": "read the routes on",
+    "snapshot": "compared the plan with",
 }
-"""Name of a script that only reads -> what it does with the nodes that are named behind it. Enter shows the script."""
+"""Name of a read-only script -> the summary that precedes its node names in the log. Enter shows the script."""
 
 EntryKind = Literal["command", "output", "note", "bad"]
 
@@ -48,27 +48,29 @@ class LogEntry:
     """A command on one or more nodes, a line of its output, or a message."""
 
     kind: EntryKind
-    """ "bad" is a message that tells of a failure."""
+    """The kind "bad" is a message about a failure."""
     timestamp: float
-    """When it started, in Unix seconds."""
+    """The start time, in Unix seconds."""
     text: str
-    """What the log shows, on one line."""
+    """The one-line text that the log shows."""
     nodes: tuple[str, ...] = ()
-    """Names of the nodes it happened on; empty for this machine."""
+    """The names of the affected nodes. Empty for the local machine."""
     running: set[tuple[str, int]] = field(default_factory=set)
-    """(node, number of the run) where the command has not ended."""
+    """(node, run number) for each node where the command is still running."""
     seconds: float | None = None
-    """How long the command took where it took longest; None while it has ended nowhere."""
+    """The longest duration on any node, or None if the command has not finished on any node."""
     failures: dict[str, str] = field(default_factory=dict)
-    """How the command failed, by node; only nodes where it did."""
+    """Node name -> description of the failure, for the nodes where the command failed."""
     full_command: str = ""
-    """The command with its script, in the form a shell takes."""
+    """The command with its script, ready to be pasted into a shell."""
     merge_key: str = ""
-    """Equal for the same command on different nodes."""
+    """A key that is equal for the same command on different nodes."""
+    is_summary: bool = False
+    """True if `text` summarizes a script instead of quoting the command."""
 
     @property
     def failed(self) -> str:
-        """How the command failed, and on which of its nodes unless it was the same on all; "" if it did not."""
+        """A description of the failures, or "" if there are none. Lists nodes unless all failed in the same way."""
         nodes_by_outcome: dict[str, list[str]] = {}
         for node, outcome in self.failures.items():
             nodes_by_outcome.setdefault(outcome, []).append(node)
@@ -78,13 +80,13 @@ class LogEntry:
 
 
 def summarize_command(command: str) -> str:
-    """Returns the first line of a command, and how many more there are."""
+    """Return the first line of a command, followed by the number of remaining lines."""
     first, *more = [line for line in lines_of(command.strip()) if line.strip()] or [""]
     return f"{first[:500]}  (+{len(more)} lines)" if more else first[:2000]
 
 
 def command_with_script(command: str, script: str) -> str:
-    """Returns the command in the form a shell takes, with the script it reads from stdin."""
+    """Return a shell command that passes the script on stdin as a here-document."""
     if not script:
         return command
     end = "END"
@@ -101,7 +103,7 @@ class ActivityLog:
         self._running: dict[tuple[str, int], LogEntry] = {}
 
     def add_event(self, event: Event) -> None:
-        """Adds an event. Must be fast: it is called for every line that a build prints."""
+        """Add an event. Must be fast: it is called for every line that a build prints."""
         match event:
             case CommandStarted():
                 self._command_started(event)
@@ -121,14 +123,14 @@ class ActivityLog:
                 self.append(LogEntry("bad", at, text, (node,) if node else ()))
 
     def commands(self) -> list[LogEntry]:
-        """Returns the commands, and the newest line of output while one runs. The screen shows messages elsewhere."""
+        """Return the commands, plus the latest output line while a command is running. Messages are left out."""
         kept = [entry for entry in self.entries if entry.kind == "command"]
         if self._running and self.entries and self.entries[-1].kind == "output":
             kept.append(self.entries[-1])
         return kept
 
     def append(self, entry: LogEntry) -> None:
-        """Adds an entry, and drops old ones if the log is full."""
+        """Add an entry, and drops old ones if the log is full."""
         self.entries.append(entry)
         if len(self.entries) <= CAPACITY:
             return
@@ -145,17 +147,19 @@ class ActivityLog:
         entry = self._merge_into_recent("command", merge_key, event.node, event.at)
         if entry is None:
             name = event.command.rpartition("sh -s ")[2].partition(" ")[0]
-            text = _SCRIPTS.get(name, "") if event.script else ""
+            summary = _SCRIPTS.get(name, "") if event.script else ""
+            text = summary
             if not text:
                 text = "$ " + summarize_command(event.command)
                 text += f"  (+{len(lines_of(event.script))} lines)" if event.script else ""
             entry = LogEntry("command", event.at, text, (event.node,), full_command=full_command, merge_key=merge_key)
+            entry.is_summary = bool(summary)
             self.append(entry)
         entry.running.add(run)
         self._running[run] = entry
 
     def _merge_into_recent(self, kind: EntryKind, merge_key: str, node: str, timestamp: float) -> LogEntry | None:
-        """Adds the node to a recent entry that says the same of other nodes, and returns it; None if there is none."""
+        """Add the node to a matching recent entry of other nodes. Return that entry, or None if there is none."""
         for entry in self.entries[: -_MERGE_DEPTH - 1 : -1]:
             if (
                 entry.kind == kind
@@ -180,11 +184,11 @@ class ActivityLog:
             entry.failures[event.node] = outcome
 
 
-# Its rows
+# Rendering
 
 
 def render_log(entries: Sequence[LogEntry], context: RenderContext, node_count: int) -> list[Row]:
-    """Returns a row for each entry. `node_count`: nodes of the cluster."""
+    """Return a row for each entry. `node_count` is the number of nodes in the cluster."""
     names = [format_node_names(entry.nodes, node_count) for entry in entries[-200:]]
     width = min(max([4, *map(len, names)]), 16)
     return [LazyRow(partial(_render_line, entry, context, node_count, width), entry) for entry in entries]
@@ -192,7 +196,7 @@ def render_log(entries: Sequence[LogEntry], context: RenderContext, node_count: 
 
 def _render_line(entry: LogEntry, context: RenderContext, node_count: int, name_width: int) -> StyledLine:
     names = format_node_names(entry.nodes, node_count)
-    if entry.text in _SCRIPTS.values():
+    if entry.is_summary:
         names = f"{node_count} nodes" if names == "all" else names
         return StyledLine(f"{entry.text} {names}  ", _render_outcome(entry, context))
     nodes = StyledLine(StyledLine(names).pad(name_width), "  ")
@@ -214,8 +218,7 @@ def _render_outcome(entry: LogEntry, context: RenderContext) -> StyledLine:
 
 
 def render_entry_text(entry: LogEntry, context: RenderContext) -> list[Row]:
-    """Returns the whole entry: a command in the form a shell takes, with its script; of any other line also what it
-    means, where the dictionary knows it."""
+    """Return the full text of an entry: a command with its script, or a log line with its explanation."""
     width = context.width
     lines = [line.expandtabs(4) for line in lines_of(entry.full_command or entry.text)]
     pieces = [line[start : start + width] for line in lines for start in range(0, max(1, len(line)), width)]
@@ -224,56 +227,58 @@ def render_entry_text(entry: LogEntry, context: RenderContext) -> list[Row]:
 
 
 def render_meaning(text: str, context: RenderContext) -> list[Row]:
-    """Returns what a logged line means, as far as the dictionary knows it."""
+    """Return the message dictionary's explanation of a log line. Empty if the line is unknown."""
     from corotui.messages import explain_with_codes  # reads the dictionary
 
-    told = [explanation.message.describe() for explanation in explain_with_codes(text)]
-    return sections(*(context.note(*lines) for lines in told))
+    descriptions = [explanation.message.describe() for explanation in explain_with_codes(text)]
+    return sections(*(context.note(*lines) for lines in descriptions))
 
 
-_MIN_HEIGHT = 3  # lines of the log where it is read, or tells of a failure
+_MIN_HEIGHT = 3  # lines of the log while it has the focus or shows a failure
 
 
 class LogPane(RowList):
-    """The small log is one line, the last command. It grows where that failed, and where it has the focus; it can be
-    half the screen or nearly all of it."""
+    """Shows the last command on one line, and grows if that command failed or the log has the focus.
+
+    The operator can also enlarge the log to half or nearly all of the screen.
+    """
 
     DEFAULT_CSS = "LogPane { height: 1; }"
 
     follows = True
     _size_level = 0
-    tells_failure = False
-    """Whether the last command failed."""
+    shows_failure = False
+    """True if the last command failed."""
 
     @property
     def is_enlarged(self) -> bool:
-        """Whether the log is not small."""
+        """True if the operator has enlarged the log."""
         return self._size_level > 0
 
     @property
     def is_line(self) -> bool:
-        """Whether the log is one line."""
-        return not (self.is_enlarged or self.has_focus or self.tells_failure)
+        """True if the log is one line."""
+        return not (self.is_enlarged or self.has_focus or self.shows_failure)
 
     def cycle_size(self) -> None:
-        """Goes on to the next of the three sizes."""
+        """Switch to the next of the three sizes."""
         self._size_level = (self._size_level + 1) % 3
 
     def set_screen_height(self, height: int) -> None:
-        """Takes its share of a screen of `height` lines."""
+        """Set the height of the log for a screen of `height` lines."""
         small = 1 if self.is_line else max(_MIN_HEIGHT, (height - 12) // 4)
         lines = (small, max(small, height // 2), max(small, height - 8))[self._size_level]
         self.styles.height = max(1, min(lines, height - 5))
         self.styles.scrollbar_size_vertical = 1 if self.is_enlarged else 0
 
     def on_resize(self) -> None:
-        self.set_rows(self._all_rows)  # its last row stays in view
+        self.set_rows(self._all_rows)  # keep the last row visible
 
     def update_entries(self, activity_log: ActivityLog, node_count: int) -> None:
-        """Shows the newest entries. `node_count`: nodes of the cluster."""
+        """Show the newest entries. `node_count` is the number of nodes in the cluster."""
         if self.display:
             context = self.style_context.render_context(self.content_width - (not self.is_enlarged))
             entries = activity_log.entries if self.is_enlarged or self.has_focus else activity_log.commands()
             last = next((entry for entry in reversed(entries) if entry.kind == "command"), None)
-            self.tells_failure = last is not None and bool(last.failures)
+            self.shows_failure = last is not None and bool(last.failures)
             self.set_rows(render_log(entries, context, node_count))

@@ -1,4 +1,4 @@
-"""Starts the console on one cluster, and says what happens after its screen has closed."""
+"""Starts the console for one cluster, and waits for running work after the screen closes."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ def run(
     mouse: bool = True,
     tour: bool = False,
 ) -> int:
-    """Runs the console on a cluster directory until the operator quits. Returns the exit code.
+    """Run the console on a cluster directory until the operator quits. Return the exit code.
 
-    `slow`: update the screen once a second, for slow lines. `ascii`: show no character outside ASCII. `tour`: with the
-    guide through a practice cluster.
+    `slow` updates the screen once per second, for slow connections. `ascii` restricts the output to ASCII. `tour` adds
+    the guided tour of a practice cluster.
 
     Raises FileError or UsageError before anything is shown.
     """
@@ -36,15 +36,15 @@ def run(
     workflow, prompter = load_workflow(directory)
     screen_type = MainScreen
     if tour:
-        from corotui.console.tour import TourScreen  # with all that breaks a practice cluster
+        from corotui.console.tour import TourScreen  # imported late, because it loads the practice faults
 
         screen_type = TourScreen
     app.session = Session(app, workflow, prompter, screen_type, readonly=readonly, slow=slow)
-    return asyncio.run(show_to_the_end(app, mouse=mouse))
+    return asyncio.run(run_to_completion(app, mouse=mouse))
 
 
-async def show_to_the_end(app: ConsoleApp, *, mouse: bool) -> int:
-    """Shows an app until it ends, then waits for work that was left running. Returns the exit code."""
+async def run_to_completion(app: ConsoleApp, *, mouse: bool) -> int:
+    """Run the app until it exits, then wait for any work that is still running. Return the exit code."""
     code = await app.run_in_terminal(mouse=mouse)
     if app.session is not None:
         await finish(app.session.workflow, app.session.background, report=code < 128)
@@ -55,7 +55,7 @@ async def show_to_the_end(app: ConsoleApp, *, mouse: bool) -> int:
 
 
 def load_workflow(directory: str) -> tuple[Workflow, ConsolePrompter]:
-    """Reads a cluster directory. Returns its workflow, and the prompter that asks the workflow's questions."""
+    """Load a cluster directory. Return its workflow and the prompter that the workflow uses."""
     prompter = ConsolePrompter()
     workflow = Workflow(Directory.open(directory), prompter=prompter)
     workflow.load(evaluate=False)
@@ -63,7 +63,7 @@ def load_workflow(directory: str) -> tuple[Workflow, ConsolePrompter]:
 
 
 def print_event(event: Event) -> None:
-    """Prints steps that have ended, notes and output; other events are too small to report."""
+    """Print finished steps, notes and command output. Other events are ignored."""
     match event:
         case StepChanged(state=ProgressState.DONE | ProgressState.FAILED):
             where = f" on {event.node}" if event.node else ""
@@ -73,23 +73,23 @@ def print_event(event: Event) -> None:
 
 
 async def finish(workflow: Workflow, background: BackgroundTasks, *, report: bool) -> None:
-    """Waits for running work, also when the terminal is lost. Ctrl+C and SIGTERM stop it at its next safe point.
+    """Wait for running work, even if the terminal is lost. Ctrl+C and SIGTERM stop the work at its next safe point.
 
-    `report`: print progress, a terminal is there.
+    Progress is printed if `report` is true.
     """
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGHUP, lambda: None)
     loop.add_signal_handler(signal.SIGTERM, workflow.stop)
     is_followed = background.running and report
     if is_followed:
-        activity = workflow.state.busy or "the work"
-        print_line(f"corotui: {activity} goes on. Ctrl+C stops it at the next safe point.")
+        activity = workflow.state.busy or "work on the nodes"
+        print_line(f"corotui: Still running: {activity}. Press Ctrl+C to stop at the next safe point.")
         loop.add_signal_handler(signal.SIGINT, workflow.stop)
-    await background.stop_watches()  # up to 5 s where a node is gone, in which Ctrl+C would cut the work off
+    await background.stop_watches()  # can take 5 s if a node is down, so SIGINT must be handled by now
     if is_followed:
         unsubscribe = workflow.subscribe(lambda state: None, print_event)
         await background.join()
         unsubscribe()
-        print_line(workflow.state.error or "corotui: the work has ended.")
+        print_line(workflow.state.error or "corotui: The operation has finished.")
     await workflow.close()
     await background.join()

@@ -1,4 +1,4 @@
-"""Work on nodes, as tasks that outlive the screen that started them."""
+"""Background tasks for work on nodes. They outlive the screen that started them."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from corotui.cluster.text import outgoing_text
 from corotui.directory.files import append_file, make_folder
 from corotui.errors import CorotuiError, leaves
 
-_WATCH_STOP_TIMEOUT = 5.0  # seconds to wait for a cancelled watch; its node may be gone
+_WATCH_STOP_TIMEOUT = 5.0  # seconds to wait for a canceled watch, whose node may be down
 
 Operation = Callable[[], Coroutine[object, object, object]]
 _all_imported = threading.Event()
 
 
-async def import_the_rest() -> None:
-    """Imports what works on nodes: more than a second, in which the first frame is there and keys have their answer."""
+async def import_remaining_modules() -> None:
+    """Import the remaining modules in a thread. This takes over a second, during which the screen stays responsive."""
     if not _all_imported.is_set():
         await asyncio.to_thread(_import_all)
 
@@ -42,7 +42,7 @@ def _import_all() -> None:
 
 
 class BackgroundTasks:
-    """Starts work and reports how it fails. Watches are work that runs until it is cancelled and changes nothing."""
+    """Run tasks and reports their failures. A watch is a read-only task that runs until it is canceled."""
 
     def __init__(
         self,
@@ -50,10 +50,10 @@ class BackgroundTasks:
         log: Path,
         loading: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
     ) -> None:
-        """`report_failure` gets a sentence for each failure; tracebacks of defects are added to the file `log`.
+        """`report_failure` receives a message for each failure. Tracebacks of internal errors are appended to `log`.
 
-        The modules that work on nodes are not imported yet when the console has just opened. `loading`: the context in
-        which the first work waits for them.
+        The modules that work on nodes are not imported yet when the console opens. The first task waits for them inside
+        the `loading` context.
         """
         self._loading = loading
         self._report_failure = report_failure
@@ -63,24 +63,24 @@ class BackgroundTasks:
 
     @property
     def running(self) -> bool:
-        """Whether any work except watches is running."""
+        """True if any task other than a watch is running."""
         return bool(self._tasks)
 
     @property
     def is_caller(self) -> bool:
-        """Whether the calling code runs in a task that `start` made, and not in the handler of a key."""
+        """True if the calling code runs in a task created by `start`, rather than in a key handler."""
         return asyncio.current_task() in self._tasks
 
     def start(self, operation: Operation) -> None:
-        """Starts work. What it raises is reported, and never reaches the screen."""
+        """Start a task. Its exceptions are reported as messages and never propagate to the screen."""
         task = asyncio.get_running_loop().create_task(self._run(operation))
         self._tasks.add(task)
         task.add_done_callback(self._ended)
 
     def start_watch(self, name: str, operation: Operation) -> None:
-        """Starts a watch, unless a watch of that name is running. It may be cancelled at any time.
+        """Start a watch, unless a watch with that name is running. A watch can be canceled at any time.
 
-        If a cancelled watch of that name is still closing its connections, the new one begins after its end.
+        If a canceled watch with that name is still closing its connections, the new watch waits for it.
         """
         watch = self._watches.get(name)
         if watch is None or watch.done() or watch.cancelling():
@@ -88,26 +88,26 @@ class BackgroundTasks:
             self._watches[name].add_done_callback(self._ended)
 
     def cancel_watch(self, name: str) -> None:
-        """Cancels the watch of that name, if there is one. Does not wait for its end."""
+        """Cancel the watch with that name, if any, without waiting for it to end."""
         if name in self._watches:
             self._watches[name].cancel()
 
     async def stop_watches(self) -> None:
-        """Cancels all watches and waits for them."""
+        """Cancel all watches and waits for them."""
         for task in self._watches.values():
             task.cancel()
         if self._watches:
             await asyncio.wait(self._watches.values(), timeout=_WATCH_STOP_TIMEOUT)
 
     async def join(self) -> None:
-        """Waits until all work except watches has ended."""
+        """Wait until all tasks other than watches have ended."""
         while self._tasks:
             await asyncio.wait(self._tasks)
 
     async def _run(self, operation: Operation) -> object:
         if not _all_imported.is_set():
             async with self._loading():
-                await import_the_rest()
+                await import_remaining_modules()
         return await operation()
 
     def _ended(self, task: asyncio.Task[object]) -> None:
@@ -116,26 +116,26 @@ class BackgroundTasks:
         if not isinstance(error, Exception):
             return
         errors = list(leaves(error)) if isinstance(error, ExceptionGroup) else [error]
-        if all(isinstance(each, CorotuiError) for each in errors):
+        if all(isinstance(leaf, CorotuiError) for leaf in errors):
             self._report_failure(" ".join(map(str, errors)))
         else:
             self._report_failure(self.record_defect(error))
 
     def record_defect(self, error: Exception) -> str:
-        """Adds a traceback to the log. Returns a sentence for the operator."""
-        what = f"corotui itself failed: {type(error).__name__}: {excerpt(str(error), 300)}."
+        """Append the traceback to the log file and return a message for the operator."""
+        what = f"Internal error in corotui: {type(error).__name__}: {excerpt(str(error), 300)}."
         try:
             make_folder(self._log.parent, mode=0o700)
             text = f"{datetime.now(UTC):%F %T} UTC, corotui {__version__}, TERM={os.environ.get('TERM', '')}\n"
             text = outgoing_text(text + "".join(traceback.format_exception(error))) + "\n"
             append_file(self._log, text.encode("utf-8", "backslashreplace"))
         except (OSError, CorotuiError):
-            return f"{what} {self._log} cannot be written."
+            return f"{what} No details were saved, because {self._log} cannot be written."
         return f"{what} Details are in {self._log}."
 
 
 async def _watch(operation: Operation, *, after: asyncio.Task[object] | None) -> object:
     if after is not None:
         await asyncio.wait([after])
-    await import_the_rest()
+    await import_remaining_modules()
     return await operation()

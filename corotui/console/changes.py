@@ -24,7 +24,7 @@ if TYPE_CHECKING:  # the console opens sooner without the planners
 
 
 def can_move(plan: Plan) -> bool:
-    """True if resources could move before each restart. Without quorum, no node may take them."""
+    """True if resources can be moved before each restart. Without quorum, no node may start them."""
     return bool(plan.kept_resources) and plan.keeps_quorum
 
 

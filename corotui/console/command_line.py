@@ -1,4 +1,4 @@
-"""Everything that can be asked for by typing: after `:`, where the best match runs, and in the palette of Ctrl+P."""
+"""The entries of the `:` command line, which runs the best match, and of the Ctrl+P palette."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import parse_past
+from corotui.cluster.phrasing import format_list, parse_past
+from corotui.console.changes import plan_request
+from corotui.console.gate import plan_and_confirm
 from corotui.console.panes.base import StepPane, why_not_interrupted
 from corotui.console.render.findings import identity
 from corotui.console.search import Entry, search
 from corotui.console.session import Session
 from corotui.console.style import PALETTES
+from corotui.rollout.model import ServiceRequest
 from corotui.workflow.state import STEP_NAMES, Step
 
 if TYPE_CHECKING:
@@ -41,7 +44,7 @@ class CommandScreen(Protocol):
 
 
 def all_entries(screen: CommandScreen) -> list[Entry]:
-    """Returns all entries: commands first, then nodes, findings, options of corosync.conf, and words."""
+    """Return all entries: commands, nodes, findings, corosync.conf options and glossary terms, in that order."""
     from corotui.conf import options
     from corotui.messages.glossary import load_glossary
 
@@ -53,16 +56,16 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
     ]
     for step, findings in console.state.findings_by_step.items():
         entries += [
-            Entry(each.what, "finding", partial(_select, screen, step, identity(each)))
-            for each in findings
-            if each.severity is not Severity.OK
+            Entry(finding.what, "finding", partial(_select, screen, step, identity(finding)))
+            for finding in findings
+            if finding.severity is not Severity.OK
         ]
     entries += [
-        Entry(option.key, "option", partial(console.say, f"{option.key}: {describe_option(option)}."))
+        Entry(option.key, "option", partial(console.show_message, f"{option.key}: {describe_option(option)}."))
         for option in options.ALL
     ]
     words = load_glossary().items()
-    return entries + [Entry(word, "word", partial(console.say, f"{word}: {means}")) for word, means in words]
+    return entries + [Entry(word, "term", partial(console.show_message, f"{word}: {means}")) for word, means in words]
 
 
 def _select(screen: CommandScreen, step: Step, about: object) -> None:
@@ -70,26 +73,32 @@ def _select(screen: CommandScreen, step: Step, about: object) -> None:
 
 
 def run_command(screen: CommandScreen, text: str) -> None:
-    """Runs the best match of what was typed, or says that there is none."""
+    """Run the best match for the input, or report that nothing matches."""
     if text.lower().startswith("at "):
-        screen.console.attempt(partial(_look_back, screen, text[3:]))
+        screen.console.attempt(partial(_show_past, screen, text[3:]))
+        return
+    command, _, argument = text.strip().partition(" ")
+    if command.lower() == "stop":
+        _stop_node(screen.console, argument.strip())
         return
     found = search(all_entries(screen), text) if text.strip() else []
     if found:
         found[0].run()
     else:
-        screen.console.say(f"There is no command {text!r}. → completes; ^p searches; ? lists the keys.")
+        screen.console.show_message(
+            f"Unknown command {text!r}. Press ^p to search for a command, or ? to list the keys."
+        )
 
 
 def describe_option(option: Option) -> str:
-    """Returns what an option of corosync.conf is, and which values it takes."""
+    """Return the description of a corosync.conf option and its allowed values."""
     unit = f" {option.unit}" if option.unit else ""
-    return f"{option.doc.rstrip('.')}; takes {option.describe_values()}{unit}"
+    return f"{option.doc.rstrip('.')}; accepts {option.describe_values()}{unit}"
 
 
-def _look_back(screen: CommandScreen, time_text: str) -> None:
-    """`:at 03:12`. Raises UsageError for what is no time."""
-    from corotui.console.panes.ring import RingPane  # the first frame comes without it
+def _show_past(screen: CommandScreen, time_text: str) -> None:
+    """Run a command such as `:at 03:12`. Raises UsageError if the time is invalid."""
+    from corotui.console.panes.ring import RingPane  # imported late to speed up the first frame
 
     at = parse_past(time_text, time.time())
 
@@ -100,10 +109,22 @@ def _look_back(screen: CommandScreen, time_text: str) -> None:
     screen.in_pane(Step.RING, show)
 
 
-def _settle(screen: CommandScreen, key: str) -> None:
-    """Presses a key for an interrupted rollout, or says that there is none."""
+def _stop_node(console: Session, name: str) -> None:
+    """Run `:stop NODE`. The name must match exactly, because a fuzzy match could select the wrong node."""
+    names = console.state.node_names
+    if reason := console.refusal():
+        console.show_message(reason)
+    elif name not in names:
+        console.show_message(f"Use :stop NODE with a node of this cluster: {format_list(names, most=8) or 'none yet'}.")
+    else:
+        prepare = partial(plan_request, console, ServiceRequest("stop", (name,)))
+        console.background.start(partial(plan_and_confirm, console, prepare))
+
+
+def _press_recovery_key(screen: CommandScreen, key: str) -> None:
+    """Press a recovery key in the Rollout step, or report that no rollout was interrupted."""
     if reason := why_not_interrupted(screen.console.state):
-        screen.console.say(reason)
+        screen.console.show_message(reason)
     else:
         screen.in_pane(Step.ROLLOUT, lambda pane: pane.press(key))
 
@@ -114,16 +135,16 @@ def _plan(console: Session) -> None:
 
 
 def _allow_changes(console: Session) -> None:
-    """Lifts --readonly, after asking."""
+    """Leave read-only mode after a confirmation."""
     if console.readonly:
-        text = "Keys can then change this cluster. What changes a node still asks first, and says what it costs."
+        text = "The console will leave read-only mode. Each change to a node still shows its impact and prompts first."
         console.confirm("Allow changes", partial(console.set_readonly, False), text=text)
     else:
-        console.say("Changes are allowed. :readonly forbids them.")
+        console.show_message("Changes are already allowed. Use :readonly to prevent them.")
 
 
 def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
-    """Returns all commands by their names, in the order in which they are suggested."""
+    """Return the commands by name, in the order in which they are suggested."""
     console = screen.console
     return {
         **{name: partial(console.go_to_step, step) for name, step in STEP_NAMES.items()},
@@ -131,14 +152,15 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "doctor": console.show_doctor,
         "help": screen.show_help,
         "log": screen.cycle_log_size,
-        "look": console.discover,
+        "look": console.discover,  # an alias of refresh
         "plan": partial(_plan, console),
         "quit": console.request_quit,
         "readonly": partial(console.set_readonly, True),
-        "recover": partial(_settle, screen, "enter"),
-        "forget": partial(_settle, screen, "F"),
+        "recover": partial(_press_recovery_key, screen, "enter"),
+        "forget": partial(_press_recovery_key, screen, "F"),
         "restore": partial(screen.in_pane, Step.ROLLOUT, lambda pane: pane.press("b")),
         "save log": console.save_log,
         **{f"theme {name}": partial(screen.use_theme, name) for name in PALETTES},
+        "refresh": console.discover,
         "undo": console.undo,
     }

@@ -1,4 +1,4 @@
-"""The editor for corosync.conf: its text area, the file behind it with what is known of the text, and completion."""
+"""The corosync.conf editor: the text area, the edited file with its diagnostics, and completion."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _SETTING = re.compile(r"^\s*([A-Za-z0-9_.-]+)\s*:")
 
 
 class Editor(ConsolePart, TextArea):
-    """The text area of the Configuration step. Enter makes a line, Tab takes the suggestion, Esc leaves the editor."""
+    """The text area of the Configuration step. Tab accepts a suggestion, and Esc leaves the editor."""
 
     DEFAULT_CSS = """
     Editor, Editor:focus { border: none; padding: 0; background: $background; color: $foreground; }
@@ -65,7 +65,7 @@ class Editor(ConsolePart, TextArea):
         """The corosync version whose options are suggested."""
         self._diagnostics: Sequence[Diagnostic] = ()
         for name, palette in PALETTES.items():
-            # Only a background: the cursor's line keeps the colours of its text.
+            # Set only the background, so that the cursor line keeps its text colors.
             self.register_theme(TextAreaTheme(name, cursor_line_style=palette.cursor_elsewhere))
 
     def on_mount(self) -> None:
@@ -75,14 +75,14 @@ class Editor(ConsolePart, TextArea):
         self.theme = name
 
     def set_diagnostics(self, diagnostics: Sequence[Diagnostic]) -> None:
-        """Marks the text that the diagnostics are about."""
+        """Highlight the text that the diagnostics refer to."""
         if diagnostics != self._diagnostics:
             self._diagnostics = diagnostics
-            self.notify_style_update()  # Textual's cache of lines does not know the marks; this empties it
+            self.notify_style_update()  # clears Textual's line cache, which does not track the highlights
             self.refresh()
 
     def update_suggestion(self) -> None:
-        """Suggests how the word before the cursor may continue, if the cursor is at the end of its line."""
+        """Suggest a completion for the word before the cursor, if the cursor is at the end of the line."""
         row, column = self.cursor_location
         line = self.document.get_line(row)
         is_open = column == len(line) > 0 and not self.read_only
@@ -90,17 +90,17 @@ class Editor(ConsolePart, TextArea):
         self.suggestion = suggestion(parse(text), row + 1, line, self.target_release) if is_open else ""
 
     def action_complete(self) -> None:
-        """Inserts the suggestion, or indents where there is none."""
+        """Insert the suggestion, or indent if there is none."""
         self.insert(self.suggestion or " " * self.indent_width)
 
     def action_new_line(self) -> None:
-        """Begins a line below the first character of the present one."""
+        """Start a new line with the indentation of the current line."""
         line = self.document.get_line(self.selection.start[0])
         indentation = line[: len(line) - len(line.lstrip())]
         self.replace(f"\n{indentation}", *self.selection, maintain_selection_offset=False)
 
     def action_edge(self, end: bool) -> None:
-        """Moves the cursor to the first or the last character."""
+        """Move the cursor to the first or the last character."""
         self.move_cursor(self.document.end if end else (0, 0))
 
     def get_line(self, line_index: int) -> Text:
@@ -113,36 +113,36 @@ class Editor(ConsolePart, TextArea):
             line.stylize(Style(bold=True), match.start(1), match.end(1))
         elif match := _SETTING.match(plain):
             line.stylize(Style(color=styles["accent"].color), match.start(1), match.end(1))
-        for each in self._diagnostics_of(line_index):
-            start = each.column - 1 if each.length else 0
-            if each.severity is not Severity.INFO:
-                style = Style(color=styles[GLYPHS[each.severity][1]].color, underline=True)
-                line.stylize(style, start, start + each.length if each.length else len(plain))
+        for diagnostic in self._diagnostics_of(line_index):
+            start = diagnostic.column - 1 if diagnostic.length else 0
+            if diagnostic.severity is not Severity.INFO:
+                style = Style(color=styles[GLYPHS[diagnostic.severity][1]].color, underline=True)
+                line.stylize(style, start, start + diagnostic.length if diagnostic.length else len(plain))
         return line
 
     def _diagnostics_of(self, line_index: int) -> list[Diagnostic]:
-        return [each for each in self._diagnostics if each.line == line_index + 1]
+        return [diagnostic for diagnostic in self._diagnostics if diagnostic.line == line_index + 1]
 
     def render_line(self, y: int) -> Strip:
-        """Adds the sign of the gravest diagnostic between the line number and the text."""
+        """Add the glyph of the most severe diagnostic between the line number and the text."""
         strip = super().render_line(y)
         column = self.gutter_width - 2
         found = self._diagnostics_of(y + self.scroll_offset.y)
         if not found or column < 1:
             return strip
-        glyph, name = GLYPHS[min(found, key=lambda each: each.severity.rank).severity]
+        glyph, name = GLYPHS[min(found, key=lambda diagnostic: diagnostic.severity.rank).severity]
         style = self.style_context.palette.styles[name]
         replaced = next(iter(strip.crop(column, column + 1)), Segment(" "))
-        look = (replaced.style or Style()) + Style(color=style.color, dim=style.dim)
-        sign = Strip([Segment(self.style_context.transliterate(glyph), look)], 1)
+        sign_style = (replaced.style or Style()) + Style(color=style.color, dim=style.dim)
+        sign = Strip([Segment(self.style_context.transliterate(glyph), sign_style)], 1)
         return Strip.join([strip.crop(0, column), sign, strip.crop(column + 1)])
 
 
 def to_text(data: bytes) -> str | None:
-    """Decodes a file for the editor.
+    """Decode a file for the editor.
 
-    Returns None where the editor would not give the same bytes back, because the file is not UTF-8, mixes line
-    endings or holds characters that the editor takes for line ends.
+    Return None if the editor would not preserve its bytes, because the file is not UTF-8, mixes line endings or
+    contains characters that the editor treats as line breaks.
     """
     try:
         text = data.decode()
@@ -156,7 +156,7 @@ def to_text(data: bytes) -> str | None:
 
 
 def read_draft(file: Path) -> bytes | None:
-    """Returns the unsaved text of an earlier session; None if there is none."""
+    """Return the unsaved text of an earlier session, or None if there is none."""
     try:
         return read_optional(file, limit=MAX_CONF_SIZE)
     except CorotuiError:
@@ -164,26 +164,26 @@ def read_draft(file: Path) -> bytes | None:
 
 
 class EditedConf:
-    """The text in the editor with its diagnostics, and the file it came from.
+    """The text in the editor, with its diagnostics and the file that it was loaded from.
 
-    Text that is not saved is kept in draft.conf beside state.db. Where that cannot be written (full disk), the editor
-    works without it.
+    Unsaved text is kept in draft.conf beside state.db. If the draft cannot be written, for example on a full disk, the
+    editor works without it.
     """
 
     def __init__(self, editor: Editor, draft: Path) -> None:
         self._editor = editor
         self._draft = draft
         self.original = b""
-        """The bytes that were loaded or saved last."""
+        """The bytes that were last loaded or saved."""
         self.round_trips = True
-        """Whether the editor gives the loaded bytes back unchanged. A file for which it does not is only shown."""
+        """True if the editor preserves the loaded bytes. Otherwise the file is shown read-only."""
         self.document = parse(b"")
         """The parsed text."""
         self.diagnostics: Sequence[Diagnostic] = ()
-        """What is wrong with the text, in the order of its lines."""
+        """The problems in the text, in line order."""
         self.release = DEFAULT_RELEASE
-        """The corosync version that the text is checked for."""
-        self._nodes: Sequence[NodeStatus] | None = None  # as they were when the text was checked
+        """The corosync version that the text is checked against."""
+        self._nodes: Sequence[NodeStatus] | None = None  # the node states at the last check
 
     @property
     def data(self) -> bytes:
@@ -192,18 +192,18 @@ class EditedConf:
 
     @property
     def modified(self) -> bool:
-        """Whether the text differs from what was loaded or saved last."""
+        """True if the text has unsaved changes."""
         return self.data != self.original
 
     def load(self, data: bytes) -> None:
-        """Replaces the text in the editor by a file."""
+        """Replace the text in the editor with the contents of a file."""
         text = to_text(data)
         self.original = data
         self.round_trips = text is not None
         self._editor.load_text(text if text is not None else data.decode("latin-1"))
 
     def restore_draft(self) -> bool:
-        """Loads the unsaved text of an earlier session. Returns whether there was one that differs from the file."""
+        """Load the unsaved text of an earlier session. Return True if there was a draft that differs from the file."""
         draft = read_draft(self._draft)
         text = None if draft is None or draft == self.original else to_text(draft)
         if text is None:
@@ -213,7 +213,7 @@ class EditedConf:
         return True
 
     def keep_draft(self) -> None:
-        """Writes unsaved text to the draft; removes the draft if all text is saved."""
+        """Write unsaved text to the draft file, or remove the draft if everything is saved."""
         with contextlib.suppress(OSError, CorotuiError):
             if self.modified:
                 replace_file(self._draft, self.data, mode=0o600, durable=False)
@@ -221,7 +221,7 @@ class EditedConf:
                 self._draft.unlink(missing_ok=True)
 
     def analyse(self, state: WorkflowState) -> None:
-        """Brings the diagnostics up to date with the text and with what is known of the nodes."""
+        """Update the diagnostics for the current text and node facts."""
         if self.document.data == self.data and state.nodes is self._nodes:
             return
         self.document = parse(self.data)
@@ -233,21 +233,20 @@ class EditedConf:
         self._editor.set_diagnostics(self.diagnostics)
 
     def diagnostic_at_cursor(self, selected: object) -> Diagnostic | None:
-        """Returns the diagnostic of the editor's line if the editor has the focus, else the `selected` one of the
-        list."""
+        """Return the diagnostic of the cursor line if the editor has the focus, otherwise the `selected` one."""
         if self._editor.has_focus:
             line = self._editor.cursor_location[0] + 1
-            return next((each for each in self.diagnostics if each.line == line), None)
+            return next((diagnostic for diagnostic in self.diagnostics if diagnostic.line == line), None)
         return selected if isinstance(selected, Diagnostic) else None
 
     def next_diagnostic(self) -> tuple[int, int]:
-        """Returns row and column, from 0, of the first diagnostic after the cursor, or of the first one of all."""
-        locations = sorted((each.line - 1, each.column - 1) for each in self.diagnostics)
+        """Return the zero-based row and column of the next diagnostic after the cursor, wrapping around."""
+        locations = sorted((diagnostic.line - 1, diagnostic.column - 1) for diagnostic in self.diagnostics)
         later = (location for location in locations if location > self._editor.cursor_location)
         return next(later, locations[0])
 
     def apply_fix(self, diagnostic: Diagnostic) -> None:
-        """Changes the text as the diagnostic's fix says. One undo takes it back."""
+        """Apply the fix of a diagnostic as a single undoable edit."""
         text = to_text(diagnostic.fix.apply(self.data)) if diagnostic.fix else None
         if text is not None:
             self.round_trips = True
@@ -261,7 +260,7 @@ _VALUE = re.compile(r"\s*([A-Za-z0-9_.]+):\s*(\S*)").fullmatch
 
 
 def section_at(document: Document, line: int) -> Section:
-    """The innermost section that contains a line; lines are counted from 1."""
+    """Return the innermost section that contains a line. Lines are numbered from 1."""
     innermost = document.root
     for section in document.root.walk():
         last = len(document.lines) if section.end is None else section.end.number - 1
@@ -271,7 +270,7 @@ def section_at(document: Document, line: int) -> Section:
 
 
 def option_at(document: Document, line: int) -> Option | None:
-    """The option that a line sets; lines are counted from 1. None where it sets none that a release knows."""
+    """Return the known option that a line sets, or None. Lines are numbered from 1."""
     if not 1 <= line <= len(document.lines):
         return None
     item = document.lines[line - 1]
@@ -282,10 +281,10 @@ def option_at(document: Document, line: int) -> Option | None:
 
 
 def suggestion(document: Document, line: int, before_cursor: str, target_release: Version) -> str:
-    """The text that completes a line whose cursor stands at its end, "" where nothing does.
+    """Return the completion for a line with the cursor at its end, or "" if there is none.
 
-    Completes values of options with fixed choices, option names and section names. Leaves out options that the
-    section has already.
+    Completes option names, section names and values with fixed choices. Options that are already set in the section are
+    not suggested.
     """
     section = section_at(document, line)
     prefix = f"{section.path}." if section.path else ""
@@ -297,7 +296,7 @@ def suggestion(document: Document, line: int, before_cursor: str, target_release
     if match is None:
         return ""
     present = {option.key for option in section.options if option.number != line}
-    # A name with capital letters, as ringX_addr or exec_NAME, has a part that the operator chooses.
+    # A name with capital letters, such as ringX_addr or exec_NAME, has a part that the operator chooses.
     keys = [
         option.name + ": "
         for option in options.options_in_section(section.path, target_release)
@@ -313,7 +312,7 @@ def suggestion(document: Document, line: int, before_cursor: str, target_release
     return _completion(match[1], sorted([*keys, *sections]))
 
 
-def _completion(begun: str, candidates: Sequence[str]) -> str:
-    """The rest of the first candidate that begins with `begun`, "" where none does."""
-    found = (each.removeprefix(begun) for each in candidates if each.startswith(begun) and each != begun)
+def _completion(typed: str, candidates: Sequence[str]) -> str:
+    """Return the rest of the first candidate that starts with `typed`, or "" if there is none."""
+    found = (word.removeprefix(typed) for word in candidates if word.startswith(typed) and word != typed)
     return next(found, "")

@@ -10,7 +10,6 @@ from typing import Generic
 from corotui.console.session import Session
 from corotui.errors import PlanChangedError
 from corotui.rollout.approval import Approved, P, all_overrides, approve, raise_refusals
-from corotui.rollout.impact_text import impact_lines
 
 
 @dataclass(frozen=True)
@@ -37,7 +36,7 @@ async def plan_and_confirm(console: Session, prepare: Prepare[P], notice: str = 
     """Make a plan and prompt for it. `notice` is shown above the plan."""
     dialog = await prepare()
     if dialog is None:
-        console.say(f"{notice} There is nothing to do.".lstrip())
+        console.show_message(f"{notice} There is nothing to do.".lstrip())
     else:
         confirm_plan(console, dialog, prepare, notice)
 
@@ -62,13 +61,13 @@ def confirm_plan(console: Session, dialog: PlanDialog[P], prepare: Prepare[P], n
         *([notice] if notice else []),
         *dialog.lines,
         *(refusal.sentence for refusal in plan.failed_checks),
-        *impact_lines(plan.impact),
-        *dialog.details,
     )
     console.confirm(
         dialog.title,
         partial(console.background.start, run),
         text="\n".join(lines),
+        impact=plan.impact,
+        details=dialog.details,
         commands=dialog.commands,
         on_move=dialog.on_move,
     )

@@ -9,28 +9,28 @@ from enum import IntEnum, auto
 
 from corotui.console.render.layout import StyledLine
 
-MAX_HINTS = 6  # keys in the last line
+MAX_HINTS = 7  # keys in the footer
 NO_KEY = "none"
-"""Takes the place of the key of an action that has none."""
+"""The placeholder for an action that has no key."""
 _NOTICES_AT_START = 2  # what fits in the message bar at 80x24
 
 
 @dataclass(frozen=True, slots=True)
 class KeyBinding:
-    """A key, what it does, and what the console says about it."""
+    """A key with its action and its descriptions."""
 
     key: str
     """The key as Textual names it: "ctrl+s", "question_mark"."""
     label: str
-    """What happens, in a word or two, for the last line of the screen."""
+    """One or two words for the footer."""
     action: Callable[[], object]
     """Called when the key is pressed, unless it is disabled."""
     help: str = ""
-    """More about it, for the help; "" if `LETTERS` or the label says it all."""
+    """A longer description for the help. If empty, the help uses `LETTERS` or the label."""
     disabled_reason: str = ""
-    """Why the key does nothing now; "" if it works. Shown when the key is pressed."""
+    """The message shown when the key is pressed while disabled. Empty if the key is enabled."""
     own_key: str = ""
-    """The key that the operator has chosen in its place; "" for none."""
+    """The replacement key from keys.toml, or "" if there is none."""
 
     @property
     def shown_key(self) -> str:
@@ -39,7 +39,7 @@ class KeyBinding:
 
 
 def do_nothing() -> None:
-    """The action of a key that is disabled because there is nothing it could act on."""
+    """Serve as the action of a disabled key."""
 
 
 def with_own_keys(keys: Sequence[KeyBinding], chosen: Mapping[str, str]) -> tuple[KeyBinding, ...]:
@@ -73,7 +73,7 @@ _KEY_NAMES = {
 
 
 def display_key(key: str, *, ascii: bool) -> str:
-    """Returns how a key is written on the screen: "↵", "Esc", "^s", "F8", "p"."""
+    """Return the display name of a key, such as "↵", "Esc", "^s", "F8" or "p"."""
     if key.startswith("ctrl+"):
         return f"^{key[5:]}"
     if (ascii and key in ("enter", "left", "right", "up", "down")) or key[1:].isdigit():
@@ -84,9 +84,10 @@ def display_key(key: str, *, ascii: bool) -> str:
 def choose_hints(
     keys: Sequence[KeyBinding], always: Sequence[KeyBinding], width: int, *, ascii: bool
 ) -> list[tuple[str, StyledLine]]:
-    """Returns keys for the last line, each with its text: the first of `keys`, others of `keys`, then all of `always`.
+    """Return (key, text) pairs for the footer: as many of `keys` as fit, followed by `always`.
 
-    At most `MAX_HINTS` keys that fit into `width` cells. A key with the label of the first one is left out.
+    At most `MAX_HINTS` keys that fit into `width` cells are returned. A key with the same label as the first is
+    skipped.
     """
 
     def hint(key: KeyBinding) -> tuple[str, StyledLine]:
@@ -109,33 +110,33 @@ def choose_hints(
 
 LETTERS = {
     "a": "add",
-    "b": "bring the file before back",
-    "c": "choose another one",
-    "d": "ask the doctor",
-    "e": "change",
+    "b": "roll back to the previous configuration",
+    "c": "choose another value",
+    "d": "run the doctor",
+    "e": "edit",
     "f": "fix",
-    "g": "get the file of the nodes",
-    "o": "show or hide more: logs, what is fine",
+    "g": "import corosync.conf from the nodes",
+    "o": "show or hide logs or passed checks",
     "p": "probe",
-    "r": "ask the nodes again",
+    "r": "query the nodes again",
     "s": "stop corosync",
     "t": "start corosync",
     "u": "undo",
-    "v": "add or remove the vote of a quorum device",
-    "w": "go on without a node",
-    "x": "remove, drop",
-    "A": "make another authkey",
-    "B": "build here",
-    "D": "show the difference to the nodes",
-    "F": "forget an interrupted rollout",
-    "K": "keep or undo a change that fails",
-    "P": "install Pacemaker as well, or not",
+    "v": "add or remove a quorum device",
+    "w": "continue without a node",
+    "x": "remove or discard",
+    "A": "replace the authkey",
+    "B": "build on the selected node",
+    "D": "compare with the nodes",
+    "F": "close an interrupted rollout",
+    "K": "keep or roll back a failed change",
+    "P": "choose whether to install Pacemaker too",
     "R": "restart corosync",
     "U": "upgrade corosync",
-    "W": "write the text anew from the links",
-    "X": "remove what is dead for ever",
+    "W": "regenerate the text from the links",
+    "X": "remove a node that is permanently down",
 }
-"""What a letter means in every step. The help says it where a pane has nothing to add."""
+"""The meaning of each letter in every step. The help uses it if a binding has no description."""
 _NAMES = {"/": "slash", "\\": "backslash", "@": "at", "-": "minus", "+": "plus", "_": "underscore", "esc": "escape"}
 
 
@@ -183,7 +184,7 @@ class Keymap:
 
 
 def parse_key(text: str) -> str:
-    """Returns a key as Textual names it, for one as people write it: "?", "^s", "Ctrl+S", "F8", "D"."""
+    """Return Textual's name for a key that is written as "?", "^s", "Ctrl+S", "F8" or "D"."""
     if len(text) == 1:
         if text.isalnum():
             return text

@@ -1,6 +1,6 @@
-"""The main screen: header, list of steps, the pane of the current step, log, and line of keys; and what each key does.
+"""The main screen: header, step list, current pane, log and footer.
 
-A key is first the pane's, then one of those that work everywhere.
+A key goes to the pane first, and then to the global bindings.
 """
 
 from __future__ import annotations
@@ -16,72 +16,30 @@ from textual.binding import Binding, BindingType
 from textual.containers import Horizontal, Vertical
 from textual.screen import Screen
 
-from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import format_age, format_count, format_list, format_node_names
+from corotui.cluster.phrasing import format_node_names
 from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import all_entries, commands, run_command
 from corotui.console.dialogs.base import Sheet
-from corotui.console.dialogs.help import HelpDialog, help_topic
+from corotui.console.dialogs.help import HelpDialog
 from corotui.console.dialogs.palette import PaletteDialog
+from corotui.console.help_topics import help_topic
 from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.panes.base import StepPane
-from corotui.console.render.layout import STALE_AFTER, RenderContext, Row, StyledLine, mark, spread
+from corotui.console.render.header import render_header
+from corotui.console.render.layout import Row, StyledLine, mark
 from corotui.console.session import Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import CommandInput, HorizontalRule, KeyHints, MessageBar, RowList, StatusLine
-from corotui.ring.model import Ring
 from corotui.workflow.state import Step, StepState, WorkflowState
 
 DOCTOR = "doctor"
-"""The pane that belongs to no step."""
+"""The name of the doctor pane, which is not a step."""
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
 
 
-def render_header(state: WorkflowState, context: RenderContext, *, readonly: bool = False) -> StyledLine:
-    """Returns a line over the whole width."""
-    left = StyledLine(" ", ("corotui", "accent"), "  ", (state.cluster.name, "strong"))
-    left = StyledLine(left, ("  read-only" if readonly else "", "context"))
-    nodes = format_count(len(state.cluster.nodes), "node")
-    right = StyledLine(nodes, (" · ", "context"), _render_ring(state, context), " ")
-    pacemaker = state.ring.pacemaker if state.ring else None
-    running = [each.name for each in pacemaker.services if each.nodes] if pacemaker else []
-    if running:
-        more = StyledLine(right, ("· ", "context"), f"{format_list(running, most=3)} run{'s' * (len(running) == 1)} ")
-        right = more if left.width + more.width < context.width else right
-    return spread(left, right, context.width)
-
-
-def _render_ring(state: WorkflowState, context: RenderContext) -> StyledLine:
-    """The state of the ring, with its age if the answer is old."""
-    ring = state.ring
-    if ring is None:
-        unknown = state.conf is not None and not state.facts  # as after `adopt`: a ring may well run
-        return StyledLine("ring not checked yet" if state.runs_corosync or unknown else "no ring yet")
-    answered = max((node.taken_at for node in ring.nodes), default=0.0)
-    if not answered:
-        return StyledLine(mark("old"), "no node has answered yet")
-    quorum = _render_quorum(ring)
-    age = context.now - answered
-    if age < STALE_AFTER:
-        return quorum
-    return StyledLine(mark("old"), quorum.styled("context"), (f", {format_age(age)} ago", "needs"))
-
-
-def _render_quorum(ring: Ring) -> StyledLine:
-    members = f"{ring.member_count} members"
-    if ring.quorate:
-        is_well = ring.healthy and ring.above is Severity.OK
-        return StyledLine(mark("up" if is_well else "needs"), f"quorate, {members}")
-    if not ring.is_heard:
-        return StyledLine(mark("old"), "no node answers")
-    if not any(node.running for node in ring.nodes):
-        return StyledLine(("○ ", "context"), "no ring")
-    return StyledLine(mark("failed"), (ring.quorum_words, "broken"), f", {members}")
-
-
 def render_step_list(state: WorkflowState) -> list[Row]:
-    """Returns a row for each step."""
+    """Return a row for each step."""
     rows = []
     for status in state.steps:
         is_current = status.step is state.step
@@ -92,7 +50,7 @@ def render_step_list(state: WorkflowState) -> list[Row]:
 
 
 class MainScreen(ConsolePart, Screen[None]):
-    """Shows a cluster."""
+    """The screen of one open cluster."""
 
     DEFAULT_CSS = """
     MainScreen { background: $background; overflow: hidden; }
@@ -107,7 +65,7 @@ class MainScreen(ConsolePart, Screen[None]):
         super().__init__()
         self.console = console
         self._doctor_open = False
-        self._panes: dict[str, StepPane] = {}  # the panes that were shown, which keep their cursor and text
+        self._panes: dict[str, StepPane] = {}  # panes are kept so that they retain their cursor and text
         self.pane = self._find_pane(self._wanted)
         """The pane that is shown."""
         self.log_pane = LogPane()
@@ -115,49 +73,49 @@ class MainScreen(ConsolePart, Screen[None]):
         self._header = StatusLine()
         self._step_list = RowList(focusable=False)
         self.message_bar = MessageBar()
-        """Above the log: what the operator is told."""
-        self._keymap_notice = MessageBar()  # a bar of its own, so that work that starts by itself cannot replace it
+        """The message area above the log."""
+        self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_rule = HorizontalRule()
         self.rules = (HorizontalRule(), HorizontalRule())
-        """The rules below the header and above the keys."""
+        """The rules below the header and above the footer."""
         self._key_hints = KeyHints()
         self._command_input = CommandInput(self._command_closed)
-        back = "go back; leave a filter or the log; stop work at a safe point"
+        back = "go back, clear a filter, leave the log, or stop at a safe point"
         built_in = (
             KeyBinding("escape", "back", self._go_back, back),
             KeyBinding("left", "previous step", partial(console.move_step, -1)),
             KeyBinding("right", "next step", partial(console.move_step, 1)),
             KeyBinding("tab", "other pane", self.action_switch_focus, "switch between the step and the log"),
-            KeyBinding("question_mark", "help", self.show_help, "what this step does, and why"),
+            KeyBinding("question_mark", "help", self.show_help, "show this help"),
             KeyBinding(
                 "colon",
                 "commands",
                 partial(self._open_command_input, ":"),
-                "type a command: a step's name, doctor, theme light, save log, quit …",
+                "type a step name or a command, such as: doctor, theme light, save log",
             ),
             KeyBinding(
                 "slash",
                 "filter",
                 partial(self._open_command_input, "/"),
-                "show only items with this text; !text: without it",
+                "show only matching items; !text hides matches",
             ),
             KeyBinding("y", "copy", self._copy, "copy the selected item to the clipboard and to a file"),
-            KeyBinding("n", "next", partial(self._next_match, 1), "with a filter: next match; N: the one before"),
-            KeyBinding("ctrl+p", "search", self._search, "find a command, node, finding, option or word"),
-            KeyBinding("d", "doctor", self.show_doctor, "ask the doctor what is wrong, and why"),
-            KeyBinding("u", "undo", console.undo, "undo the last change you made to the cluster directory"),
+            KeyBinding("n", "next", partial(self._next_match, 1), "go to the next match of the filter; N goes back"),
+            KeyBinding("ctrl+p", "search", self._search, "search for a command, node, finding, option or term"),
+            KeyBinding("d", "doctor", self.show_doctor, "diagnose the cluster"),
+            KeyBinding("u", "undo", console.undo, "undo the last change to the cluster directory"),
             KeyBinding("1", "step", partial(console.go_to_step, Step.NODES), f"to {len(Step)}: go to that step"),
-            KeyBinding("l", "log", self.cycle_log_size, "make the log larger, or small again"),
-            KeyBinding("ctrl+l", "redraw", self._redraw, "repaint the screen if the terminal shows garbage"),
-            KeyBinding("q", "quit", console.request_quit, "quit; asks first if work is running"),
+            KeyBinding("l", "log", self.cycle_log_size, "change the size of the log"),
+            KeyBinding("ctrl+l", "redraw", self._redraw, "redraw the screen"),
+            KeyBinding("q", "quit", console.request_quit, "quit; prompts first if an operation is running"),
         )
         self._default_global_keys = built_in
         self._log_keys = (
-            KeyBinding("enter", "read", self._show_log_entry),
+            KeyBinding("enter", "details", self._show_log_entry),
             KeyBinding("l", "larger", self.cycle_log_size),
             KeyBinding("y", "copy", self._copy),
             KeyBinding("ctrl+s", "save", console.save_log),
-            KeyBinding("escape", "to the step", self._go_back),
+            KeyBinding("escape", "back", self._go_back),
         )
         self.global_actions: dict[str, Callable[[], object]] = {
             **{key.key: key.action for key in built_in},
@@ -166,7 +124,7 @@ class MainScreen(ConsolePart, Screen[None]):
             "ctrl+c": console.request_quit,
             **{str(number): partial(console.go_to_step, step) for number, step in enumerate(Step, 1)},
         }
-        """What keys do in every pane that has no use of its own for them."""
+        """The actions of keys that the current pane does not handle."""
 
     def compose(self) -> ComposeResult:
         yield self._header
@@ -184,13 +142,13 @@ class MainScreen(ConsolePart, Screen[None]):
         yield self._command_input
 
     def on_mount(self) -> None:
-        self._apply_breakpoints()  # before the first frame, which then shows everything in its place
+        self._apply_breakpoints()  # before the first frame, so that its layout is final
         self.pane.row_list.focus()
         self.pane.activate()
         self.console.start()
         self._keymap_notice.failure = self.style_context.keymap.start_message
 
-    # What is shown
+    # Rendering
 
     @property
     def _wanted(self) -> str:
@@ -198,28 +156,28 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def _find_pane(self, name: str) -> StepPane:
         if name not in self._panes:
-            module = import_module(f"corotui.console.panes.{name}")  # the first frame comes without the others
+            module = import_module(f"corotui.console.panes.{name}")  # imported on demand for a fast first frame
             self._panes[name] = getattr(module, f"{name.capitalize()}Pane")(self.console)
         return self._panes[name]
 
     async def show_current_pane(self) -> None:
-        """Shows the pane of the current step, or the doctor."""
+        """Show the pane of the current step, or the doctor."""
         pane = self._find_pane(self._wanted)
         previous = self.pane
         if pane is not previous:
             self.pane = pane
-            with self.app.batch_update():  # else a frame could show neither pane
+            with self.app.batch_update():  # otherwise a frame could show neither pane
                 previous.display = False
                 pane.display = True
                 if not pane.is_attached:
                     await self.mount(pane, before=self.message_bar)
-                if not self._command_input.has_focus_within:  # else the operator is typing there
+                if not self._command_input.has_focus_within:  # do not interrupt typing in the command line
                     pane.row_list.focus()
                 pane.activate()
         self.render_all()
 
     def show_doctor(self, is_shown: bool = True) -> None:
-        """Shows the doctor instead of the current step, or the step again."""
+        """Show the doctor instead of the current step, or the step again."""
         self._doctor_open = is_shown
         self.app.call_later(self.show_current_pane)
 
@@ -245,7 +203,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.console_app.redraw()
 
     def show_help(self) -> None:
-        """Opens the help of the current pane."""
+        """Open the help of the current pane."""
         topic = help_topic(self.pane.heading or self.pane.step.title())
         own = self._pane_keys()
         taken = {key.shown_key for key in own}
@@ -257,12 +215,12 @@ class MainScreen(ConsolePart, Screen[None]):
         self.call_after_refresh(self.render_all)
 
     def on_descendant_focus(self) -> None:
-        """The log has more lines while it is read."""
+        """Resize the log, which is larger while it has the focus."""
         self._apply_breakpoints()
         self.render_all()
 
     def _apply_breakpoints(self) -> None:
-        """Hides what a small screen has no room for: the step list, or the log and the rules."""
+        """Hide the step list on a narrow screen, and the log and rules on a short one."""
         width, height = self.app.size
         self._step_list.display = width >= STEP_LIST_MIN_WIDTH
         for rule in self.rules:
@@ -272,15 +230,15 @@ class MainScreen(ConsolePart, Screen[None]):
         self.log_pane.set_screen_height(height)
 
     def cycle_log_size(self) -> None:
-        """Makes the log larger, or small again after the largest size."""
+        """Switch the log to its next size."""
         self.log_pane.cycle_size()
         self._apply_breakpoints()
         self.render_all()
 
     def render_all(self) -> None:
-        """Updates everything that depends on state, log or time."""
+        """Update everything that depends on state, log or time."""
         if not self.is_attached or self.pane is not self._panes.get(self._wanted):
-            return  # another pane comes at once
+            return  # the pane is about to change
         console = self.console
         state = self.console.state
         style_context = self.style_context
@@ -297,7 +255,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.update_key_hints()
 
     def update_key_hints(self) -> None:
-        """Updates the line of keys for the pane and the item under its cursor."""
+        """Update the footer for the current pane and selection."""
         always_shown = [key for key in self.global_keys if key.key in ("question_mark", "colon")]
         self._key_hints.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
 
@@ -327,7 +285,7 @@ class MainScreen(ConsolePart, Screen[None]):
         return with_own_keys(keys, self._chosen_pane_keys)
 
     def _available_keys(self) -> Sequence[KeyBinding]:
-        """Returns the keys for the last line that do something now, Enter first."""
+        """Return the enabled keys for the footer, starting with Enter."""
         console = self.console
         pane = self.pane
         if self.log_pane.has_focus:
@@ -350,12 +308,12 @@ class MainScreen(ConsolePart, Screen[None]):
                 event.prevent_default()
 
     def action_click_key(self, key: str) -> None:
-        """Does what a key in the last line does."""
+        """Run the action of a key that was clicked in the footer."""
         self.message_bar.message = ""
         self._press(key, key)
 
     def _press(self, pane_key: str, global_key: str) -> bool:
-        """Runs a built-in key: what the pane does with it, else what it does everywhere. Returns False for nothing."""
+        """Run the pane's action for a key, or else its global action. Return False if the key is not bound."""
         pane = self.pane
         in_log = self.log_pane.has_focus
         if pane.is_typing:
@@ -363,7 +321,7 @@ class MainScreen(ConsolePart, Screen[None]):
         if in_log and pane_key == "enter":
             self._show_log_entry()
             return True
-        # Esc leaves a filter before it is the pane's: see _go_back. n belongs to a filter as long as there is one.
+        # An active filter takes Esc (see _go_back) and n before the pane does.
         is_own = not in_log and pane_key != "escape" and not (pane_key == "n" and pane.row_list.filter_text)
         if is_own and pane.press(pane_key):
             return True
@@ -377,9 +335,9 @@ class MainScreen(ConsolePart, Screen[None]):
         return self.log_pane if self.log_pane.has_focus else self.pane.row_list
 
     def _go_back(self) -> None:
-        """Esc: leaves a filter or the log, else does what the pane's own Esc does.
+        """Handle Esc: clear the filter, leave the log, or run the pane's own Esc action.
 
-        In a pane without its own, it stops running work, or goes to the previous step.
+        If none of these applies, stop the running operation or go to the previous step.
         """
         console = self.console
         focused = self._focused_list
@@ -391,18 +349,18 @@ class MainScreen(ConsolePart, Screen[None]):
             if console.stoppable:
                 console.stop()
             elif console.state.step is Step.NODES:
-                console.say("This is the first step. q quits.")
+                console.show_message("This is the first step. Press q to quit.")
             else:
                 console.move_step(-1)
 
     def action_switch_focus(self) -> None:
-        """Tab and Shift+Tab: from the pane to the log, or back."""
+        """Move the focus between the pane and the log."""
         to_log = self.log_pane.display and not self.log_pane.has_focus
         (self.log_pane if to_log else self.pane.row_list).focus()
         self.render_all()
 
     def _open_command_input(self, prefix: str) -> None:
-        """Opens the input line for `:` or `/` instead of the line of keys."""
+        """Replace the footer with the input line for `:` or `/`."""
         self._key_hints.display = False
         self._command_input.open(prefix, self._focused_list, commands(self) if prefix == ":" else ())
 
@@ -413,27 +371,27 @@ class MainScreen(ConsolePart, Screen[None]):
         self.render_all()
 
     def _next_match(self, direction: int) -> None:
-        """n and N: go to the next item that a filter shows, or to the one before, and round at the end."""
+        """Go to the next or previous match of the filter, wrapping around."""
         if self._focused_list.filter_text:
-            self._focused_list.move_round(direction)
+            self._focused_list.move_wrapping(direction)
         else:
-            self.console.say("/ comes first: it shows the items with a text, and n goes from one to the next.")
+            self.console.show_message("No filter is set. Press / to filter the list, then n to move between matches.")
 
     def _search(self) -> None:
         self.console.open_dialog(PaletteDialog(all_entries(self)))
 
     def _show_log_entry(self) -> None:
-        """Enter in the log: opens the whole text of the selected entry."""
+        """Open the full text of the selected log entry."""
         if isinstance(entry := self.log_pane.selected, LogEntry):
             nodes = format_node_names(entry.nodes, len(self.console.state.cluster.nodes))
             self.console.open_dialog(Sheet(f"On {nodes or 'this machine'}", partial(render_entry_text, entry)))
 
     def _copy(self) -> None:
-        """`y`: copies the selected item of the pane, or the selected command of the log."""
+        """Copy the selected item of the pane, or the selected log entry."""
         text, what = self.pane.text_to_copy()
         if self.log_pane.has_focus and isinstance(entry := self.log_pane.selected, LogEntry):
             text, what = (entry.full_command, "the command") if entry.full_command else (entry.text, "the line")
-        self.console.say(self.console.clipboard.copy(text, what))
+        self.console.show_message(self.console.clipboard.copy(text, what))
 
     def on_row_list_moved(self) -> None:
         self.update_key_hints()

@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-_MAX_ABBREVIATED = 40  # characters of a text that is also found by some of its letters
+_MAX_ABBREVIATED = 40  # longer texts are not matched by abbreviation
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Something that can be done or looked at."""
+    """A search result that can be run."""
 
     text: str
-    """What is searched and shown: a command, a node, an option, what a finding says."""
+    """The text that is searched and shown."""
     kind: str
-    """ "command", "node", "finding", "option" or "word"; "cluster" in the list of clusters."""
+    """One of "command", "node", "finding", "option", "term" and "cluster"."""
     run: Callable[[], object]
-    """Does it."""
+    """Called when the entry is chosen."""
 
 
 def search(entries: Sequence[Entry], typed: str) -> list[Entry]:
-    """Returns the entries that match, the best first: same text, its beginning, a word's, any part, some letters."""
+    """Return the matching entries, best first: exact match, prefix, word prefix, substring, abbreviation."""
     wanted = " ".join(typed.split()).casefold()
     ranked = []
     for number, entry in enumerate(entries):

@@ -1,4 +1,4 @@
-"""An opened cluster: what its screen can ask for, and when it is updated. The nodes are asked after the first frame."""
+"""An open cluster in the console: the services that its panes use, and the scheduling of screen updates."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from textual.screen import Screen
 from corotui.cluster.events import Event
 from corotui.console.activity_log import ActivityLog, EntryKind, LogEntry
 from corotui.console.background import BackgroundTasks
-from corotui.console.dialogs.confirm import ask_how_to_quit, ask_to_confirm
+from corotui.console.dialogs.confirm import confirmation_dialog, quit_dialog
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import do_nothing
 from corotui.console.render.ring import Latencies, add_latencies
@@ -20,18 +20,19 @@ from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.errors import CorotuiError
 from corotui.ring.model import LoggedLine
+from corotui.rollout.impact import Impact
 from corotui.rollout.model import RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 
-READONLY_REASON = "This console is read-only. :allow changes lifts that."
-_FRAME_INTERVAL = 0.08  # seconds between two frames while things change fast
+READONLY_REASON = "This console is read-only. Use :allow changes to enable changes."
+_FRAME_INTERVAL = 0.08  # minimum seconds between two frames
 _SLOW_FRAME_INTERVAL = 1.0  # the same with --slow
-_LOOK_FOR_OTHERS = 1.0  # seconds between two looks whether another process works on the cluster
+_POLL_OTHERS_INTERVAL = 1.0  # seconds between checks for other processes that work on the cluster
 
 
 class SessionView(Protocol):
-    """What a session needs from the screen that shows it."""
+    """The interface that a session requires of its screen."""
 
     @property
     def screen(self) -> Screen[Any]:  # Any: as in Textual
@@ -41,7 +42,7 @@ class SessionView(Protocol):
         """Update everything that depends on the state, the log or the time."""
 
     def update_key_hints(self) -> None:
-        """Update the line of keys."""
+        """Update the footer."""
 
     def show_message(self, text: str) -> None:
         """Show a message until the next key press. An empty text clears the message."""
@@ -54,7 +55,7 @@ class SessionView(Protocol):
 
 
 class Session:
-    """An opened cluster: its workflow, its screen, and what belongs to both."""
+    """An open cluster with its workflow, screen, log and undo stack."""
 
     def __init__(
         self,
@@ -66,7 +67,7 @@ class Session:
         readonly: bool = False,
         slow: bool = False,
     ) -> None:
-        """`prompter` is the workflow's, and asks on the screen. `make_view` creates the screen of this session."""
+        """`prompter` must be the workflow's prompter. `make_view` creates the screen of this session."""
         self._app = app
         self.style_context = app.style_context
         """The colors, characters and keys of this terminal."""
@@ -74,23 +75,23 @@ class Session:
         """The engine that does the work."""
         self._prompter = prompter
         self.readonly = readonly
-        """Whether the console must change nothing now."""
+        """True if changes are currently forbidden."""
         self.activity_log = ActivityLog()
         """Commands, output and messages of this session."""
         self.latencies: Latencies = {}
         """Latencies of the links since the console was opened."""
         self.logged: Sequence[LoggedLine] = ()
-        """What corosync logs on all nodes, once the Ring step follows it."""
+        """The corosync log lines of all nodes, once the Ring step has started following them."""
         state_dir = workflow.directory.state_dir
         self.background = BackgroundTasks(
-            partial(self.say, kind="bad"), state_dir / "console.log", partial(workflow.busy, "getting ready")
+            partial(self.show_message, kind="bad"), state_dir / "console.log", partial(workflow.busy, "loading")
         )
-        """Starts work on nodes, which goes on even if the screen closes."""
+        """Runs work on nodes, which continues even if the screen closes."""
         self._frame_interval = _SLOW_FRAME_INTERVAL if slow else _FRAME_INTERVAL
         self._frame_requested = False
         self._last_frame = 0.0
         self._last_state = self.state
-        self._changes: list[tuple[str, Callable[[], object]]] = []  # what `u` can undo, the newest last
+        self._changes: list[tuple[str, Callable[[], object]]] = []  # the undo stack, newest last
         self.clipboard = Clipboard(app.write_to_terminal, state_dir)
         self._unsubscribe: Callable[[], None] | None = None
         self._view = make_view(self)
@@ -107,62 +108,62 @@ class Session:
 
     @property
     def stoppable(self) -> bool:
-        """Whether this process does work that can be told to stop."""
+        """True if this process is running an operation that can be stopped."""
         progress = self.state.progress
         return progress is not None and progress.running and progress.in_this_process
 
     @property
-    def at_work(self) -> bool:
-        """Whether something runs that goes on when the screen closes."""
+    def is_working(self) -> bool:
+        """True if work is running that continues after the screen closes."""
         return self.background.running or self.stoppable
 
     # Opening and closing
 
     def start(self) -> None:
-        """Follows the workflow, and asks the nodes once the first frame is there."""
+        """Subscribe to the workflow, and query the nodes after the first frame is drawn."""
         self._unsubscribe = self.workflow.subscribe(self._state_changed, self._event_received)
         self._prompter.attach(self.open_dialog)
-        self._app.call_after_refresh(self._go_on)
+        self._app.call_after_refresh(self._continue)
 
-    def _go_on(self) -> None:
+    def _continue(self) -> None:
         if self._unsubscribe is not None:
             self.background.start_watch("others", self._follow_others)
             self.background.start_watch("opening", self._reconnect)
 
     async def _follow_others(self) -> None:
-        """Shows what other processes do with the cluster, as `corotui restart` in another terminal."""
+        """Show operations of other processes, such as `corotui restart` in another terminal."""
         is_due = True
         while True:
             if is_due:
                 await self.workflow.ring.follow()
-            await asyncio.sleep(_LOOK_FOR_OTHERS)
+            await asyncio.sleep(_POLL_OTHERS_INTERVAL)
             may_have_changed = bool(self.state.interrupted) or self.workflow.directory.is_locked
             is_due = may_have_changed and not self.state.busy
 
     async def _reconnect(self) -> None:
-        """Connects by itself if the directory was in use before. A new one waits for Enter."""
+        """Connect automatically if the directory has been used before. A new directory waits for Enter."""
         self.workflow.evaluate()
         if self.state.runs_corosync:
-            self.watch_ring()  # at once: a node that hangs keeps the facts waiting for seconds
+            self.watch_ring()  # start immediately, because a hung node can delay the facts for seconds
         if self.state.facts and not self.state.busy:
             self.discover()
 
     def detach(self) -> None:
-        """Stops updating the screen and asking questions."""
+        """Stop updating the screen and prompting the operator."""
         if self._unsubscribe is not None:
             self._unsubscribe()
             self._unsubscribe = None
             self._prompter.detach()
 
     async def close(self) -> None:
-        """Ends the watches and the connections."""
+        """End the watches and the connections."""
         await self.background.stop_watches()
         await self.workflow.close()
 
     def request_quit(self) -> None:
-        """Leaves the cluster. Asks first if work is running."""
-        if self.at_work:
-            self.open_dialog(ask_how_to_quit(self.state.busy or "work on the nodes"), self._quit)
+        """Leave the cluster, after a prompt if work is running."""
+        if self.is_working:
+            self.open_dialog(quit_dialog(self.state.busy or "work on the nodes"), self._quit)
         else:
             self._app.leave_cluster()
 
@@ -181,9 +182,9 @@ class Session:
             add_latencies(self.latencies, state.ring)
         outcome = state.outcome if state.outcome is not last.outcome else None
         if outcome is not None and outcome.status is RolloutStatus.DONE:
-            self._changes.clear()  # what nodes have already, only another rollout can undo
+            self._changes.clear()  # changes that have reached the nodes can be undone only by another rollout
         if last.busy and not state.busy:
-            self._view.show_message("")  # which may say that this work is running
+            self._view.show_message("")  # the message may refer to the operation that just ended
         if state.step is not last.step:
             self._app.call_later(self._view.show_current_pane)
         self.request_frame()
@@ -193,7 +194,7 @@ class Session:
         self.request_frame()
 
     def request_frame(self) -> None:
-        """Updates the screen soon, at most once per frame interval: keys must not wait for output."""
+        """Schedule a screen update, at most one per frame interval, so that output does not delay keys."""
         if not self._frame_requested:
             self._frame_requested = True
             loop = asyncio.get_running_loop()
@@ -210,7 +211,7 @@ class Session:
         self._view.render_all()
 
     def update_key_hints(self) -> None:
-        """Update only the line of keys."""
+        """Update only the footer."""
         self._view.update_key_hints()
 
     # Messages and prompts
@@ -220,14 +221,14 @@ class Session:
         self._app.open_dialog(dialog, answered)
 
     def set_readonly(self, readonly: bool) -> None:
-        """Lets the console change things from now on, or nothing any more."""
+        """Turn read-only mode on or off."""
         self.readonly = readonly
         self._view.render_all()
 
-    def say(self, text: str, kind: EntryKind = "note") -> None:
-        """Shows a sentence until the next key, and adds it to the log."""
+    def show_message(self, text: str, kind: EntryKind = "note") -> None:
+        """Show a message until the next key press, and add it to the log."""
         if text:
-            if text != self.refusal(changes=False):  # the log would say "is running" after the work has ended
+            if text != self.refusal(changes=False):  # "Still running" would be misleading in the log later
                 self.activity_log.append(LogEntry(kind, self.style_context.now(), text))
             self._view.show_message(text)
             self.request_frame()
@@ -238,103 +239,109 @@ class Session:
         on_confirm: Callable[[], object],
         *,
         text: str = "",
+        impact: Impact | None = None,
+        details: Sequence[str] = (),
         commands: Sequence[tuple[str, str]] = (),
         on_move: Callable[[], object] | None = None,
     ) -> None:
-        """Shows what will run and calls `on_confirm` if the operator agrees.
+        """Show a confirmation dialog and call `on_confirm` if the operator agrees.
 
-        `on_move`: called if the operator wants Pacemaker's resources moved first; None where that is no question.
+        If `on_move` is given, the dialog also offers to move Pacemaker's resources first.
         """
         actions = {"y": on_confirm, "m": on_move or do_nothing}
-        more = {"m": "move resources first"} if on_move else {}
-        dialog = ask_to_confirm(title, text, commands, len(self.state.nodes), **more)
+        dialog = confirmation_dialog(
+            title, text, commands, len(self.state.nodes), impact=impact, details=details, can_move=on_move is not None
+        )
         dialog.is_unexpected = self.background.is_caller
         self.open_dialog(dialog, lambda key: self.attempt(actions.get(key, do_nothing)))
 
     def save_log(self) -> None:
-        """Writes the log to a file."""
-        self.say(self.clipboard.save_log(self.activity_log.entries))
+        """Write the log to a file."""
+        self.show_message(self.clipboard.save_log(self.activity_log.entries))
 
     # Work
 
     def refusal(self, *, changes: bool = True) -> str:
-        """Returns why nothing can be begun now: the console is read-only, or other work is running. "" if it can.
+        """Return the reason why an action cannot start now, or "" if it can.
 
-        `changes`: whether it changes something.
+        No action can start while another is running. An action that `changes` something is also refused in read-only
+        mode.
         """
         if changes and self.readonly:
             return READONLY_REASON
-        return f"Still running: {self.state.busy}. It has to end first." if self.state.busy else ""
+        return f"Still running: {self.state.busy}. Wait for it to finish." if self.state.busy else ""
 
     def attempt(self, operation: Callable[[], object]) -> bool:
-        """Runs something quick. Returns False and says why if it raises a CorotuiError."""
+        """Run a short operation. If it raises a CorotuiError, show the error and return False."""
         try:
             operation()
         except CorotuiError as error:
-            self.say(str(error))
+            self.show_message(str(error))
             return False
         self.request_frame()
         return True
 
     def discover(self) -> None:
-        """Connects to all nodes and gathers their facts again."""
+        """Connect to all nodes and gathers their facts again."""
         if reason := self.refusal(changes=False):
-            self.say(reason)
+            self.show_message(reason)
         else:
             self.background.start(self._discover)
 
     async def _discover(self) -> None:
         await self.workflow.nodes.discover(again=True)
         if self.state.runs_corosync:
-            self.watch_ring()  # whatever step is shown: the first line says how the ring is
+            self.watch_ring()  # in every step, because the header shows the cluster state
         if self.state.step is Step.ROLLOUT:
             self._app.call_later(self.plan_if_needed)
 
     def plan_if_needed(self) -> None:
-        """Plans the rollout if there is no plan and no other work is running."""
+        """Plan the rollout if there is no plan and no other work is running."""
         state = self.state
         ready = state.conf is not None and not state.interrupted and all(node.live for node in state.nodes)
         if ready and state.plan is None and not state.busy:
             self.background.start(self.workflow.rollout.plan)
 
     def watch_ring(self) -> None:
-        """Starts watching the ring, unless it is being watched."""
+        """Start monitoring the cluster, unless it is already monitored."""
         self.background.start_watch("ring", self.workflow.ring.watch)
 
     def stop(self) -> None:
-        """Asks the running work to end at its next safe point."""
+        """Request that the running operation stop at its next safe point."""
         self.workflow.stop()
-        self.say("It stops at the next safe point. After the last one it goes on to its end.")
+        self.show_message("Stopping at the next safe point. If none remains, the operation will run to completion.")
 
     def push_undo(self, description: str, revert: Callable[[], object]) -> None:
-        """Remembers how to undo a change until it is rolled out. `description` completes "Undone: ..." ("node2 was
-        removed"). `revert` may raise a CorotuiError."""
+        """Register how to undo a change until it is rolled out. `revert` may raise a CorotuiError.
+
+        `description` is a phrase such as "node2 was removed".
+        """
         self._changes.append((description, revert))
 
     def undo(self) -> None:
-        """Takes the last change of the cluster directory back, or says why not. One that failed can be tried again."""
+        """Undo the last change to the cluster directory, or show why that is not possible. A failed undo stays."""
         if reason := self.refusal():
-            self.say(reason)
+            self.show_message(reason)
         elif not self._changes:
-            self.say("There is nothing to undo. What was rolled out goes back by another rollout: b in that step.")
+            self.show_message("There is nothing to undo. To revert a rollout, press b in the Rollout step.")
         elif self.attempt(self._changes[-1][1]):
-            self.say(f"Undone: {self._changes.pop()[0]}.")
+            self.show_message(f"Undone: {self._changes.pop()[0]}.")
 
-    # Moving around
+    # Navigation
 
     def go_to_step(self, step: Step) -> None:
-        """Shows the pane of a step."""
+        """Show the pane of a step."""
         self.workflow.go_to(step)
         self._view.show_doctor(False)
 
     def move_step(self, offset: int) -> None:
-        """Moves to the step `offset` places later, or earlier if negative."""
+        """Move forward by `offset` steps, or backward if it is negative."""
         steps = list(Step)
         target = steps.index(self.state.step) + offset
         if 0 <= target < len(steps):
             self.go_to_step(steps[target])
         else:
-            self.say("This is the first step." if target < 0 else "This is the last step.")
+            self.show_message("This is the first step." if target < 0 else "This is the last step.")
 
     def show_doctor(self, is_shown: bool = True) -> None:
         """Show the doctor instead of the current step, or the step again."""

@@ -1,7 +1,7 @@
-"""How the console looks in this terminal: its theme, its characters, and how a line becomes cells.
+"""Themes, character sets, and the conversion of styled lines to terminal cells.
 
-There are three themes: dark, light, and the sixteen colours of the terminal. A style has a meaning ("broken"), and each
-theme says what it looks like. Red always means broken, and yellow always means that something needs the operator.
+There are three themes: dark, light, and the terminal's own 16 colors. Each theme defines the appearance of the semantic
+styles. Red always means broken, and yellow always means that something needs attention.
 """
 
 from __future__ import annotations
@@ -23,22 +23,22 @@ from corotui.console.render.layout import Piece, RenderContext, StyledLine, Styl
 from corotui.errors import UsageError
 
 
-@dataclass(frozen=True, slots=True, eq=False)  # each theme has one
+@dataclass(frozen=True, slots=True, eq=False)  # compared by identity, because each theme has one instance
 class Palette:
-    """The colours of a theme."""
+    """The colors of a theme."""
 
     theme: Theme
-    """The colours of Textual's own widgets."""
+    """The colors of Textual's own widgets."""
     styles: Mapping[StyleName, Style]
-    """The look of each style of a StyledLine."""
+    """The appearance of each style of a StyledLine."""
     cursor: Style
-    """The look of the row under the cursor, in the list that has the focus."""
+    """The style of the selected row in the focused list."""
     cursor_elsewhere: Style
-    """The look of the row under the cursor in other lists."""
+    """The style of the selected row in other lists."""
 
 
-# Dark and light. The nearest of the 256 colours that have a number is what a terminal shows.
-_COLOURS: Mapping[StyleName, tuple[str, str]] = {
+# (dark, light). The terminal shows the nearest color of the 256-color palette.
+_COLORS: Mapping[StyleName, tuple[str, str]] = {
     "": ("#dcdcdc", "#1c1c1c"),
     "accent": ("#87afd7", "#005f87"),
     "needs": ("#d7af5f", "#875f00"),
@@ -52,20 +52,20 @@ _CURSOR = ("#3a3a3a", "#d7d7ff")
 
 
 def _make_palette(name: str, column: int) -> Palette:
-    """Returns the theme in that column of the colours."""
-    colours = {style: both[column] for style, both in _COLOURS.items()}
+    """Return the palette for one column of the color tables: 0 for dark, 1 for light."""
+    colors = {style: both[column] for style, both in _COLORS.items()}
     background = _BACKGROUND[column]
     panel = _PANEL[column]
-    styles = {style: Style(color=colour, bgcolor=background) for style, colour in colours.items()}
+    styles = {style: Style(color=color, bgcolor=background) for style, color in colors.items()}
     bold = Style(bold=True)
     theme = Theme(
         name=name,
-        primary=colours["accent"],
-        foreground=colours[""],
+        primary=colors["accent"],
+        foreground=colors[""],
         background=background,
         panel=panel,
         dark=name == "dark",
-        variables={"rule": colours["rule"], "context": colours["context"]},
+        variables={"rule": colors["rule"], "context": colors["context"]},
     )
     return Palette(
         theme,
@@ -111,9 +111,10 @@ PALETTES: Mapping[str, Palette] = {palette.theme.name: palette for palette in (D
 
 
 def choose_palette(environ: Mapping[str, str]) -> Palette:
-    """Returns the theme for this terminal: its own if it has few colours, else the dark or the light one.
+    """Return the terminal theme if the terminal has few colors, otherwise the dark or light theme.
 
-    Reads NO_COLOR, COROTUI_THEME, COLORTERM, TERM and COLORFGBG, whose last number is the background (7, 15: light).
+    Reads NO_COLOR, COROTUI_THEME, COLORTERM, TERM and COLORFGBG, whose last number is the background (7 and 15 are
+    light).
     """
     if environ.get("NO_COLOR"):
         return TERMINAL
@@ -126,49 +127,51 @@ def choose_palette(environ: Mapping[str, str]) -> Palette:
 
 @dataclass(slots=True)
 class StyleContext:
-    """How everything looks, and what time it is."""
+    """The theme, clock, keys and character set of the console."""
 
     palette: Palette = DARK
-    """The colours of the current theme."""
+    """The colors of the current theme."""
     now: Callable[[], float] = time.time
-    """Returns Unix seconds of the operator's clock."""
+    """Returns the current Unix time on the operator's machine."""
     keymap: Keymap = field(default_factory=Keymap)
-    """The keys that the operator has chosen for some of the built-in ones."""
+    """The operator's keys from keys.toml."""
     ascii: bool = False
-    """Whether the terminal must get no character outside ASCII."""
+    """True if the output must be pure ASCII."""
 
     def render_context(self, width: int) -> RenderContext:
-        """Returns what renderers need to fill `width` cells."""
+        """Return a context for rendering lines of `width` cells."""
         return RenderContext(max(1, width), self.now())
 
     def to_strip(
         self, line: StyledLine, width: int, *, first: Piece | None = None, background: Style | None = None
     ) -> Strip:
-        """Returns the line as Textual writes it, cut or filled to `width` cells. `first`: a cell before it.
-        `background` goes over the styles of the line."""
+        """Return the line as a Textual strip of exactly `width` cells.
+
+        `first` is a one-cell prefix. `background` is applied on top of the line's styles.
+        """
         styles = self.palette.styles
         pieces = line.truncate(width).pieces if first is None else (first, *line.truncate(width - 1).pieces)
         segments = [Segment(self.transliterate(text), styles[style] + background) for text, style in pieces]
         return Strip(segments).adjust_cell_length(width, background or styles[""])
 
     def transliterate(self, text: str) -> str:
-        """Replaces characters that the terminal cannot show, one for one."""
+        """Replace each character that the terminal cannot show with one that it can."""
         return to_ascii(text) if self.ascii else text
 
 
 def terminal_style(*, ascii: bool = False) -> StyleContext:
-    """The characters and colours of this terminal. Raises UsageError for one that cannot show a console."""
+    """Return the style for this terminal. Raises UsageError if the terminal cannot show the console."""
     kind = os.environ.get("TERM", "")
     if kind in ("", "dumb"):
         raise UsageError(
             "This terminal (TERM=dumb) cannot show the console.",
             changed="",
-            next_step="`corotui status`, `plan` and `apply` do the same work as plain text.",
+            next_step="Use `corotui status`, `corotui plan` and `corotui apply`, which print plain text.",
         )
     encoding = getattr(sys.__stderr__, "encoding", None) or "ascii"
     return StyleContext(
         choose_palette(os.environ),
         keymap=read_keymap(keymap_file(os.environ)),
-        # The fonts of the Linux console, also seen through a server's remote management, lack most of the other glyphs.
+        # Linux console fonts, also used by remote management consoles, lack most of the other glyphs.
         ascii=ascii or kind == "linux" or "utf" not in encoding.lower(),
     )

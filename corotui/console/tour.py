@@ -1,4 +1,4 @@
-"""The tour: a guide in the console that leads from bare practice nodes to a ring, breaks it, and mends it."""
+"""The guided tour, which sets up a practice cluster, breaks it and repairs it."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ import re
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import partial
+from typing import NamedTuple
 
 from corotui.cluster.finding import Severity
-from corotui.console.dialogs.help import help_topic
+from corotui.console.help_topics import help_topic
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
 from corotui.console.session import READONLY_REASON, Session
@@ -21,51 +22,50 @@ from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 
 FAULT = "host-firewall"
-"""The fault that the tour puts in; see `corotui practice fault --list`."""
+"""The fault that the tour injects. See `corotui practice fault --list`."""
 HEIGHT = 5  # lines of the guide
 _WHY_LINES = 2
-_LABEL = 7  # cells before a text, as in the help
+_LABEL = 7  # width of the label column, as in the help
 
 
 class Stage(Enum):
-    """What the operator does now."""
+    """A stage of the tour."""
 
-    SET_UP = auto()  # the six steps, up to a ring
+    SET_UP = auto()  # the six steps, up to a running cluster
     BREAK = auto()
     NOTICE = auto()
     DIAGNOSE = auto()
-    MEND = auto()
+    FIX = auto()
     CHANGE = auto()
-    GO_BACK = auto()
-    RESOURCES = auto()  # only where Pacemaker runs
+    ROLL_BACK = auto()
+    RESOURCES = auto()  # only if Pacemaker is running
     END = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class Tour:
-    """How far the tour is."""
+    """The operator's position in the tour."""
 
     node: str
-    """The node that is broken."""
+    """The node that receives the fault."""
     stage: Stage = Stage.SET_UP
-    """What the operator does now."""
     outcome: Outcome | None = None
-    """How the last rollout had ended when this stage began."""
+    """The outcome of the last rollout before this stage began."""
 
     def advance(self, state: WorkflowState) -> Tour:
-        """Returns the tour at its next stage if the operator has done what this one is about, else itself."""
+        """Return the tour at its next stage if the current stage is complete, otherwise unchanged."""
         done = {
             Stage.SET_UP: _is_healthy(state) and state.step is Step.RING,
             Stage.NOTICE: state.ring is not None and not state.ring.healthy,
             Stage.DIAGNOSE: any(finding.severity is Severity.ERROR for finding in state.doctor or ()),
-            Stage.MEND: _is_healthy(state) and not state.busy,
+            Stage.FIX: _is_healthy(state) and not state.busy,
             Stage.CHANGE: self._rolled_out(state),
-            Stage.GO_BACK: self._rolled_out(state),
+            Stage.ROLL_BACK: self._rolled_out(state),
         }
         return self.next(state) if done.get(self.stage) else self
 
     def next(self, state: WorkflowState) -> Tour:
-        """Returns the tour at its next stage."""
+        """Return the tour at its next stage."""
         stage = Stage(self.stage.value + 1)
         if stage is Stage.RESOURCES and (state.ring is None or state.ring.pacemaker is None):
             stage = Stage.END
@@ -80,44 +80,65 @@ def _is_healthy(state: WorkflowState) -> bool:
     return state.ring is not None and state.ring.healthy
 
 
-def _texts(tour: Tour, state: WorkflowState) -> tuple[str, str, str, str]:
-    """Returns what is done now, in a few words and as a sentence; why; and how a shell does it."""
+class Instructions(NamedTuple):
+    """The text of one page of the tour."""
+
+    title: str
+    action: str
+    why: str
+    shell: str
+    """The equivalent commands, separated by semicolons."""
+
+
+def instructions(tour: Tour, state: WorkflowState) -> Instructions:
+    """Return the text for the current stage."""
     flag = name_flag(state.cluster.name)
-    doctor = help_topic("Doctor")
-    ring, configuration, rollout = (help_topic(step.title()) for step in (Step.RING, Step.CONFIGURATION, Step.ROLLOUT))
     match tour.stage:
         case Stage.SET_UP:
             topic = help_topic(state.step.title())
-            return topic.title, "Enter does this step; it asks before it changes a node.", topic.why, topic.shell
+            action = "Press Enter to run this step. It prompts before changing a node."
+            return Instructions(topic.title, action, topic.why, "; ".join(topic.commands))
         case Stage.BREAK:
-            now = f"Space lets the firewall of {tour.node} drop the ring's packets."
-            why = "One ring, and all nodes see each other. What it looks like without that is better learnt here."
-            return "Break it", now, why, f"corotui practice fault{flag} {FAULT} {tour.node}"
+            action = f"Press Space to make {tour.node}'s firewall drop corosync traffic."
+            why = "The cluster is healthy now. A practice cluster is a safe place to learn what a failure looks like."
+            return Instructions("Break it", action, why, f"corotui practice fault{flag} {FAULT} {tour.node}")
         case Stage.NOTICE:
-            return "Break it", "Wait: the others miss the node in a few seconds.", ring.why, ring.shell
+            action = "Wait a few seconds until the other nodes detect the failure."
+            why = "corosync removes a silent node from the membership only after the token timeout has expired."
+            return Instructions("Break it", action, why, "corotui watch")
         case Stage.DIAGNOSE:
-            return "Diagnose", "d asks the doctor.", doctor.what, "corotui doctor"
-        case Stage.MEND:
-            return "Mend", "Enter shows what mends the cause, and asks.", doctor.why, doctor.shell
+            why = "Many different faults look like a lost node. The doctor collects evidence to identify the cause."
+            return Instructions("Diagnose", "Press d to run the doctor.", why, "corotui doctor")
+        case Stage.FIX:
+            action = "Press Enter to see the fix, then y to run it."
+            why = "You see the exact commands before they run. Afterwards, the doctor verifies that the cause is gone."
+            return Instructions("Fix it", action, why, f"corotui doctor --fix {FAULT}")
         case Stage.CHANGE:
-            now = "4, e; below version: 2 add token: 5000; Ctrl+S, Esc, 2 times Enter, y."
-            return "Change something", now, configuration.why, configuration.shell
-        case Stage.GO_BACK:
-            now = "5, then b: it shows what going back changes, and asks."
-            return "Go back", now, rollout.why, "corotui restore"
+            action = "4, e; add token: 5000 below version: 2; Ctrl+S, Esc, Enter twice, y."
+            why = (
+                "A longer token timeout tolerates longer pauses. "
+                "The plan shows whether a running cluster needs a reload or a restart."
+            )
+            return Instructions("Change something", action, why, "corotui plan; corotui apply")
+        case Stage.ROLL_BACK:
+            action = "Press 5, then b to see the rollback plan, then y to run it."
+            why = "Each rollout is saved as a generation, so you can restore an earlier configuration on all nodes."
+            return Instructions("Roll back", action, why, "corotui restore")
         case Stage.RESOURCES:
-            now = "6; on the line Pacemaker Enter shows where resources run. Space goes on."
-            why = "Nobody runs a ring for its own sake. Restarts by corotui leave resources running."
-            return "What runs above", now, why, f"crm_mon -1; corotui practice fault{flag} standby-left {tour.node}"
+            action = "Press 6, then Enter on the Pacemaker line. Space continues the tour."
+            why = "Pacemaker runs your services on top of corosync. Each plan shows its impact on those resources."
+            shell = f"crm_mon -1; corotui practice fault{flag} standby-left {tour.node}"
+            return Instructions("Resources", action, why, shell)
         case Stage.END:
-            why = f"A drill breaks the ring without saying how. `corotui practice down{flag}` removes the cluster."
+            action = "Space closes the tour, q quits. The practice cluster keeps running."
+            why = f"A drill injects a hidden fault to diagnose. `corotui practice down{flag}` removes the cluster."
             shell = f"corotui practice drill{flag}; for your own machines: corotui new DIR USER@HOST"
-            return "The end", "Space closes this guide, q the console. The practice cluster stays.", why, shell
+            return Instructions("The end", action, why, shell)
 
 
 def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Returns the lines of the guide, at most `HEIGHT`."""
-    title, now, why, shell = _texts(tour, state)
+    """Return the lines of the guide, at most `HEIGHT`."""
+    title, now, why, shell = instructions(tour, state)
     steps = list(Step)
     # SET_UP ends at the last step, Ring. BREAK has the number of that step, and each later stage the next one.
     number = steps.index(state.step) + 1
@@ -126,13 +147,13 @@ def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> li
     last = len(steps) + Stage.END.value - Stage.BREAK.value
     lines = [context.rule(f"Tour, {number} of {last}: {title}")]
     lines.append(StyledLine((f"{'now':<{_LABEL}}", "context"), (now, "strong")))
-    lines += _whole_parts("why", why, context, most=_WHY_LINES)
-    lines += _whole_parts("shell", shell, context, most=1)
+    lines += _fit_sentences("why", why, context, most=_WHY_LINES)
+    lines += _fit_sentences("shell", shell, context, most=1)
     return [Row(line) for line in lines]
 
 
-def _whole_parts(label: str, text: str, context: RenderContext, *, most: int) -> list[StyledLine]:
-    """Returns a text on at most `most` lines: whole sentences, or commands, at its end are left out."""
+def _fit_sentences(label: str, text: str, context: RenderContext, *, most: int) -> list[StyledLine]:
+    """Return a text on at most `most` lines. Trailing sentences or commands that do not fit are dropped."""
     parts = re.split(r"(?<=[.;]) ", text)
     first = faint(f"{label:<{_LABEL}}")
     while True:
@@ -143,15 +164,15 @@ def _whole_parts(label: str, text: str, context: RenderContext, *, most: int) ->
 
 
 class TourScreen(MainScreen):
-    """The main screen with the guide below. Only Space belongs to the tour; all other keys are the console's."""
+    """The main screen with the tour's guide below it. The tour handles only Space."""
 
     tour: Tour | None = None
-    """How far the tour is; None where the guide was closed."""
+    """The position in the tour, or None after the guide was closed."""
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
         self.tour = Tour(console.state.cluster.nodes[-1].name)
-        self.global_actions["space"] = self._go_on
+        self.global_actions["space"] = self._continue
         self._is_breaking = False
         self._guide = RowList(focusable=False)
         self._guide.styles.height = HEIGHT
@@ -166,8 +187,8 @@ class TourScreen(MainScreen):
             context = self.style_context.render_context(self._guide.content_width)
             self._guide.set_rows(render_guide(self.tour, self.console.state, context))
 
-    def _go_on(self) -> None:
-        """What Space does."""
+    def _continue(self) -> None:
+        """Handle Space: inject the fault, continue, or close the guide, depending on the stage."""
         tour = self.tour
         console = self.console
         if tour is None:
@@ -180,13 +201,13 @@ class TourScreen(MainScreen):
             self.render_all()
         elif tour.stage is Stage.BREAK and not self._is_breaking:
             if console.readonly:
-                console.say(READONLY_REASON)
+                console.show_message(READONLY_REASON)
                 return
             self._is_breaking = True
             console.background.start(partial(self._break, tour))
 
     async def _break(self, tour: Tour) -> None:
-        """Puts the fault in. Where that fails, Space tries again."""
+        """Inject the fault. If that fails, Space tries again."""
         try:
             practice = name_of_directory(self.console.state.directory)
             await asyncio.to_thread(inject, FAULT, tour.node, name=practice)

@@ -1,4 +1,4 @@
-"""The widgets: lines, keys and buttons, lists of rows with a cursor, and where the operator types."""
+"""The console's widgets: lines, key hints, buttons, row lists and input fields."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from corotui.console.terminal.app import ConsolePart
 
 
 class StatusLine(ConsolePart, Widget):
-    """Shows a line."""
+    """Shows a single styled line."""
 
     DEFAULT_CSS = "StatusLine { height: 1; width: 1fr; }"
 
@@ -38,7 +38,7 @@ class StatusLine(ConsolePart, Widget):
         """The line that is shown."""
 
     def show(self, line: StyledLine) -> None:
-        """Replaces the line."""
+        """Replace the line."""
         if line != self.line:
             self.line = line
             self.refresh()
@@ -48,7 +48,7 @@ class StatusLine(ConsolePart, Widget):
 
 
 class HorizontalRule(StatusLine):
-    """A rule over the whole width."""
+    """A full-width horizontal rule."""
 
     def render_line(self, y: int) -> Strip:
         width = self.size.width
@@ -63,7 +63,7 @@ class ClickableLine(ConsolePart, Widget):
     _parts: Sequence[tuple[str, StyledLine]] = ()
 
     def show_parts(self, parts: Sequence[tuple[str, StyledLine]]) -> None:
-        """Replaces the texts. Each has the action before it, in Textual's words; "" for none."""
+        """Replace the (Textual action, text) pairs. A text with an empty action is not clickable."""
         if parts != self._parts:
             self._parts = parts
             self.refresh()
@@ -79,10 +79,10 @@ class ClickableLine(ConsolePart, Widget):
 
 
 class KeyHints(ClickableLine):
-    """Shows as many keys as fit. A click is the same as the key: the screen's action `click_key`."""
+    """The footer, which shows as many keys as fit. A click runs the screen's `click_key` action."""
 
     def set_keys(self, keys: Sequence[KeyBinding], always: Sequence[KeyBinding]) -> None:
-        """Replaces the keys, the most important first. Those of `always` stand at the end of the line."""
+        """Replace the keys, most important first. The keys in `always` come last."""
         parts: list[tuple[str, StyledLine]] = []
         for key, text in choose_hints(keys, always, self.app.size.width, ascii=self.style_context.ascii):
             parts += (f"screen.click_key({key!r})", text), ("", StyledLine("   "))
@@ -93,18 +93,18 @@ _MAX_LINES = 6  # lines of a message that are shown
 
 
 class MessageBar(ConsolePart, Widget):
-    """Shows a sentence."""
+    """Shows a message or an error."""
 
     DEFAULT_CSS = "MessageBar { height: auto; }"
 
     message: Reactive[str] = reactive("", layout=True)
-    """A sentence until the next key; "" for none."""
+    """A message that is shown until the next key press, or ""."""
     failure: Reactive[str] = reactive("", layout=True)
-    """What is shown while there is no message, usually the last failure."""
+    """The text shown while there is no message, usually the last error."""
 
     @property
     def text(self) -> str:
-        """The sentence that is shown, "" for none."""
+        """The text that is currently shown, or ""."""
         return self.message or self.failure
 
     def _lines(self, width: int) -> list[StyledLine]:
@@ -122,16 +122,16 @@ class MessageBar(ConsolePart, Widget):
 
 
 Buttons = Mapping[str, str]
-"""The answers of a dialog, the harmless one first: the key that chooses one -> what it means, in a few words."""
+"""The buttons of a dialog as key -> label. The harmless button comes first."""
 _STEPS = {"left": -1, "h": -1, "shift+tab": -1, "right": 1, "l": 1, "tab": 1}
-"""Key that selects another button -> how many buttons further."""
+"""Navigation key -> the number of buttons by which it moves the selection."""
 
 
 class ButtonRow(ClickableLine, can_focus=True):
-    """The first button is selected at first. Arrows select, Enter chooses."""
+    """A row of buttons, with the first one selected initially. Arrow keys select, and Enter confirms."""
 
     def __init__(self, buttons: Buttons, choose: Callable[[str], None]) -> None:
-        """`choose` gets the key of the button that was chosen."""
+        """`choose` is called with the key of the chosen button."""
         super().__init__()
         self._buttons = buttons
         self._keys = deque(buttons)  # the selected one first
@@ -157,7 +157,7 @@ class ButtonRow(ClickableLine, can_focus=True):
         event.prevent_default()
 
     def action_choose(self, key: str) -> None:
-        """A click on a button."""
+        """Handle a click on a button."""
         self._choose(key)
 
     def _update_line(self) -> None:
@@ -176,18 +176,18 @@ class ButtonRow(ClickableLine, can_focus=True):
 
 
 class RowItem(NamedTuple):
-    """Neighbouring rows about the same thing, between which the cursor does not stop."""
+    """Adjacent rows with the same subject, which the cursor selects as a unit."""
 
     about: object
-    """What the rows tell of."""
+    """The subject of the rows."""
     start: int
-    """Number of the first row, from 0."""
+    """The index of the first row."""
     end: int
-    """Number of the row after the last."""
+    """The index after the last row."""
 
 
 def group_rows(rows: Sequence[Row]) -> list[RowItem]:
-    """Returns the items among rows, in order."""
+    """Group the rows into items, in order."""
     items = []
     end = 0
     for about, group in groupby(rows, attrgetter("about")):
@@ -199,7 +199,7 @@ def group_rows(rows: Sequence[Row]) -> list[RowItem]:
 
 
 def filter_rows(rows: Sequence[Row], filter_text: str) -> list[Row]:
-    """Returns the items that contain the text in any of their rows, or do not, for "!text"; and all rows of no item."""
+    """Return the items that contain the text ("!text" inverts the match), and all rows that belong to no item."""
     inverse = filter_text.startswith("!")
     text = filter_text.removeprefix("!").casefold()
     if not text:
@@ -207,12 +207,12 @@ def filter_rows(rows: Sequence[Row], filter_text: str) -> list[Row]:
     hits = {row.about for row in rows if text in row.line.plain.casefold()}
     shown = [row for row in rows if row.about is None or (row.about in hits) is not inverse]
     if all(row.about is None for row in shown):
-        shown.append(Row(faint(f"Nothing here contains “{filter_text}”. Esc shows everything.")))
+        shown.append(Row(faint(f"No item matches “{filter_text}”. Press Esc to clear the filter.")))
     return shown
 
 
 class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
-    """Shows rows. The first column is for the cursor."""
+    """A scrollable list of rows. The first column shows the cursor."""
 
     DEFAULT_CSS = """
     RowList {
@@ -236,7 +236,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         """The cursor has moved to another item."""
 
     follows = False
-    """Whether the cursor stays on the last item while rows are added, as in a log."""
+    """True if the cursor stays on the last item while rows are added, as in a log."""
 
     def __init__(self, *, focusable: bool = True) -> None:
         super().__init__()
@@ -245,28 +245,28 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self._items: Sequence[RowItem] = ()
         self._cursor_index = 0
         self.filter_text = ""
-        """The text that items must contain; "" for all, "!text" for those without it."""
+        """The current filter. Empty for none; "!text" inverts the match."""
         self.rows: Sequence[Row] = ()
-        """The rows that are shown, filtered."""
+        """The rows that pass the filter."""
 
     @property
     def content_width(self) -> int:
-        """Cells that a row may take."""
+        """The width available to a row, in cells."""
         return max(1, self.scrollable_content_region.width - 1)
 
     @property
     def selected(self) -> object:
-        """What the item under the cursor is about; None if the list is empty."""
+        """The subject of the selected item, or None if the list is empty."""
         return self._items[self._cursor_index].about if self._cursor_index < len(self._items) else None
 
     def set_filter(self, filter_text: str) -> None:
-        """Shows only items with this text; see `filter_rows`."""
+        """Show only items with this text; see `filter_rows`."""
         if filter_text != self.filter_text:
             self.filter_text = filter_text
             self.set_rows(self._all_rows)
 
     def set_rows(self, rows: Sequence[Row]) -> None:
-        """Replaces the rows. The cursor stays on its item, or at its position if the item is gone."""
+        """Replace the rows. The cursor stays on its item, or at its position if the item is gone."""
         before = (self.rows, self.selected)
         was_in_view = bool(self._items) and self._cursor_in_view
         follows = self.follows and (self._cursor_index >= len(self._items) - 1 or not self.has_focus)
@@ -289,7 +289,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 
     @property
     def _cursor_in_view(self) -> bool:
-        """Whether any row of the item under the cursor is seen, if there is one and the list has a height."""
+        """True if part of the selected item is visible, or if the list is empty or has no height."""
         top = self.scroll_offset.y
         height = self.size.height
         if not (self._items and height):
@@ -298,7 +298,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         return item.start < top + height and item.end > top
 
     def _resize_contents(self) -> None:
-        """Tells the scrollbar how many rows there are. The screen need not be laid out for that, as Textual would."""
+        """Update the scrollbar's row count without triggering Textual's layout of the whole screen."""
         size = Size(self.scrollable_content_region.width, len(self.rows))
         self.set_reactive(RowList.virtual_size, size)
         self.vertical_scrollbar.window_virtual_size = size.height
@@ -306,11 +306,11 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self.scroll_y = self.validate_scroll_y(self.scroll_y)
 
     def show_from(self, row: float) -> None:
-        """Scrolls so that this row is the first one, as far as there are rows."""
+        """Scroll this row to the top, as far as possible."""
         self.scroll_to(y=row, animate=False)
 
     def select(self, about: object) -> None:
-        """Moves the cursor to an item, if it is there."""
+        """Move the cursor to the item with this subject, if it exists."""
         for index, item in enumerate(self._items):
             if item.about == about:
                 self._move_cursor(index)
@@ -320,7 +320,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self.refresh()
 
     def action_move(self, offset: int) -> None:
-        """Moves the cursor by one item. Scrolls by a line if there are no items or the item is not wholly in view."""
+        """Move the cursor by one item. Scroll instead if there are no items or the item is only partly visible."""
         if not self._items:
             self.show_from(self.scroll_offset.y + offset)
             return
@@ -336,13 +336,13 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         else:
             self.show_from(top + offset)
 
-    def move_round(self, offset: int) -> None:
-        """Moves the cursor by so many items; after the last one comes the first."""
+    def move_wrapping(self, offset: int) -> None:
+        """Move the cursor by `offset` items, wrapping around at the ends."""
         if self._items:
             self._move_cursor((self._cursor_index + offset) % len(self._items))
 
     def action_page(self, pages: int) -> None:
-        """Scrolls by a page and takes the cursor along, which stays on an item until its end is in view."""
+        """Scroll by a page and move the cursor along. The cursor stays on an item until its end is visible."""
         height = max(1, self.size.height - 1)
         top = self.scroll_offset.y
         edge = top + self.size.height if pages > 0 else top
@@ -360,7 +360,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             self._move_cursor(nearest)
 
     def action_edge(self, direction: int) -> None:
-        """Goes to the first row, or to the last if `direction` is positive."""
+        """Go to the first row, or to the last row if `direction` is positive."""
         if self._items:
             self._move_cursor(0 if direction < 0 else len(self._items) - 1)
         self.show_from(0 if direction < 0 else len(self.rows))
@@ -380,12 +380,12 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self._show_cursor()
 
     def _show_cursor(self) -> None:
-        """Scrolls until the item under the cursor is seen."""
+        """Scroll until the selected item is visible."""
         item = self._items[self._cursor_index]
         top = self.scroll_offset.y
         height = self.size.height
         if item.start < top:
-            # The rows above the first item are its heading: show them, too.
+            # The rows above the first item are its heading, so show them too.
             self.show_from(0 if self._cursor_index == 0 else item.start)
         elif item.end > top + height:
             self.show_from(min(item.start, item.end - height))
@@ -393,8 +393,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     def render_line(self, y: int) -> Strip:
         try:
             return self._render_row(y + self.scroll_offset.y, self.scrollable_content_region.width)
-        except Exception as error:  # the rest of the screen is drawn all the same
-            if not self.console_app.handle_defect(error):
+        except Exception as error:  # keep drawing the rest of the screen
+            if not self.console_app.handle_internal_error(error):
                 raise
             return Strip.blank(self.size.width)
 
@@ -416,18 +416,18 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         return Strip.join([marked.crop(0, end), unmarked.crop(end)])
 
 
-# What the operator types
+# Input
 
 
 def _field(value: str = "", hint: str = "") -> Input:
-    is_choice = value in ("yes", "no")  # typing replaces one, and goes on with any other text
+    is_choice = value in ("yes", "no")  # typing replaces yes or no, but extends any other text
     field = Input(value, placeholder=hint, select_on_focus=is_choice)
     field.cursor_blink = False
     return field
 
 
 class CommandInput(ConsolePart, Horizontal):
-    """Shows its prefix and an input field. A filter acts while it is typed, a command when Enter is pressed."""
+    """The input line for commands and filters. A filter applies while it is typed, and a command runs on Enter."""
 
     DEFAULT_CSS = """
     CommandInput { height: 1; display: none; }
@@ -443,7 +443,7 @@ class CommandInput(ConsolePart, Horizontal):
     _is_filter = False
 
     def __init__(self, closed: Callable[[str], object] = lambda _: None) -> None:
-        """`closed` gets what was typed; "" for a filter, and for a command that was cancelled."""
+        """`closed` is called with the command, or with "" after a filter or a canceled command."""
         super().__init__()
         self._on_closed = closed
 
@@ -452,9 +452,9 @@ class CommandInput(ConsolePart, Horizontal):
         yield _field()
 
     def open(self, prefix: str, target: RowList, commands: Iterable[str] = ()) -> None:
-        """Shows the line and takes the focus, which `target` gets afterwards. `/` filters that list.
+        """Show and focus the input line. The focus returns to `target` afterwards.
 
-        `commands` are suggested while one is typed.
+        The prefix `/` filters `target`. `commands` are offered as completions.
         """
         self._target = target
         self._is_filter = prefix == "/"
@@ -473,11 +473,11 @@ class CommandInput(ConsolePart, Horizontal):
         self._close("" if self._is_filter else event.value)
 
     def action_complete(self) -> None:
-        """Tab: takes what is suggested, as → does."""
+        """Accept the suggested completion."""
         self.query_one(Input).action_cursor_right()
 
     def action_close(self) -> None:
-        """Esc: runs no command, and removes the filter that was being typed."""
+        """Close the line without running a command, and clear a filter that was being typed."""
         if self._is_filter:
             self._target.set_filter("")
         self._close("")
@@ -489,7 +489,7 @@ class CommandInput(ConsolePart, Horizontal):
 
 
 class FormFields(ConsolePart, Vertical):
-    """A label and an input for each field. Arrows and Tab go from line to line, round at the end."""
+    """A label and an input for each field. Arrow keys and Tab move between fields and wrap around."""
 
     DEFAULT_CSS = """
     FormFields { height: auto; }
@@ -503,8 +503,7 @@ class FormFields(ConsolePart, Vertical):
     ]
 
     def __init__(self, hints: Mapping[str, str], values: Mapping[str, str]) -> None:
-        """`hints`: what stands in each field while it is empty, by its label. `values`: what the fields hold at first;
-        the others are empty."""
+        """`hints` maps each label to its placeholder, and `values` maps labels to initial values."""
         super().__init__(classes="field")
         self._inputs = {label: _field(values.get(label, ""), hint) for label, hint in hints.items()}
 
@@ -516,17 +515,17 @@ class FormFields(ConsolePart, Vertical):
 
     @property
     def values(self) -> Mapping[str, str]:
-        """What the fields hold now, by label."""
+        """The current value of each field, by label."""
         return {label: field.value.strip() for label, field in self._inputs.items()}
 
     def edit(self, label: str) -> None:
-        """Gives a field the focus."""
+        """Focus a field."""
         self._inputs[label].focus()
 
     def action_move(self, lines: int) -> None:
-        """Edits another line. After the last one comes the first."""
+        """Move the focus by `lines` fields, wrapping around."""
         fields = list(self._inputs.values())
         if len(fields) == 1:
-            raise SkipAction  # the dialog may have a use for the key
+            raise SkipAction  # let the dialog handle the key
         focused = next(index for index, field in enumerate(fields) if field.has_focus)
         fields[(focused + lines) % len(fields)].focus()

@@ -1,10 +1,10 @@
-"""Bytes and milliseconds that the console costs in a real terminal, started as an operator starts it.
+"""Measures the console's output size and response time in a real terminal.
 
     python -m tests.bench.terminal_bytes [--idle SECONDS] [--size 80x24 …] [--option=--slow …]
 
-Prints a table: for each thing an operator does, the bytes that come until the terminal has been quiet, and the time
-from the key to the first of them. Where something is done several times, the worst figure counts. The workflow shows
-given states and talks to no node; everything else is what `corotui DIRECTORY` runs.
+Prints a table with one row for each operator action: the bytes written until the terminal is quiet, and the time from
+the key press to the first byte. For repeated actions, the worst value is reported. The workflow shows fixed states and
+contacts no node. Everything else is the code that `corotui DIRECTORY` runs.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ from tests.support import console_states
 from tests.support.fake_workflow import FakeWorkflow
 from tests.support.terminal import Terminal, terminal
 
-QUIET = 0.35  # seconds without output after which something counts as over
+QUIET = 0.35  # seconds without output after which an action counts as finished
 NODES = 32
 
 
 def opened(directory: str) -> WorkflowState:
-    """A cluster of 32 nodes with a plan, at its first step."""
+    """Return a planned 32-node cluster at the Nodes step."""
     names = [f"node{number}" for number in range(1, NODES + 1)]
     nodes = tuple(Node(name, f"10.77.0.{number}") for number, name in enumerate(names, 1))
     return replace(
@@ -49,7 +49,7 @@ def opened(directory: str) -> WorkflowState:
 
 
 class SignalledWorkflow(FakeWorkflow):
-    """Changes one node's connection on SIGUSR1, and that of all on SIGUSR2."""
+    """Changes the connection state of one node on SIGUSR1, and of all nodes on SIGUSR2."""
 
     def subscribe(
         self, on_state: Callable[[WorkflowState], None], on_event: EventSink = ignore_event
@@ -65,20 +65,20 @@ class SignalledWorkflow(FakeWorkflow):
 
 
 def run_console(arguments: list[str]) -> int:
-    """The console as the verb starts it, on a workflow without nodes."""
+    """Start the console as `corotui DIRECTORY` does, but with a fake workflow."""
     directory = arguments[0]
     app.Workflow = lambda *_, **__: SignalledWorkflow(opened(directory))
     return app.run(directory, slow="--slow" in arguments)
 
 
 class Meter:
-    """Reads what comes from a console, and how soon."""
+    """Measures the size and delay of a console's output."""
 
     def __init__(self, console: Terminal) -> None:
         self._console = console
 
     def quiet(self, seconds: float = QUIET) -> int:
-        """The bytes that come until nothing has come for so long."""
+        """Return the number of bytes that arrive until the terminal has been quiet for `seconds`."""
         before = len(self._console.output)
         while select.select([self._console.master], [], [], seconds)[0]:
             data = os.read(self._console.master, 65536)
@@ -87,7 +87,7 @@ class Meter:
         return len(self._console.output) - before
 
     def cost(self, act: Callable[[], object]) -> tuple[int, float]:
-        """Bytes, and milliseconds to the first of them."""
+        """Return the bytes that an action causes, and the milliseconds until the first byte."""
         start = time.perf_counter()
         act()
         select.select([self._console.master], [], [], 2)
@@ -95,13 +95,13 @@ class Meter:
         return self.quiet(), waited
 
     def worst(self, keys: Iterable[str]) -> tuple[int, float]:
-        """The most that any of the keys costs."""
+        """Return the highest byte count and delay among the keys."""
         costs = [self.cost(partial(self._console.press, key)) for key in keys]
         return max(cost[0] for cost in costs), max(cost[1] for cost in costs)
 
 
 def measure(size: tuple[int, int], idle: float, options: list[str], quiet: float) -> dict[str, tuple[int, float]]:
-    """Everything an operator does, with what it costs."""
+    """Return (bytes, milliseconds) for each operator action."""
     found: dict[str, tuple[int, float]] = {}
     program = ("-m", "tests.bench.terminal_bytes", "--run")
     with tempfile.TemporaryDirectory() as folder:
@@ -119,11 +119,11 @@ def measure(size: tuple[int, int], idle: float, options: list[str], quiet: float
             found["cursor move"] = meter.worst(["Down"] * 5 + ["Up"] * 2)
             found["dialog opens"] = meter.worst(["?"])
             found["dialog closes"] = meter.worst(["Esc"])
-            found["question opens"] = meter.worst(["x"])
-            found["question closes"] = meter.worst(["Esc"])
+            found["prompt opens"] = meter.worst(["x"])
+            found["prompt closes"] = meter.worst(["Esc"])
             found["screen switch, first time"] = meter.worst("23456")
             found["screen switch"] = meter.worst("54321234565")
-            meter.worst(["4", "e", "\x1b[F", "x"])  # into the comment of the first line, which is changed now
+            meter.worst(["4", "e", "\x1b[F", "x"])  # modify the comment on the first line
             found["key in the editor"] = meter.worst([*"abcdef", "\x7f", "\x7f"])
             meter.worst(["\x1b[B"])
             found["key with a diagnostic"] = meter.worst("abc")
@@ -141,13 +141,13 @@ def _idle(console: Terminal, meter: Meter, seconds: float) -> int:
 
 
 def main() -> int:
-    """Measures and prints."""
+    """Run the measurements and print the table."""
     if sys.argv[1:2] == ["--run"]:
         return run_console(sys.argv[2:])
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--idle", type=float, default=60.0)
     parser.add_argument("--size", nargs="+", default=["80x24", "160x48", "200x60"])
-    parser.add_argument("--option", action="append", default=[], help="an option of the console: --option=--slow")
+    parser.add_argument("--option", action="append", default=[], help="a console option, such as --option=--slow")
     arguments = parser.parse_args()
     quiet = 1.3 if "--slow" in arguments.option else QUIET
     columns = []

@@ -21,7 +21,7 @@ from corotui.cli.main import main
 from corotui.cli.parser import Parser, subcommands
 from corotui.cluster.model import Node
 from corotui.conf.host import HOST_KEYS
-from corotui.console.dialogs.help import help_topic
+from corotui.console.help_topics import help_topic
 from corotui.directory import Directory
 from corotui.messages.glossary import load_glossary
 from corotui.practice.faults import FAULTS
@@ -254,8 +254,8 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 def test_the_console_finds_the_help_of_each_screen_in_the_guide() -> None:
     for name in ("Clusters", *(step.title() for step in Step), "Doctor"):
         topic = help_topic(name)
-        assert topic.shell.startswith(("corotui ", "edit cluster.toml")), name
-        assert all((topic.what, topic.why, topic.node)), name
+        assert topic.commands[0].startswith("corotui "), name
+        assert all((topic.about, topic.why, topic.node_commands)), name
 
 
 def test_the_page_of_corosync_conf_has_all_that_a_machine_can_be_described_by() -> None:

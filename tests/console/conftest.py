@@ -1,4 +1,4 @@
-"""What the tests of the list of clusters start with."""
+"""Fixtures for the tests of the cluster list."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.states import NOW
 
 @pytest.fixture
 def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder with two clusters, of which `web` cannot be asked."""
+    """A directory with the clusters `db` and `web`. Polling `web` fails."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     folder = tmp_path / "a-folder-so-deep-that-its-path-does-not-fit-beside-the-state" / "clusters"
     for name in ("db", "web"):

@@ -1,4 +1,4 @@
-"""The log: one entry for a command on many nodes, bounded, nothing hostile."""
+"""The activity log: merging of commands, size limit, and escaping of hostile text."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, 
 from corotui.console.activity_log import CAPACITY, ActivityLog, render_log, summarize_command
 from corotui.console.render.layout import RenderContext
 from corotui.console.style import StyleContext
+from corotui.messages import explain_with_codes
 from corotui.workflow.state import Step
 from tests.support import console_states, states
 from tests.support.open_console import console
@@ -25,7 +26,7 @@ def _run(feed: ActivityLog, command: str = "ip -json addr", codes: tuple[int | N
         )
 
 
-def test_the_same_command_on_all_nodes_is_one_entry() -> None:
+def test_same_command_on_all_nodes_is_one_entry() -> None:
     feed = ActivityLog()
     _run(feed)
     assert [entry.nodes for entry in feed.entries] == [("node1", "node2", "node3")]
@@ -41,7 +42,7 @@ def test_commands_with_the_same_merge_key_are_one_entry() -> None:
     assert [entry.nodes for entry in feed.entries] == [("node1", "node2"), ("node3",)]
 
 
-def test_a_script_is_named_and_can_be_repeated_by_hand() -> None:
+def test_logged_script_can_be_run_in_a_shell() -> None:
     script = "x=1\ncat <<END\n$1 $x\nEND\n"
     feed = ActivityLog()
     for number in (1, 2):
@@ -57,37 +58,38 @@ def test_a_script_is_named_and_can_be_repeated_by_hand() -> None:
     assert done.stdout == "word 1\n"
 
 
-async def test_enter_in_the_log_says_what_a_line_means() -> None:
-    async with console(console_states.lacking()) as it:
+async def test_enter_on_log_line_shows_its_explanation() -> None:
+    async with console(console_states.lacking()) as ui:
         text = "start failed: corosync did not start: [MAIN  ] No valid name found for local host"
-        it.session.activity_log.add_event(Note(text=text, node="node1", at=NOW))
-        await it.press("tab", "enter")
-        assert "no nodelist entry" in it.text
-        assert "`uname -n`" in it.text
+        ui.session.activity_log.add_event(Note(text=text, node="node1", at=NOW))
+        await ui.press("tab", "enter")
+        (explanation,) = explain_with_codes(text)
+        assert explanation.message.describe()[0].split()[:6] == ui.words.partition("local host ")[2].split()[:6]
+        assert "`uname -n`" in ui.words
 
 
-async def test_letters_in_the_log_do_nothing_in_the_pane_beside_it() -> None:
-    async with console(console_states.at(Step.NODES, console_states.planned())) as it:
-        it.session.activity_log.add_event(Note(text="a line", node="node1", at=NOW))
-        await it.press("tab", "x")
-        assert it.workflow.state.step is Step.NODES
-        await it.press("tab", "x")
-        assert "Proposed: Removal of node1" in it.text
+async def test_pane_keys_are_inactive_while_log_has_focus() -> None:
+    async with console(console_states.at(Step.NODES, console_states.planned())) as ui:
+        ui.session.activity_log.add_event(Note(text="a line", node="node1", at=NOW))
+        await ui.press("tab", "x")
+        assert ui.workflow.state.step is Step.NODES
+        await ui.press("tab", "x")
+        assert "Proposed: Removal of node1" in ui.text
 
 
-async def test_enter_in_the_log_shows_all_of_an_entry() -> None:
-    async with console(console_states.lacking()) as it:
+async def test_enter_on_log_entry_shows_its_script() -> None:
+    async with console(console_states.lacking()) as ui:
         for number, script in enumerate(("echo one\n\techo two\n", "exit 3\n")):
             event = CommandStarted(node="node1", command="sh -s", run=number, at=NOW + number, script=script)
-            it.session.activity_log.add_event(event)
-        await it.press("tab", "up", "enter")
-        assert "    echo two" in it.text
-        assert "exit 3" not in it.text
-        await it.press("escape")
-        assert "echo two" not in it.text
+            ui.session.activity_log.add_event(event)
+        await ui.press("tab", "up", "enter")
+        assert "    echo two" in ui.text
+        assert "exit 3" not in ui.text
+        await ui.press("escape")
+        assert "echo two" not in ui.text
 
 
-def test_a_command_run_again_later_is_another_entry() -> None:
+def test_repeated_command_gets_a_new_entry() -> None:
     feed = ActivityLog()
     feed.add_event(CommandStarted(node="node1", command="true", run=1, at=NOW))
     feed.add_event(CommandStarted(node="node1", command="true", run=2, at=NOW + 0.1))
@@ -95,20 +97,20 @@ def test_a_command_run_again_later_is_another_entry() -> None:
     assert len(feed.entries) == 3
 
 
-def test_a_failure_names_its_node() -> None:
+def test_failure_text_includes_the_failed_node() -> None:
     feed = ActivityLog()
     _run(feed, codes=(0, 2, 0))
     assert feed.entries[0].failed == "node2 returned 2"
 
 
-def test_a_failure_on_all_nodes_names_none_and_different_ones_name_each() -> None:
+def test_failure_text_lists_nodes_only_if_results_differ() -> None:
     feed = ActivityLog()
     _run(feed, codes=(1, 1, 1))
     _run(feed, "corosync -t", codes=(1, None, 1))
     assert [entry.failed for entry in feed.entries] == ["returned 1", "node1 and node3 returned 1; node2 interrupted"]
 
 
-def test_the_oldest_output_goes_first() -> None:
+def test_full_log_drops_oldest_output_first() -> None:
     feed = ActivityLog()
     _run(feed)
     for number in range(5000):
@@ -118,7 +120,7 @@ def test_the_oldest_output_goes_first() -> None:
     assert feed.entries[-1].text == "line 4999"
 
 
-def test_nodes_that_connect_together_are_one_line() -> None:
+def test_simultaneous_connections_share_one_entry() -> None:
     feed = ActivityLog()
     for name in states.NAMES:
         feed.add_event(NodeState(node=name, state=Connection.CONNECTED, at=NOW))
@@ -130,7 +132,7 @@ def test_long_commands_become_one_line() -> None:
     assert summarize_command(" ") == ""
 
 
-def test_a_row_fits_and_holds_nothing_hostile() -> None:
+def test_log_row_fits_width_and_is_printable() -> None:
     feed = ActivityLog()
     feed.add_event(CommandStarted(node="node1", command=HOSTILE, run=1, at=NOW))
     feed.add_event(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
@@ -142,13 +144,13 @@ def test_a_row_fits_and_holds_nothing_hostile() -> None:
             assert strip.text.isprintable()
 
 
-async def test_a_flood_of_output_does_not_hold_up_a_key() -> None:
-    async with console(console_states.fresh()) as it:
-        it.workflow.tell(CommandStarted(node="node1", command="make", run=1, at=NOW))
+async def test_output_flood_does_not_block_keys() -> None:
+    async with console(console_states.fresh()) as ui:
+        ui.workflow.report_event(CommandStarted(node="node1", command="make", run=1, at=NOW))
         for number in range(20_000):
-            it.workflow.tell(CommandOutput(node="node1", run=1, text=f"cc {number}", at=NOW))
-        it.workflow.tell(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
-        await it.press("right")
-        assert it.step == "software"
-        assert "[bold red]not markup[/]" in it.text
-        assert len(it.session.activity_log.entries) <= 2000
+            ui.workflow.report_event(CommandOutput(node="node1", run=1, text=f"cc {number}", at=NOW))
+        ui.workflow.report_event(CommandOutput(node="node1", run=1, text=HOSTILE, at=NOW))
+        await ui.press("right")
+        assert ui.step == "software"
+        assert "[bold red]not markup[/]" in ui.text
+        assert len(ui.session.activity_log.entries) <= 2000

@@ -1,4 +1,4 @@
-"""A running cluster that is adopted from the list of clusters, and what the operator does meanwhile."""
+"""Adopting a running cluster from the cluster list, including while the operator does other things."""
 
 from __future__ import annotations
 
@@ -22,37 +22,37 @@ from tests.support.states import facts
 ANSWER = facts("node1", conf=CONF.decode().replace("cluster_name: db", ""))
 
 
-async def test_a_running_cluster_is_adopted_and_opened(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_adopted_cluster_is_saved_and_opened(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def ask(_: Node, __: Path, prompter: Prompter, ___: EventSink) -> NodeFacts:
         assert await prompter.host_key("10.77.0.1", "10.77.0.1", 22, "ssh-ed25519", "SHA256:x")
         return ANSWER
 
     monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
-    async with cluster_list(here, (80, 24)) as it:
-        await it.press("a", *"root@10.77.0.1", "enter", *"web", "enter")
-        assert "not empty" in it.words
-        await it.press("2", "enter")
-        await it.until(lambda: isinstance(it.app.screen, Sheet))
-        await it.press("y")
-        await it.until(lambda: it.opened)
-        assert it.opened == here / "web2"
+    async with cluster_list(here, (80, 24)) as ui:
+        await ui.press("a", *"root@10.77.0.1", "enter", *"web", "enter")
+        assert ui.app.screen.problem, "the directory web already exists"
+        await ui.press("2", "enter")
+        await ui.until(lambda: isinstance(ui.app.screen, Sheet))
+        await ui.press("y")
+        await ui.until(lambda: ui.opened)
+        assert ui.opened == here / "web2"
     assert [node.name for node in Directory.open(here / "web2").read_cluster().nodes] == ["node1", "node2", "node3"]
 
 
 ADOPT = ("a", *"root@10.77.0.1", "enter", *"new", "enter")
-"""Keys that adopt a cluster through a node."""
+"""The keys that adopt a cluster into the directory `new`."""
 
 
 class SlowNode:
-    """Answers when it is told to."""
+    """A node that responds only after the test sets `answers`."""
 
     def __init__(self) -> None:
-        self.asked = asyncio.Event()
+        self.queried = asyncio.Event()
         self.answers = asyncio.Event()
         self.error: WorkError | None = None
 
     async def ask(self, *_: object) -> NodeFacts:
-        self.asked.set()
+        self.queried.set()
         await self.answers.wait()
         if self.error is not None:
             raise self.error
@@ -67,24 +67,27 @@ def node(monkeypatch: pytest.MonkeyPatch) -> SlowNode:
     return node
 
 
-async def test_it_goes_on_while_another_cluster_is_open(here: Path, node: SlowNode) -> None:
-    async with cluster_list(here) as it:
-        await it.press(*ADOPT)
-        await node.asked.wait()
-        await it.press("enter")
-        assert it.opened == here / "db"
+async def test_adoption_continues_while_another_cluster_is_open(here: Path, node: SlowNode) -> None:
+    async with cluster_list(here) as ui:
+        await ui.press(*ADOPT)
+        await node.queried.wait()
+        await ui.press("enter")
+        assert ui.opened == here / "db"
         node.answers.set()
-        await it.until(lambda: here / "new" in it.app.home.directories)
-        await it.settle()
-        assert it.opened == here / "db"
-        await it.press("q")
-        assert "The cluster new was adopted." in it.text
-        await it.press("down", "enter")
-        assert it.opened == here / "new"
+        await ui.until(lambda: here / "new" in ui.app.home.directories)
+        await ui.settle()
+        assert ui.opened == here / "db"
+        await ui.press("q")
+        assert "Adopted cluster new" in ui.text
+        await ui.press("down", "enter")
+        assert ui.opened == here / "new"
 
 
-async def test_it_asks_nothing_while_another_cluster_is_open(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    connected, passwords = asyncio.Event(), list[Secret | None]()
+async def test_adoption_declines_prompts_while_another_cluster_is_open(
+    here: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    connected = asyncio.Event()
+    passwords: list[Secret | None] = []
 
     async def ask(_: Node, __: Path, prompter: Prompter, ___: EventSink) -> NodeFacts:
         await connected.wait()
@@ -92,52 +95,52 @@ async def test_it_asks_nothing_while_another_cluster_is_open(here: Path, monkeyp
         raise WorkError("It needs a password.", node="node1")
 
     monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
-    async with cluster_list(here) as it:
-        await it.press(*ADOPT, "enter")
-        assert it.opened == here / "db"
+    async with cluster_list(here) as ui:
+        await ui.press(*ADOPT, "enter")
+        assert ui.opened == here / "db"
         connected.set()
-        await it.until(lambda: passwords)
+        await ui.until(lambda: passwords)
         assert passwords == [None]
-        await it.press("q")
-        assert "It needs a password." in it.text
+        await ui.press("q")
+        assert "It needs a password." in ui.text
 
 
 @pytest.mark.parametrize("key", ["n", "question_mark", "slash"])
-async def test_it_opens_over_nothing_that_takes_keys(here: Path, node: SlowNode, key: str) -> None:
-    async with cluster_list(here) as it:
-        await it.press(*ADOPT, key)
-        shown = it.app.screen
+async def test_adopted_cluster_does_not_open_over_a_dialog_or_input(here: Path, node: SlowNode, key: str) -> None:
+    async with cluster_list(here) as ui:
+        await ui.press(*ADOPT, key)
+        shown = ui.app.screen
         node.answers.set()
-        await it.until(lambda: here / "new" in it.app.home.directories)
-        await it.press("w")
-        assert (it.app.screen, it.app.session) == (shown, None)
-        await it.press("escape")
-        assert "The cluster new was adopted." in it.text
-        await it.press("enter")
-        assert it.opened == here / "new"
+        await ui.until(lambda: here / "new" in ui.app.home.directories)
+        await ui.press("w")
+        assert (ui.app.screen, ui.app.session) == (shown, None)
+        await ui.press("escape")
+        assert "Adopted cluster new" in ui.text
+        await ui.press("enter")
+        assert ui.opened == here / "new"
 
 
-async def test_its_failure_is_said_in_the_list_and_not_in_another_cluster(here: Path, node: SlowNode) -> None:
+async def test_adoption_error_is_shown_only_in_the_list(here: Path, node: SlowNode) -> None:
     node.error = WorkError("Its disk is full.", node="node1")
-    async with cluster_list(here) as it:
-        await it.press(*ADOPT)
-        await node.asked.wait()
-        await it.press("enter")
+    async with cluster_list(here) as ui:
+        await ui.press(*ADOPT)
+        await node.queried.wait()
+        await ui.press("enter")
         node.answers.set()
-        await it.until(lambda: "Its disk is full." in it.app.screen_stack[0].query_one(MessageBar).text)
-        assert it.opened == here / "db"
-        assert "Its disk is full." not in it.text
-        await it.press("q")
-        assert "Its disk is full." in it.text
+        await ui.until(lambda: "Its disk is full." in ui.app.screen_stack[0].query_one(MessageBar).text)
+        assert ui.opened == here / "db"
+        assert "Its disk is full." not in ui.text
+        await ui.press("q")
+        assert "Its disk is full." in ui.text
 
 
 def content(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.iterdir())
 
 
-async def test_it_ends_with_the_list_and_leaves_nothing(here: Path, node: SlowNode) -> None:
-    async with cluster_list(here) as it:
-        await it.press(*ADOPT)
-        await node.asked.wait()
-        await it.press("q")
+async def test_quitting_cancels_adoption_and_leaves_no_directory(here: Path, node: SlowNode) -> None:
+    async with cluster_list(here) as ui:
+        await ui.press(*ADOPT)
+        await node.queried.wait()
+        await ui.press("q")
     assert content(here) == ["db", "web"]

@@ -1,4 +1,4 @@
-"""Differences written one after another make the same screen as whole frames, on terminals of both kinds."""
+"""Writing successive frame differences produces the same screen as writing full frames."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ from rich.style import Style
 from textual.geometry import Offset
 from textual.strip import Strip
 
-from corotui.console.terminal.frame_diff import FrameDiff, erases_in_colour
+from corotui.console.terminal.frame_diff import FrameDiff, erases_in_color
 from tests.support.screen_emulator import Screen
 
 CONSOLE = Console(force_terminal=True, color_system="truecolor", legacy_windows=False)
-WIDTH, HEIGHT = 24, 4
+WIDTH = 24
+HEIGHT = 4
 CORNER = Offset(0, 0)
 
 _LOOKS = (
@@ -42,12 +43,13 @@ def write(diff: FrameDiff, lines: list[Strip]) -> str:
     return diff.changes(lines, CONSOLE, CORNER)
 
 
-@pytest.mark.parametrize("colour_erase", [True, False])
+@pytest.mark.parametrize("color_erase", [True, False])
 @given(
     frames=st.lists(st.lists(_segments.map(_strip), min_size=HEIGHT, max_size=HEIGHT), min_size=2, max_size=5),
 )
-def test_differences_add_up_to_the_whole(frames: list[list[Strip]], colour_erase: bool) -> None:
-    diff, shown = FrameDiff(colour_erase=colour_erase), Screen(WIDTH, HEIGHT)
+def test_differences_produce_the_same_screen_as_full_frames(frames: list[list[Strip]], color_erase: bool) -> None:
+    diff = FrameDiff(color_erase=color_erase)
+    shown = Screen(WIDTH, HEIGHT)
     for frame in frames:
         shown.feed(write(diff, frame).encode())
         whole = Screen(WIDTH, HEIGHT)
@@ -56,8 +58,8 @@ def test_differences_add_up_to_the_whole(frames: list[list[Strip]], colour_erase
         assert shown.cells == whole.cells
 
 
-def test_what_changes_costs_little_and_nothing_costs_nothing() -> None:
-    diff = FrameDiff(colour_erase=True)
+def test_only_changed_cells_are_written() -> None:
+    diff = FrameDiff(color_erase=True)
     write(diff, _lines("abc"))
     assert write(diff, _lines("abc")) == ""
     assert write(diff, _lines("abd")) == "\x1b[4;3Hd\x1b[1;1H"
@@ -65,8 +67,8 @@ def test_what_changes_costs_little_and_nothing_costs_nothing() -> None:
     assert write(diff, _lines("abd")) == "\x1b[4;4H\x1b[K\x1b[1;1H"
 
 
-def test_a_terminal_that_erases_in_its_own_colour_gets_blanks() -> None:
-    assert "\x1b[K" not in write(FrameDiff(colour_erase=False), _lines("abc"))
+def test_terminal_without_color_erase_gets_spaces() -> None:
+    assert "\x1b[K" not in write(FrameDiff(color_erase=False), _lines("abc"))
 
 
 @pytest.mark.parametrize(
@@ -79,19 +81,19 @@ def test_a_terminal_that_erases_in_its_own_colour_gets_blanks() -> None:
         ({}, True),
     ],
 )
-def test_gnu_screen_erases_in_its_own_colour(environ: dict[str, str], expected: bool) -> None:
-    assert erases_in_colour(environ) is expected
+def test_color_erase_is_disabled_only_for_gnu_screen(environ: dict[str, str], expected: bool) -> None:
+    assert erases_in_color(environ) is expected
 
 
-def test_another_size_or_a_reset_writes_all() -> None:
-    diff = FrameDiff(colour_erase=True)
+def test_resize_or_reset_writes_the_full_frame() -> None:
+    diff = FrameDiff(color_erase=True)
     whole = write(diff, _lines("abc"))
     diff.reset()
     assert write(diff, _lines("abc")) == whole
     assert "abc" in write(diff, _lines("abc")[1:])
 
 
-def test_no_character_reaches_the_terminal_that_it_would_obey_or_hide() -> None:
+def test_control_and_invisible_characters_never_reach_the_terminal() -> None:
     shown = Screen(WIDTH, HEIGHT)
-    shown.feed(write(FrameDiff(colour_erase=True), _lines("a\x1b[2J\u202e\U000e0041b\x07c")).encode())
+    shown.feed(write(FrameDiff(color_erase=True), _lines("a\x1b[2J\u202e\U000e0041b\x07c")).encode())
     assert shown.lines == ["abc", "abc", "abc", "a[2Jbc"]

@@ -11,6 +11,7 @@ from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.console import changes
 from corotui.console.background import BackgroundTasks
 from corotui.console.gate import plan_and_confirm
+from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.model import KeyRotationRequest, ServiceRequest
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer
@@ -24,19 +25,19 @@ __all__ = ["conf", "directory", "formed", "machines", "running"]
 
 @dataclass
 class Operator:
-    """Takes the place of the screen: collects dialogs and messages."""
+    """Take the place of the screen: collects dialogs and messages."""
 
     workflow: Workflow
     dialogs: list = field(default_factory=list)
     messages: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
-        self.background = BackgroundTasks(self.say, self.workflow.directory.state_dir / "console.log")
+        self.background = BackgroundTasks(self.show_message, self.workflow.directory.state_dir / "console.log")
 
-    def confirm(self, title, on_confirm, *, text, **_) -> None:
-        self.dialogs.append((text, on_confirm))
+    def confirm(self, title, on_confirm, *, impact, **_) -> None:
+        self.dialogs.append((impact, on_confirm))
 
-    def say(self, text: str) -> None:
+    def show_message(self, text: str) -> None:
         self.messages.append(text)
 
     async def agree(self) -> None:
@@ -126,7 +127,8 @@ async def test_second_dialog_shows_new_impact_and_runs_new_plan(console: Operato
     await rollout(console, running)
     edit_directory(running)
     await console.agree()
-    assert "3 to 7 s" not in console.dialogs[0][0]
-    assert "3 to 7 s" in console.dialogs[1][0]
+    first, second = (impact.quorum.effect for impact, _ in console.dialogs)
+    assert first is not QuorumEffect.INTERRUPTED
+    assert second is QuorumEffect.INTERRUPTED
     await console.agree()
     assert [commands(machine) for machine in running.values()] == [["restart corosync"]] * 3

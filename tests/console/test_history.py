@@ -1,11 +1,13 @@
-"""What the Ring step tells of the past: who did what, and what came of it; and what belongs to work under way."""
+"""The history of the Ring step, the display of running operations, and the header."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from corotui.cluster.finding import Severity
-from corotui.console.main_screen import render_header
+from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory import Directory
@@ -20,52 +22,80 @@ from tests.support.states import NAMES, NOW
 CONTEXT = RenderContext(76, NOW)
 RESTART = Run("Restart corosync on 3 nodes", "root@bastion", NOW - 60, NOW - 25)
 LEFT = legacy_event(NOW - 50, "node1 left", Severity.WARNING, "node1", "2 members, quorum kept")
-BEFORE = replace(LEFT, at=NOW - 300, text="node2 vanished")
-AFTER = replace(LEFT, at=NOW - 5, text="node3 vanished")
+BEFORE = legacy_event(NOW - 300, "node2 lost", Severity.WARNING, "node2")
+AFTER = legacy_event(NOW - 5, "node3 lost", Severity.WARNING, "node3")
 
 
 def _history(opened: set[Run]) -> list[str]:
     return [row.line.plain for row in render_history((BEFORE, LEFT, AFTER), (RESTART,), opened, CONTEXT)]
 
 
-def test_what_somebody_did_stands_above_what_it_brought_about() -> None:
+def test_history_collapses_events_under_their_operation() -> None:
     after, run, before = _history(set())
-    assert "node3 vanished" in after
+    assert "node3 lost" in after
     assert "Restart corosync on 3 nodes" in run
-    assert run.endswith("by root@bastion, 1 change")
-    assert "node2 vanished" in before
+    assert run.endswith("by root@bastion, 1 event")
+    assert "node2 lost" in before
     assert ["node1 left" in row for row in _history({RESTART})] == [False, False, True, False]
 
 
-async def test_enter_unfolds_a_run_of_the_journal(tmp_path) -> None:
+async def test_enter_expands_an_operation_from_the_journal(tmp_path) -> None:
     directory = Directory.create(tmp_path / "db", "db")
     with Journal(directory) as journal:
         journal.end(journal.begin("Restart corosync on 3 nodes", {"operator": "root@bastion"}), RunState.DONE)
         (record,) = journal.runs(1)
     event = replace(LEFT, at=record.began)
     state = replace(console_states.ring(), directory=str(directory.path), ring_events=(event,))
-    async with console(state) as it:
-        await it.press("end")
-        assert "by root@bastion" in it.text
-        assert "node1 left" not in it.text
-        await it.press("enter")
-        assert "node1 left" in it.text
+    async with console(state) as ui:
+        await ui.press("end")
+        assert "by root@bastion" in ui.text
+        assert "node1 left" not in ui.text
+        await ui.press("enter")
+        assert "node1 left" in ui.text
 
 
-async def test_what_planned_work_brings_about_is_not_shown_as_a_failure() -> None:
+async def test_expected_outage_during_an_operation_is_not_shown_as_failure() -> None:
     broken = console_states.ring(healthy=False)
     working = Progress(ProgressKind.ROLLOUT, "Restart corosync on 3 nodes", ("start",), NAMES, running=True)
-    async with console(broken) as it:
-        assert "✗" in "".join(it.lines[3:])
-        await it.become(replace(broken, progress=working))
-        assert "belongs to the work under way." in it.words
-        assert "✗" not in it.text
+    async with console(broken) as ui:
+        assert "✗" in "".join(ui.lines[3:])
+        await ui.become(replace(broken, progress=working))
+        assert "in progress" in ui.words
+        assert "✗" not in ui.text
 
 
-def test_the_top_line_names_what_runs_where_there_is_room() -> None:
+def header(width: int, *resources: Resource, **ring_changes: object) -> str:
     state = console_states.ring()
-    resources = tuple(Resource(name, "ocf:heartbeat:Dummy", ("node1",)) for name in ("db", "vip"))
-    ring = replace(state.ring, pacemaker=Pacemaker(Standing.KNOWN, resources=resources))
-    lines = [render_header(replace(state, ring=ring), RenderContext(width, NOW)).plain for width in (80, 60)]
-    assert ["db and vip run" in line for line in lines] == [True, False]
+    ring = replace(state.ring, pacemaker=Pacemaker(Standing.KNOWN, resources=resources), **ring_changes)
+    return render_header(replace(state, ring=ring), RenderContext(width, NOW)).plain
+
+
+def running(name: str) -> Resource:
+    return Resource(name, "ocf:heartbeat:Dummy", ("node1",))
+
+
+def test_header_lists_running_resources_if_they_fit() -> None:
+    lines = [header(width, running("db"), running("vip")) for width in (80, 60)]
+    assert ["db and vip running" in line for line in lines] == [True, False]
     assert all("quorate, 3 of 3 members" in line for line in lines)
+
+
+@pytest.mark.parametrize("width", [60, 80, 160])
+def test_header_shows_stopped_resource_before_good_news(width: int) -> None:
+    line = header(width, running("pgsql"), running("mon"), Resource("vip"))
+    assert line.index("vip stopped") < line.index("quorate")
+    assert "pgsql" not in line
+
+
+def test_header_counts_problems_if_their_names_do_not_fit() -> None:
+    failed = (replace(running(f"postgresql-instance-{number}"), failed=True) for number in range(3))
+    assert "3 resources failed" in header(80, *failed)
+
+
+def test_header_ignores_disabled_resources() -> None:
+    assert "✗" not in header(80, running("db"), Resource("vip", is_off=True))
+
+
+def test_header_shows_lost_quorum_first() -> None:
+    line = header(80, Resource("vip"), quorate=False)
+    assert line.index("members") < line.index("vip stopped")

@@ -1,4 +1,4 @@
-"""Hostile text in every text that a workflow's state holds: none of it reaches the screen, a log or the clipboard."""
+"""Hostile text in any field of the workflow state never reaches the screen, a log or the clipboard unescaped."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from corotui.conf.document import parse
 from corotui.console.activity_log import ActivityLog, render_entry_text, render_log
 from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
-from corotui.console.main_screen import render_header, render_step_list
+from corotui.console.main_screen import render_step_list
 from corotui.console.panes import configuration, doctor, nodes, rollout, software
 from corotui.console.render import network
+from corotui.console.render.header import render_header
 from corotui.console.render.layout import Row
 from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import DARK, StyleContext
@@ -28,13 +29,13 @@ from tests.support.hostile_text import HOSTILE, plant, raw_characters
 from tests.support.open_console import console
 from tests.support.recording_driver import RecordedConsole, run_recorded
 
-KEPT = frozenset({"directory", "family"})  # a path that is opened, and a word that code decides by
+KEPT = frozenset({"directory", "family"})  # a path that is opened, and a value that logic depends on
 STYLE = StyleContext(DARK)
 STATES = {scene.name: scene.state for scene in SCENES if scene.is_passive}
 
 
 def rows_of(state: WorkflowState) -> list[Row]:
-    """The rows of every pane for a state, whichever step it is at."""
+    """Return the rows of every pane for a state, regardless of its current step."""
     context = STYLE.render_context(120)
     rows = [
         *nodes.render_nodes(state, context),
@@ -64,33 +65,37 @@ def test_every_pane_draws_only_visible_text(name: str) -> None:
         assert raw_characters("".join(segment.text for segment in strip), "") == [], row.line.plain
 
 
-async def test_the_screen_itself_holds_nothing_raw() -> None:
-    async with console(console_states.fresh(), (160, 48)) as it:
-        it.workflow.tell(CommandStarted(node=f"node1{HOSTILE}", command=f"ls {HOSTILE}", run=1))
-        it.workflow.tell(CommandOutput(node="node1", run=1, text=HOSTILE))
-        it.workflow.tell(Note(text=HOSTILE))
-        it.session.say(HOSTILE)
+async def test_screen_contains_no_control_characters() -> None:
+    async with console(console_states.fresh(), (160, 48)) as ui:
+        ui.workflow.report_event(CommandStarted(node=f"node1{HOSTILE}", command=f"ls {HOSTILE}", run=1))
+        ui.workflow.report_event(CommandOutput(node="node1", run=1, text=HOSTILE))
+        ui.workflow.report_event(Note(text=HOSTILE))
+        ui.session.show_message(HOSTILE)
         for step in Step:
-            await it.become(plant(console_states.at(step, console_states.planned()), keep=KEPT))
-            assert r"\x1b" in it.text
-            assert raw_characters(it.text) == [], step
+            await ui.become(plant(console_states.at(step, console_states.planned()), keep=KEPT))
+            assert r"\x1b" in ui.text
+            assert raw_characters(ui.text) == [], step
 
 
-async def test_what_is_pasted_into_an_input_is_no_command_to_the_terminal() -> None:
-    async def drive(it: RecordedConsole) -> None:
-        await it.press("colon")
-        focused = it.app.screen.focused
+async def test_pasted_control_characters_do_not_reach_the_terminal() -> None:
+    async def drive(ui: RecordedConsole) -> None:
+        await ui.press("colon")
+        focused = ui.app.screen.focused
         assert isinstance(focused, Input)
         focused.value = "x\x1b[2J\u202e\U000e0041y"
-        await it.settle()
-        assert it.terminal.screen.lines[-1] == " :x[2Jy"
-        assert "Nodes" in it.terminal.screen.text
+        await ui.settle()
+        assert ui.terminal.screen.lines[-1] == " :x[2Jy"
+        assert "Nodes" in ui.terminal.screen.text
 
     await run_recorded(console_states.fresh(), (80, 24), drive)
 
 
-def test_log_clipboard_and_files_hold_nothing_raw(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    log, context, sent = ActivityLog(), STYLE.render_context(100), list[str]()
+def test_log_clipboard_and_files_contain_no_control_characters_or_secrets(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    log = ActivityLog()
+    context = STYLE.render_context(100)
+    sent: list[str] = []
     events = (
         CommandStarted(node=HOSTILE, command=f"sh {HOSTILE}", run=1, script=f"key: 5ecret\n{HOSTILE}"),
         CommandOutput(node=HOSTILE, run=1, text=HOSTILE),

@@ -20,6 +20,7 @@ from tests.support.code_structure import CHECKOUT
 from tests.support.console_scenes import PANES
 from tests.support.open_console import cluster_list, console
 
+KEY_TABLE_ROW = re.compile(r"^\| `(\S+)` \| [^|]+ \| `([a-z-]+)` \|$", re.MULTILINE)
 OLD_EVIDENCE = '[install]\nspace = "F11"\n'
 CURRENT_EVIDENCE = '[software]\nspace = "F11"\n'
 OLD_ONLY = [
@@ -225,58 +226,67 @@ def test_invalid_file_changes_no_key_and_is_named(file: Path, name: str) -> None
 
 def test_guide_lists_every_action_with_its_key_and_its_example_is_clean(file: Path) -> None:
     guide = (CHECKOUT / "corotui/guide/screens.md").read_text(encoding="utf-8")
-    rows = re.findall(r"^\| `([a-z-]+)` \| `(\S+)` \|", guide, re.MULTILINE)
-    assert {name: parse_key(key) for name, key in rows} == {name: action.key for name, action in ACTIONS.items()}
+    rows = re.findall(KEY_TABLE_ROW, guide)
+    assert {(name, parse_key(key)) for key, name in rows} == {(name, action.key) for name, action in ACTIONS.items()}
     example = guide.partition("```toml\n")[2].partition("```")[0]
     keymap = load(file, example)
     assert runs(keymap, "nodes", "f1") == "help"
     assert kinds(keymap) == []
 
 
+@pytest.mark.parametrize("screen", SCREENS)
+def test_guide_section_of_each_screen_lists_its_keys(screen: str) -> None:
+    guide = (CHECKOUT / "corotui/guide/screens.md").read_text(encoding="utf-8")
+    titles = ("Ring", "Doctor") if screen == "ring" else (screen.capitalize(),)
+    sections = [guide.partition(f"\n## {title}\n")[2].partition("\n## ")[0] for title in titles]
+    listed = {name for section in sections for _, name in KEY_TABLE_ROW.findall(section)}
+    assert {name for name, action in ACTIONS.items() if screen in action.screens and not action.is_global} <= listed
+
+
 async def test_every_key_of_every_pane_has_an_action_name() -> None:
-    async with console(PANES[0].state) as it:
+    async with console(PANES[0].state) as ui:
         for scene in PANES:
             if scene.is_passive:
-                await it.show(scene)
-                named = {action.key for action in ACTIONS.values() if it.step in action.screens} | {"escape"}
-                assert {key.key for key in it.pane.key_bindings(it.workflow.state)} <= named, scene.name
-        assert it.session.screen.global_actions.keys() == {
+                await ui.show(scene)
+                named = {action.key for action in ACTIONS.values() if ui.step in action.screens} | {"escape"}
+                assert {key.key for key in ui.pane.key_bindings(ui.workflow.state)} <= named, scene.name
+        assert ui.session.screen.global_actions.keys() == {
             action.key for action in ACTIONS.values() if action.is_global
         }
 
 
 async def test_letters_from_the_guide_run_doctor_and_refresh(file: Path) -> None:
     keymap = load(file, '[nodes]\nd = "F3"\n[ring]\nr = "F4"\n')
-    async with console(replace(console_states.ring(), step=Step.NODES), keymap=keymap) as it:
-        await it.become(replace(it.workflow.state, busy="connecting"))
-        await it.become(replace(it.workflow.state, busy=""))
-        assert keymap.start_message in it.words
-        await it.press("question_mark")
-        assert 'remove-dead-node = "F3"' in it.words
-        await it.press("escape", "d")
-        assert "keys.toml" not in it.text
-        assert it.pane.heading != "Doctor"
-        await it.press("f3")
-        assert it.pane.heading == "Doctor"
-        await it.press("6")
-        before = len(it.did)
-        await it.press("f4")
-        await it.session.background.join()
-        assert it.did[before] == "discover"
-        assert len(it.app.screen_stack) == 1
+    async with console(replace(console_states.ring(), step=Step.NODES), keymap=keymap) as ui:
+        await ui.become(replace(ui.workflow.state, busy="connecting"))
+        await ui.become(replace(ui.workflow.state, busy=""))
+        assert keymap.start_message in ui.words
+        await ui.press("question_mark")
+        assert 'remove-dead-node = "F3"' in ui.words
+        await ui.press("escape", "d")
+        assert "keys.toml" not in ui.text
+        assert ui.pane.heading != "Doctor"
+        await ui.press("f3")
+        assert ui.pane.heading == "Doctor"
+        await ui.press("6")
+        before = len(ui.called)
+        await ui.press("f4")
+        await ui.session.background.join()
+        assert ui.called[before] == "discover"
+        assert len(ui.app.screen_stack) == 1
 
 
 async def test_cluster_list_shows_notices_at_start(file: Path, here: Path) -> None:
     keymap = load(file, '[nodes]\nd = "F3"\n')
-    async with cluster_list(here, keymap=keymap) as it:
-        assert keymap.start_message in it.words
+    async with cluster_list(here, keymap=keymap) as ui:
+        assert keymap.start_message in ui.words
 
 
 @pytest.mark.parametrize("step", Step)
 async def test_help_shows_all_keys_without_scrolling_at_80x24(step: Step) -> None:
-    async with console(replace(console_states.ring(), step=step)) as it:
-        await it.press("question_mark")
-        assert isinstance(it.app.screen, HelpDialog)
-        for key in (*it.pane.key_bindings(it.workflow.state), *it.session.screen.global_keys):
+    async with console(replace(console_states.ring(), step=step)) as ui:
+        await ui.press("question_mark")
+        assert isinstance(ui.app.screen, HelpDialog)
+        for key in (*ui.pane.key_bindings(ui.workflow.state), *ui.session.screen.global_keys):
             shown = re.escape(display_key(key.key, ascii=False))
-            assert re.search(rf"(^ |  ){shown} ", it.text, re.MULTILINE), key.label
+            assert re.search(rf"(^ |  ){shown} ", ui.text, re.MULTILINE), key.label

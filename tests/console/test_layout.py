@@ -1,4 +1,4 @@
-"""Lines: width, cutting, wrapping, and that nothing hostile passes."""
+"""Styled lines: width, truncation, wrapping and escaping."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from rich.cells import cell_len
 from corotui.console.render.layout import GLYPHS, SPARKS, StyledLine, fit_widths, spread, table_row
 from corotui.console.style import StyleContext
 
-_ORDERS = "\u2028\u2029\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
+_BIDI_CONTROLS = "\u2028\u2029\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
 
 
 @given(st.text(), st.integers(0, 60))
-def test_fit_never_exceeds_its_width(text: str, width: int) -> None:
+def test_truncated_line_never_exceeds_its_width(text: str, width: int) -> None:
     assert StyledLine(text).truncate(width).width <= width
 
 
@@ -27,28 +27,28 @@ def test_wrapped_lines_fit_and_keep_every_word(text: str, width: int, hang: int)
     assert kept == ("! " + StyledLine(text.replace("\n", " ")).plain).replace(" ", "")
 
 
-def test_a_line_keeps_its_own_indent() -> None:
+def test_wrapping_preserves_leading_spaces() -> None:
     assert [line.plain for line in StyledLine("$ ").wrap("    token: 4100", 40)] == ["$     token: 4100"]
 
 
 @given(st.text())
-def test_nothing_that_a_terminal_obeys_passes(text: str) -> None:
+def test_styled_line_never_contains_control_characters(text: str) -> None:
     plain = StyledLine(text, ("\x1b[31m" + text, "broken")).plain
-    assert not [ch for ch in plain if ch < " " or "\x7f" <= ch <= "\x9f" or ch in _ORDERS]
+    assert not [ch for ch in plain if ch < " " or "\x7f" <= ch <= "\x9f" or ch in _BIDI_CONTROLS]
 
 
-def test_escape_sequences_and_bidirectional_orders_are_shown_as_code_points() -> None:
+def test_escape_sequences_and_bidi_controls_are_shown_as_code_points() -> None:
     assert StyledLine("a\x1b]52;c;ZXZpbA==\x07b\u202ec\x9b2Jd").plain == r"a\x1b]52;c;ZXZpbA==\x07b<U+202E>c\x9b2Jd"
 
 
 @pytest.mark.parametrize("width", [0, 1, 5, 20, 80])
-def test_ends_and_columns_fit(width: int) -> None:
+def test_spread_and_table_row_respect_their_widths(width: int) -> None:
     assert spread("left side", "right side", width).width <= max(width, 0)
     widths = fit_widths([10, 20, 30], width)
     assert table_row(["a" * 50, "b" * 50, "c" * 50], widths).width == sum(widths) + 4
 
 
-def test_columns_align_numbers_at_the_right() -> None:
+def test_table_row_right_aligns_selected_columns() -> None:
     assert table_row(["node", "7", "x"], [6, 4, 3], right_aligned=[1]).plain == "node       7  x  "
 
 

@@ -14,23 +14,23 @@ from tests.support.states import NOW
 STYLE = StyleContext(DARK, lambda: NOW)
 
 
-def test_of_32_nodes_those_with_a_fault_come_first_and_all_fit() -> None:
+def test_probe_matrix_of_32_nodes_fits_and_lists_faults_first() -> None:
     seen = simulate(32, into(30), links=2)
     rows = render_probe(seen, STYLE.render_context(182))
     assert len(rows) == 1 + 32
-    assert rows[0].line.plain.split()[3] == "e30"  # the receiver that hears nobody
+    assert rows[0].line.plain.split()[3] == "e30"  # the node that receives nothing
     assert max(row.line.width for row in rows) <= 182
 
 
-def test_in_a_narrow_terminal_the_worst_are_shown_and_the_rest_is_counted() -> None:
+def test_narrow_probe_matrix_shows_worst_nodes_and_counts_the_rest() -> None:
     lines = [row.line.plain for row in render_probe(simulate(32, between({7}, {8})), STYLE.render_context(60))]
     assert lines[1].startswith(("node7 ", "node8 "))
     assert "22 more nodes not shown" in lines[-1]
 
 
-async def test_the_cursor_does_not_mark_the_matrix_beside_its_item() -> None:
-    async with console(console_states.probed(), (160, 48)) as it:
-        page = it.pane.row_list
+async def test_cursor_highlight_does_not_cover_the_adjacent_matrix() -> None:
+    async with console(console_states.probed(), (160, 48)) as ui:
+        page = ui.pane.row_list
         lines = page.render_lines(Region(0, 0, page.size.width, 9))
         line = next(line for line in lines if line.text.startswith("▌"))
         backgrounds = [segment.style and segment.style.bgcolor for segment in line if segment.text.strip()]

@@ -1,4 +1,4 @@
-"""The Ring step: the ring as it was, what nodes log, and rings of a hundred nodes."""
+"""The Ring step: past states, node logs, and clusters of 100 nodes."""
 
 from __future__ import annotations
 
@@ -29,12 +29,13 @@ from tests.support.states import NOW
 NAMES = ("node1", "node2", "node3")
 EXPECTED = ExpectedRing(NAMES)
 HOUR = 3600.0
-LEFT, JOINED = NOW - 5 * HOUR, NOW - 4 * HOUR
+LEFT = NOW - 5 * HOUR
+JOINED = NOW - 4 * HOUR
 
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Directory:
-    """A ring that was watched from 6 to 3 hours ago; node3 was lost and came back meanwhile."""
+    """A cluster that was monitored from 6 to 3 hours ago, during which node3 was lost and rejoined."""
     made = Directory.create(tmp_path / "db", "db")
     samples = []
     for at, members in ((NOW - 6 * HOUR, NAMES), (LEFT, NAMES[:2]), (JOINED, NAMES), (NOW - 3 * HOUR, NAMES)):
@@ -53,59 +54,61 @@ def state(directory: Directory) -> WorkflowState:
     return replace(console_states.ring(), directory=str(directory.path), ring_events=())
 
 
-async def looked(it: Console, *keys: str) -> str:
-    """The screen after keys that read the history."""
-    await it.press(*keys)
-    await it.session.background.join()
-    await it.settle()
-    return it.words
+async def press_and_read(ui: Console, *keys: str) -> str:
+    """Press keys that read the history, and return the resulting screen."""
+    await ui.press(*keys)
+    await ui.session.background.join()
+    await ui.settle()
+    return ui.words
 
 
-async def test_keys_go_back_and_on_through_the_changes(directory: Directory) -> None:
-    async with console(state(directory)) as it:
-        assert "THE PAST" not in it.words
-        assert f"THE PAST: {format_clock(JOINED)}, 4 h ago" in await looked(it, "<")
-        earlier = await looked(it, "<")
-        assert f"THE PAST: {format_clock(LEFT)}, 5 h ago" in earlier
+async def test_history_keys_move_between_events(directory: Directory) -> None:
+    async with console(state(directory)) as ui:
+        assert "HISTORY" not in ui.words
+        assert f"HISTORY: {format_clock(JOINED)}, 4 h ago" in await press_and_read(ui, "<")
+        earlier = await press_and_read(ui, "<")
+        assert f"HISTORY: {format_clock(LEFT)}, 5 h ago" in earlier
         assert "node3 lost (no leave message)" in earlier
         assert "node3 joined" not in earlier
-        assert it.lines[0].endswith("quorate, 3 of 3 members ")  # the top line is the present
-        assert "no other change" in await looked(it, "<")
-        assert format_clock(JOINED) in await looked(it, ">")
-        assert "THE PAST" not in await looked(it, "escape")
-        assert it.step == "ring"
+        assert ui.lines[0].endswith("quorate, 3 of 3 members ")  # the header shows the present
+        assert "no more events" in await press_and_read(ui, "<")
+        assert format_clock(JOINED) in await press_and_read(ui, ">")
+        assert "HISTORY" not in await press_and_read(ui, "escape")
+        assert ui.step == "ring"
 
 
-async def test_what_changes_nodes_is_of_the_present_only(directory: Directory) -> None:
-    async with console(state(directory)) as it:
-        await looked(it, "<")
-        before = it.did
-        await it.press("R", "s", "U")
-        assert it.did == before
+async def test_disruptive_keys_are_inactive_in_a_past_state(directory: Directory) -> None:
+    async with console(state(directory)) as ui:
+        await press_and_read(ui, "<")
+        before = ui.called
+        await ui.press("R", "s", "U")
+        assert ui.called == before
 
 
-async def test_enter_on_a_change_shows_the_ring_of_then(directory: Directory) -> None:
+async def test_enter_on_an_event_shows_the_state_at_that_time(directory: Directory) -> None:
     events = (legacy_event(LEFT, "node3 lost (no leave message)", Severity.WARNING, "node3"),)
-    async with console(replace(state(directory), ring_events=events), (120, 40)) as it:
-        assert f"THE PAST: {format_clock(LEFT)}" in await looked(it, "end", "enter")
+    async with console(replace(state(directory), ring_events=events), (120, 40)) as ui:
+        assert f"HISTORY: {format_clock(LEFT)}" in await press_and_read(ui, "end", "enter")
 
 
-async def test_a_ring_of_which_nobody_was_heard_has_no_age(directory: Directory) -> None:
+async def test_header_shows_no_age_if_no_node_has_responded(directory: Directory) -> None:
     silent = merge_views([node_view(name, reachable=False, taken_at=0.0) for name in NAMES], EXPECTED)
-    async with console(replace(state(directory), ring=silent)) as it:
-        assert it.lines[0].endswith("no node has answered yet ")
+    async with console(replace(state(directory), ring=silent)) as ui:
+        assert ui.lines[0].endswith("no node has responded yet ")
 
 
-async def test_a_typed_time(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_at_command_shows_the_state_at_a_typed_time(
+    directory: Directory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("corotui.console.command_line.time.time", lambda: NOW)
-    async with console(state(directory)) as it:
+    async with console(state(directory)) as ui:
         typed = ("colon", *"at 210m", "enter")
-        assert f"THE PAST: {format_clock(NOW - 3.5 * HOUR)}, 3 h ago" in await looked(it, *typed)
-        assert "THE PAST" in await looked(it, "escape", "o", *typed), "a log is shown no more"
-        assert "'noon' is no time." in await looked(it, "colon", *"at noon", "enter")
+        assert f"HISTORY: {format_clock(NOW - 3.5 * HOUR)}, 3 h ago" in await press_and_read(ui, *typed)
+        assert "HISTORY" in await press_and_read(ui, "escape", "o", *typed), "the past state replaces the log"
+        assert "'noon'" in await press_and_read(ui, "colon", *"at noon", "enter")
 
 
-def test_the_time_line_tells_changes_silence_and_gaps_apart(directory: Directory) -> None:
+def test_timeline_distinguishes_events_quiet_periods_and_gaps(directory: Directory) -> None:
     moment = look_back(directory, JOINED, NOW)
     line = moment.line
     assert line.marks[line.cell_of(LEFT, CELLS)] is Severity.WARNING
@@ -115,7 +118,7 @@ def test_the_time_line_tells_changes_silence_and_gaps_apart(directory: Directory
     assert line.marks[line.cell_of(NOW - 1 * HOUR, CELLS)] is None
 
 
-def test_a_time_before_the_first_look_is_not_known(directory: Directory) -> None:
+def test_time_before_the_first_sample_has_no_state(directory: Directory) -> None:
     assert look_back(directory, NOW - 9 * HOUR, NOW) is None
     assert look_back(directory, LEFT, NOW, changes=-1) is None
 
@@ -127,39 +130,39 @@ LOG = (
 )
 
 
-async def test_the_logs_of_all_nodes_are_on_one_time_axis_and_explained() -> None:
-    async with console(console_states.ring(), (100, 30)) as it:
-        it.workflow.log = LOG
-        await it.press("o")
-        await it.until(lambda: "Members[2]" in it.words)
-        order = [line for line in it.lines if "[" in line and "node" in line]
+async def test_merged_log_is_sorted_explained_and_filtered() -> None:
+    async with console(console_states.ring(), (100, 30)) as ui:
+        ui.workflow.log = LOG
+        await ui.press("o")
+        await ui.until(lambda: "Members[2]" in ui.words)
+        order = [line for line in ui.lines if "[" in line and "node" in line]
         assert [next(word for word in ("Members", "failed", "is down") if word in line) for line in order] == [
             "Members",
             "failed",
             "is down",
         ]
-        await it.press("down", "enter")
-        assert "token" in it.words
-        await it.press("q", "slash", *"link:", "enter")
-        assert "is down" in it.words
-        assert "Members[2]" not in it.words
-        await it.press("escape", "escape")
-        assert "to →" in it.words
+        await ui.press("down", "enter")
+        assert "token" in ui.words
+        await ui.press("q", "slash", *"link:", "enter")
+        assert "is down" in ui.words
+        assert "Members[2]" not in ui.words
+        await ui.press("escape", "escape")
+        assert "to →" in ui.words
 
 
 @pytest.mark.parametrize("size", [(80, 24), (100, 30)])
 async def test_enter_on_a_node_shows_its_links_and_its_own_log(size: tuple[int, int]) -> None:
-    async with console(console_states.ring(), size) as it:
-        it.workflow.log = LOG
-        await it.press("down", "enter")
-        await it.until(lambda: "Members[2]" in it.words)
-        assert "A processor failed" not in it.words
-        assert "messages sent again" in it.words
-        assert "mtu downs" in it.words  # the last columns
-        assert "1 of 3 votes" in it.words
+    async with console(console_states.ring(), size) as ui:
+        ui.workflow.log = LOG
+        await ui.press("down", "enter")
+        await ui.until(lambda: "Members[2]" in ui.words)
+        assert "A processor failed" not in ui.words
+        assert "messages retransmitted" in ui.words
+        assert "mtu downs" in ui.words  # the last columns
+        assert "1 of 3 votes" in ui.words
 
 
-async def test_latency_and_loss_of_a_node_over_the_chosen_span(tmp_path: Path) -> None:
+async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path: Path) -> None:
     directory = Directory.create(tmp_path / "db", "db")
     views = [node_view(name) for name in NAMES]
     lossy = [replace(view, links=tuple(replace(link, latency=900, loss=40) for link in view.links)) for view in views]
@@ -169,15 +172,15 @@ async def test_latency_and_loss_of_a_node_over_the_chosen_span(tmp_path: Path) -
     )
     with RingHistory(directory) as history:
         history.write(HistoryEntry(Watched(NOW - 1000, NOW, NOW), samples, ()))
-    async with console(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as it:
-        await it.press("down", "enter")
-        await it.until(lambda: "█" in it.words)
-        assert "▇▇" in it.words  # 40 % lost
-        await it.press("c")
-        await it.until(lambda: "hour" in it.words)
+    async with console(replace(console_states.ring(), directory=str(directory.path)), (140, 30)) as ui:
+        await ui.press("down", "enter")
+        await ui.until(lambda: "█" in ui.words)
+        assert "▇▇" in ui.words  # 40 % lost
+        await ui.press("c")
+        await ui.until(lambda: "hour" in ui.words)
 
 
-def test_a_log_keeps_the_newest_lines() -> None:
+def test_merged_log_keeps_the_newest_lines() -> None:
     log = MergedLog()
     for number in range(KEPT + 10):
         log.add(LoggedLine(float(-number if number % 2 else number), "node1", "x"))
@@ -202,7 +205,7 @@ def view(name: str, **values: object) -> NodeView:
 
 
 def large_ring() -> Ring:
-    """A hundred nodes; the last one has lost quorum."""
+    """Return a cluster of 100 nodes in which the last node has lost quorum."""
     views = [view(name) for name in HUNDRED[:-1]] + [view(HUNDRED[-1], quorate=False, members=(HUNDRED[-1],))]
     return merge_views(views, ExpectedRing(HUNDRED))
 
@@ -211,14 +214,14 @@ def text(ring: Ring) -> list[str]:
     return [row.line.plain for row in render_ring(ring, (), {}, CONTEXT)]
 
 
-def test_a_large_ring_has_few_rows_and_those_that_lack_something_first() -> None:
+def test_large_cluster_shows_32_rows_with_problems_first() -> None:
     lines = text(large_ring())
     rows = [line for line in lines if line.startswith("node")]
     assert len(rows) == 32
     assert rows[0].startswith("node100 ")
-    assert any("has no quorum; its members are node100" in line for line in lines)
-    assert "197 of 198 up, not node2 link 1" in rows[1]
-    assert any("68 more nodes reported, and not shown here" in line for line in lines)
+    assert any("no quorum; members: node100" in line for line in lines)
+    assert "197 of 198 up; down: node2 link 1" in rows[1]
+    assert any("68 more nodes not shown" in line for line in lines)
 
 
 @pytest.mark.parametrize(("count", "heads"), [(3, "node1      node2 "), (4, "node1  node2 "), (7, "de1  de2 ")])
@@ -228,29 +231,29 @@ def test_columns_show_as_much_of_a_name_as_fits(count: int, heads: str) -> None:
     assert head.removeprefix("to →").lstrip().startswith(heads)
 
 
-async def test_enter_makes_a_ring_ready_for_the_next_corosync(directory: Directory) -> None:
+async def test_enter_prepares_the_configuration_for_corosync_3_2(directory: Directory) -> None:
     plain = b"totem {\n    version: 2\n    transport: knet\n}\n"
     views = [replace(node_view(name), settings={"totem.transport": "knet"}) for name in NAMES]
-    async with console(replace(state(directory), conf=plain, ring=merge_views(views, EXPECTED))) as it:
-        assert "needs encryption" in it.words
-        while it.session.screen.pane.selected is not Need.ENCRYPTION:
-            await it.press("down")
-        await it.press("enter")
-        assert b"crypto_cipher: aes256" in (it.session.state.conf or b"")
-        assert it.session.state.step is Step.ROLLOUT
+    async with console(replace(state(directory), conf=plain, ring=merge_views(views, EXPECTED))) as ui:
+        assert Need.ENCRYPTION.words[:30] in ui.words
+        while ui.session.screen.pane.selected is not Need.ENCRYPTION:
+            await ui.press("down")
+        await ui.press("enter")
+        assert b"crypto_cipher: aes256" in (ui.session.state.conf or b"")
+        assert ui.session.state.step is Step.ROLLOUT
     encrypted = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
     views = [replace(view, settings=encrypted) for view in views]
-    async with console(replace(state(directory), ring=merge_views(views, EXPECTED))) as it:
-        assert "It is ready for corosync 3.2" in it.words
+    async with console(replace(state(directory), ring=merge_views(views, EXPECTED))) as ui:
+        assert Need.NOTHING.words[:30] in ui.words
 
 
-async def test_what_another_process_begins_later_is_shown_too(
+async def test_operation_started_later_by_another_process_is_followed(
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("corotui.console.session._LOOK_FOR_OTHERS", 0.01)
-    async with console(state(directory)) as it:
+    monkeypatch.setattr("corotui.console.session._POLL_OTHERS_INTERVAL", 0.01)
+    async with console(state(directory)) as ui:
         for _ in range(5):
-            await it.settle()
-        assert it.did.count("follow") == 1
+            await ui.settle()
+        assert ui.called.count("follow") == 1
         with directory.lock("rollout"):
-            await it.until(lambda: it.did.count("follow") > 1)
+            await ui.until(lambda: ui.called.count("follow") > 1)

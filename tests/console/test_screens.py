@@ -1,4 +1,4 @@
-"""Every screen in every condition at many sizes: it paints, and says what it has to say."""
+"""Every screen renders in every state and at many sizes, and shows the essential information."""
 
 from __future__ import annotations
 
@@ -9,8 +9,12 @@ import pytest
 
 from corotui.cluster.events import CommandOutput, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
-from corotui.console.panes.rollout import describe_changes
+from corotui.console.panes.rollout import describe_changes, render_plan
+from corotui.console.render.impact import render_impact
+from corotui.console.render.layout import RenderContext
 from corotui.rollout.history.journal import COMMIT, STEPS, UNDO
+from corotui.rollout.impact_text import impact_rows
+from corotui.rollout.overrides import Override, Refusal
 from corotui.workflow.state import Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console
@@ -19,9 +23,9 @@ SCENES: dict[str, WorkflowState] = {
     "empty": console_states.empty(),
     "fresh": console_states.fresh(),
     "connecting": console_states.connecting(),
-    "looked": console_states.looked(),
+    "discovered": console_states.discovered(),
     "lacking": console_states.lacking(),
-    "software": console_states.at(Step.SOFTWARE, console_states.looked()),
+    "software": console_states.at(Step.SOFTWARE, console_states.discovered()),
     "network": console_states.network(),
     "configured": console_states.configured(),
     "planned": console_states.planned(),
@@ -37,51 +41,51 @@ ODD = [(1, 1), (2, 3), (5, 3), (10, 5), (20, 8), (40, 12), (69, 13), (79, 23), (
 
 @pytest.mark.parametrize("size", SIZES + ODD, ids=str)
 async def test_renders_at_every_size(size: tuple[int, int]) -> None:
-    async with console(console_states.empty(), size) as it:
-        for picture in SCENES.values():
-            await it.become(picture)
-            assert [len(line) for line in it.lines] == [size[0]] * size[1]
-        await it.press("d")
-        await it.press("question_mark")
-        await it.press("escape")
+    async with console(console_states.empty(), size) as ui:
+        for state in SCENES.values():
+            await ui.become(state)
+            assert [len(line) for line in ui.lines] == [size[0]] * size[1]
+        await ui.press("d")
+        await ui.press("question_mark")
+        await ui.press("escape")
 
 
-async def test_resizing_with_a_dialog_open() -> None:
-    async with console(console_states.lacking()) as it:
-        await it.press("enter")
+async def test_resizing_with_an_open_dialog_does_not_confirm_it() -> None:
+    async with console(console_states.lacking()) as ui:
+        await ui.press("enter")
         for size in ((2, 2), (1, 1), (80, 24), (30, 6), (200, 60)):
-            await it.pilot.resize_terminal(*size)
-            await it.settle()
-        await it.press("escape")
-        assert "fix" not in it.did
+            await ui.pilot.resize_terminal(*size)
+            await ui.settle()
+        await ui.press("escape")
+        assert "fix" not in ui.called
 
 
 @pytest.mark.parametrize("theme", ["light", "terminal"])
-async def test_every_theme(theme: str) -> None:
-    async with console(console_states.lacking(), theme=theme) as it:
+async def test_every_theme_renders(theme: str) -> None:
+    async with console(console_states.lacking(), theme=theme) as ui:
         for name in ("rolling", "ring", "configured"):
-            await it.become(SCENES[name])
-            assert it.text.strip()
+            await ui.become(SCENES[name])
+            assert ui.text.strip()
 
 
-async def test_ascii_only_is_ascii() -> None:
-    async with console(console_states.empty(), ascii_only=True) as it:
-        for picture in SCENES.values():
-            await it.become(picture)
-            assert it.text.isascii(), it.text
+async def test_ascii_mode_shows_only_ascii() -> None:
+    async with console(console_states.empty(), ascii_only=True) as ui:
+        for state in SCENES.values():
+            await ui.become(state)
+            assert ui.text.isascii(), ui.text
         for key in ("question_mark", "escape", "1", "a"):
-            await it.press(key)
-            assert it.text.isascii(), it.text
+            await ui.press(key)
+            assert ui.text.isascii(), ui.text
 
 
 async def test_narrow_terminals_show_the_step_in_the_title() -> None:
-    async with console(console_states.network(), (60, 20)) as it:
-        assert "3/6 Network" in it.text
-        assert "Software" not in it.text
+    async with console(console_states.network(), (60, 20)) as ui:
+        assert "3/6 Network" in ui.text
+        assert "Software" not in ui.text
 
 
 @pytest.mark.parametrize(
-    ("states", "running", "undo", "said"),
+    ("states", "running", "undo", "expected"),
     [
         ("done done running", True, False, "The new file is on 2 of 3 nodes."),
         ("done done skipped", True, False, "The new file is on all 3 nodes."),
@@ -89,64 +93,94 @@ async def test_narrow_terminals_show_the_step_in_the_title() -> None:
         ("done done done", True, True, ""),
         ("skipped skipped skipped", True, False, ""),
     ],
-    ids=["commit", "start", "undone after a commit that failed", "undoing", "restart without a new file"],
+    ids=["commit", "start", "rolled back after a failed commit", "rolling back", "restart without a new file"],
 )
-def test_a_rollout_says_that_the_new_file_is_there_only_while_it_is(
-    states: str, running: bool, undo: bool, said: str
+def test_progress_mentions_the_new_file_only_while_it_is_on_the_nodes(
+    states: str, running: bool, undo: bool, expected: str
 ) -> None:
     names = ("node1", "node2", "node3")
     commits = {name: ProgressCell(ProgressState(state)) for name, state in zip(names, states.split(), strict=True)}
     cells = {COMMIT: commits, **({UNDO: {"": ProgressCell(ProgressState.RUNNING)}} if undo else {})}
     progress = Progress(ProgressKind.ROLLOUT, "Rollout to 3 nodes", STEPS, names, cells, running=running, error="x")
     sentence = describe_changes(progress)
-    assert sentence.startswith(said) if said else not sentence
+    assert sentence.startswith(expected) if expected else not sentence
 
 
-async def test_a_line_of_a_node_that_comes_while_the_console_closes_is_no_defect() -> None:
-    async with console(console_states.rolling()) as it:
-        await it.session.screen.log_pane.remove()
-        it.workflow.tell(CommandOutput(node="node1", run=1, text="late"))
+@pytest.mark.parametrize("keys", [(), ("enter",)], ids=["step", "dialog"])
+async def test_rollout_shows_the_impact_as_aligned_rows(keys: tuple[str, ...]) -> None:
+    state = console_states.planned()
+    async with console(state, (100, 40)) as ui:
+        await ui.press(*keys)
+        shown = ui.app.screen.rows if keys else ui.pane.row_list
+        lines = [row.line.plain for row in shown.rows]
+    columns = set()
+    for label, text in impact_rows(state.plan.impact):
+        (line,) = (line for line in lines if line.startswith(f"{label} "))
+        columns.add(line.index(text[:10]))
+    assert len(columns) == 1
+
+
+def test_wrapped_impact_text_stays_in_its_column() -> None:
+    impact = console_states.planned().plan.impact
+    lines = [row.line.plain for row in render_impact(impact, RenderContext(36, 0.0))]
+    continued = [line for line in lines if line.startswith(" ")]
+    _, first_text = next(impact_rows(impact))
+    assert {len(line) - len(line.lstrip()) for line in continued} == {lines[0].index(first_text[:5])}
+
+
+@pytest.mark.parametrize(("override", "is_red"), [(Override.PACEMAKER, False), (None, True)])
+def test_plan_is_red_only_for_a_final_refusal(override: Override | None, is_red: bool) -> None:
+    refusal = Refusal("pacemaker", "Pacemaker is running.", override=override)
+    plan = replace(console_states.planned().plan, failed_checks=(refusal,))
+    styles = {style for row in render_plan(plan, RenderContext(60, 0.0)) for _, style in row.line.pieces}
+    assert ("broken" in styles) is is_red
+
+
+async def test_output_arriving_during_shutdown_causes_no_error() -> None:
+    async with console(console_states.rolling()) as ui:
+        await ui.session.screen.log_pane.remove()
+        ui.workflow.report_event(CommandOutput(node="node1", run=1, text="late"))
         await asyncio.sleep(0.2)
 
 
-async def test_the_ring_is_watched_whatever_step_is_shown() -> None:
-    async with console(console_states.looked("3.1.7", running=1)) as it:
-        await it.press("r")
-        assert "watch" in it.did
-    async with console(console_states.fresh()) as it:
-        await it.press("r")
-        assert "watch" not in it.did, "no ring runs yet"
+async def test_running_cluster_is_monitored_in_every_step() -> None:
+    async with console(console_states.discovered("3.1.7", running=1)) as ui:
+        await ui.press("r")
+        assert "watch" in ui.called
+    async with console(console_states.fresh()) as ui:
+        await ui.press("r")
+        assert "watch" not in ui.called, "the cluster is not running yet"
 
 
-async def test_the_doctor_says_what_a_fix_has_ended() -> None:
-    async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL,))) as it:
-        await it.press("d", "enter", "y")
-        assert f"Fixed: {console_states.FIREWALL.what}" in it.words
-        assert "The doctor found nothing wrong." in it.text
-        await it.press("r")
-        assert "Fixed:" not in it.text
+async def test_doctor_reports_a_verified_fix() -> None:
+    async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL,))) as ui:
+        await ui.press("d", "enter", "y")
+        assert f"Fixed: {console_states.FIREWALL.what}" in ui.words
+        assert "The doctor found no problems." in ui.text
+        await ui.press("r")
+        assert "Fixed:" not in ui.text
 
 
-async def test_the_doctor_does_not_call_fixed_what_it_cannot_see_any_more() -> None:
+async def test_doctor_does_not_report_a_fix_on_an_unreachable_node() -> None:
     lost = Finding(Severity.ERROR, NODE_UNREACHABLE, "node3 cannot be reached.", console_states.FIREWALL.node)
-    async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL, lost))) as it:
-        await it.press("d", "enter", "y")
-        assert "node3 cannot be reached." in it.words
-        assert "Fixed:" not in it.text
+    async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL, lost))) as ui:
+        await ui.press("d", "enter", "y")
+        assert "node3 cannot be reached." in ui.words
+        assert "Fixed:" not in ui.text
 
 
-async def test_what_is_fine_is_counted_and_shown_on_demand() -> None:
-    async with console(console_states.lacking()) as it:
-        assert "It is fine." not in it.text
-        await it.press("o")
-        assert "✓ It is fine." in it.text
+async def test_passed_checks_are_hidden_until_requested() -> None:
+    async with console(console_states.lacking()) as ui:
+        assert "Check passed." not in ui.text
+        await ui.press("o")
+        assert "✓ Check passed." in ui.text
 
 
-async def test_what_was_under_way_when_work_ended_no_longer_counts() -> None:
+async def test_unfinished_steps_of_an_ended_operation_are_shown_as_aborted() -> None:
     running = console_states.at(Step.SOFTWARE, console_states.rolling())
     ended = replace(running.progress, kind=ProgressKind.INSTALL, running=False, error="The build was stopped.")
-    async with console(replace(running, progress=ended, busy="", busy_since=None), (100, 40)) as it:
-        assert "· ended here" in it.text
-        assert "The build was stopped." in it.text
-        assert "corosync -t" not in it.text
-        assert "waits for 3 members" not in it.text
+    async with console(replace(running, progress=ended, busy="", busy_since=None), (100, 40)) as ui:
+        assert "· aborted" in ui.text
+        assert "The build was stopped." in ui.text
+        assert "corosync -t" not in ui.text
+        assert "waiting for 3 members" not in ui.text

@@ -1,4 +1,4 @@
-"""Every pane and dialog looks as in its snapshot; `tests.support.snapshots` says how to update them."""
+"""Every pane and dialog matches its snapshot. See `tests.support.snapshots` for how to update them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ GROUPS = [list(scenes) for _, scenes in groupby(SCENES, key=lambda scene: scene.
 
 @pytest.fixture(autouse=True)
 def _utc(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Clock times on the screen are those of the machine."""
+    """Use UTC, because the screen shows times in the local time zone."""
     with monkeypatch.context() as patch:
         patch.setenv("TZ", "UTC")
         time.tzset()
@@ -27,27 +27,27 @@ def _utc(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     time.tzset()
 
 
-async def _screen(it: Console, scene: Scene) -> str:
-    await it.show(scene)
-    asked = await it.perform(scene)
-    text = it.text
-    if asked is not None:
-        asked.cancel()
+async def _screen(ui: Console, scene: Scene) -> str:
+    await ui.show(scene)
+    pending = await ui.perform(scene)
+    text = ui.text
+    if pending is not None:
+        pending.cancel()
     return text
 
 
 @pytest.mark.parametrize("size", SIZES, ids=lambda size: f"{size[0]}x{size[1]}")
 @pytest.mark.parametrize("scenes", GROUPS, ids=lambda scenes: scenes[0].name.partition("-")[0])
-async def test_screens_are_as_in_their_snapshots(scenes: list[Scene], size: tuple[int, int]) -> None:
+async def test_screens_match_their_snapshots(scenes: list[Scene], size: tuple[int, int]) -> None:
     differences: list[str] = []
-    async with console(console_states.fresh(), size) as it:
+    async with console(console_states.fresh(), size) as ui:
         for scene in scenes:
             if scene.is_passive:
-                differences += compare_snapshot(scene.name, size, await _screen(it, scene))
+                differences += compare_snapshot(scene.name, size, await _screen(ui, scene))
     for scene in scenes:
         if not scene.is_passive:
-            async with console(console_states.fresh(), size) as it:
-                differences += compare_snapshot(scene.name, size, await _screen(it, scene))
+            async with console(console_states.fresh(), size) as ui:
+                differences += compare_snapshot(scene.name, size, await _screen(ui, scene))
     assert not differences, "\n".join(differences)
 
 

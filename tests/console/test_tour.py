@@ -1,4 +1,4 @@
-"""The tour: what its guide says, and what takes it on."""
+"""The tour: its instructions, and the conditions that advance it."""
 
 from __future__ import annotations
 
@@ -8,8 +8,9 @@ import pytest
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.console import tour as tour_screen
+from corotui.console.help_topics import help_topic
 from corotui.console.render.layout import RenderContext
-from corotui.console.tour import FAULT, HEIGHT, Stage, Tour, TourScreen, render_guide
+from corotui.console.tour import FAULT, HEIGHT, Stage, Tour, TourScreen, instructions, render_guide
 from corotui.practice.faults import FAULTS_BY_NAME
 from corotui.ring.pacemaker import Pacemaker, Standing
 from corotui.rollout.model import Outcome, RolloutStatus
@@ -27,88 +28,96 @@ def rolled_out(what: str) -> WorkflowState:
     return replace(RING, outcome=Outcome(RolloutStatus.DONE, what))
 
 
-def test_each_stage_ends_with_what_it_asks_for() -> None:
+def test_each_stage_advances_when_its_goal_is_reached() -> None:
     tour = Tour("node3")
-    assert tour.advance(console_states.looked()) is tour
+    assert tour.advance(console_states.discovered()) is tour
     assert tour.advance(replace(RING, step=Step.ROLLOUT)) is tour
     tour = tour.advance(RING)
     assert tour.stage is Stage.BREAK
-    assert tour.advance(LOST) is tour, "Space breaks it"
+    assert tour.advance(LOST) is tour, "only Space advances this stage"
     tour = tour.next(RING)
     assert tour.advance(RING) is tour
     tour = tour.advance(LOST)
     assert tour.stage is Stage.DIAGNOSE
     tour = tour.advance(replace(LOST, doctor=(CAUSE,)))
-    assert tour.stage is Stage.MEND
+    assert tour.stage is Stage.FIX
     tour = tour.advance(rolled_out("the first"))
     assert tour.stage is Stage.CHANGE
     assert tour.advance(replace(RING, outcome=tour.outcome)) is tour
     tour = tour.advance(rolled_out("another token"))
-    assert tour.stage is Stage.GO_BACK
+    assert tour.stage is Stage.ROLL_BACK
     tour = tour.advance(rolled_out("the one before"))
     assert tour.stage is Stage.END
     assert tour.advance(RING) is tour
 
 
-def test_a_ring_with_pacemaker_has_a_look_at_its_resources_before_the_end() -> None:
+def test_resources_stage_appears_only_with_pacemaker() -> None:
     above = replace(rolled_out("the one before"), ring=replace(RING.ring, pacemaker=Pacemaker(Standing.KNOWN)))
-    tour = Tour("node3", Stage.GO_BACK).advance(above)
+    tour = Tour("node3", Stage.ROLL_BACK).advance(above)
     assert tour.stage is Stage.RESOURCES
     assert tour.next(above).stage is Stage.END
 
 
 @pytest.mark.parametrize("size", [(80, 24), (40, 12), (1, 1), (160, 48)], ids=str)
-async def test_the_guide_keeps_its_height_and_leaves_the_console_as_it_is(size: tuple[int, int]) -> None:
-    async with console(console_states.looked(), size, screen_type=TourScreen) as it:
-        context = it.app.style_context.render_context(size[0])
+async def test_guide_fits_its_height_at_every_size(size: tuple[int, int]) -> None:
+    async with console(console_states.discovered(), size, screen_type=TourScreen) as ui:
+        context = ui.app.style_context.render_context(size[0])
         for stage in Stage:
             for step in Step:
                 rows = render_guide(Tour("node3", stage), console_states.at(step, RING), context)
                 assert len(rows) <= HEIGHT
         for state in (console_states.network(), RING, LOST):
-            await it.become(state)
-            assert [len(line) for line in it.lines] == [size[0]] * size[1]
+            await ui.become(state)
+            assert [len(line) for line in ui.lines] == [size[0]] * size[1]
 
 
-async def test_the_guide_says_why_a_step_exists_and_what_the_shell_has_for_it() -> None:
-    async with console(console_states.lacking(), screen_type=TourScreen) as it:
-        assert "Tour, 2 of 13: Software" in it.text
-        assert "Most rings that do not form fail here" in it.words
-        assert "shell  corotui check" in it.text
+async def test_guide_shows_the_reason_and_commands_of_a_step() -> None:
+    async with console(console_states.lacking(), screen_type=TourScreen) as ui:
+        assert "Tour, 2 of 13: Software" in ui.text
+        assert help_topic("Software").why[:40] in ui.words
+        assert "shell  corotui check" in ui.text
 
 
-def test_its_commands_name_the_practice_cluster() -> None:
-    """`corotui practice down` alone would remove another one."""
+def test_every_page_has_its_own_reason_and_fits_80_columns() -> None:
+    pages = [instructions(Tour("node3"), console_states.at(step, RING)) for step in Step]
+    pages += [instructions(Tour("node3", stage), RING) for stage in Stage if stage is not Stage.SET_UP]
+    first_sentences = [page.why.partition(". ")[0] for page in pages]
+    assert len(set(first_sentences)) == len(pages)
+    assert [page.action for page in pages if len(page.action) > 71] == []
+
+
+def test_guide_commands_include_the_practice_cluster_name() -> None:
+    """Without --name, `corotui practice down` would remove a different cluster."""
     context = RenderContext(200, 0.0)
     for stage in (Stage.BREAK, Stage.END):
         guide = " ".join(row.line.plain for row in render_guide(Tour("node3", stage), RING, context))
         assert guide.count("corotui practice") == guide.count(f"--name {RING.cluster.name}") > 0
 
 
-async def test_space_breaks_the_ring_of_the_practice_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_space_injects_the_fault_once(monkeypatch: pytest.MonkeyPatch) -> None:
     injected: list[tuple[str, ...]] = []
     monkeypatch.setattr(tour_screen, "name_of_directory", lambda directory: "db")
     monkeypatch.setattr(tour_screen, "inject", lambda fault, node, *, name: injected.append((fault, node, name)))
-    async with console(RING, screen_type=TourScreen) as it:
-        assert "Break it" in it.text
-        await it.press("space", "space")
-        await it.session.background.join()
-        await it.settle()
-        assert "Wait: the others miss the node" in it.text
+    async with console(RING, screen_type=TourScreen) as ui:
+        assert "Break it" in ui.text
+        await ui.press("space", "space")
+        await ui.session.background.join()
+        await ui.settle()
+        assert ui.session.screen.tour.stage is Stage.NOTICE
     assert injected == [("host-firewall", "node3", "db")]
     assert FAULT in FAULTS_BY_NAME
 
 
-async def test_the_keys_of_the_guide_lead_from_another_token_to_its_rollout() -> None:
+async def test_keys_in_the_guide_roll_out_a_new_token_timeout() -> None:
     guide = render_guide(Tour("node3", Stage.CHANGE), RING, RenderContext(78, NOW))[1].line.plain
-    assert guide.endswith("Ctrl+S, Esc, 2 times Enter, y.")
-    async with console(replace(console_states.planned(), conf=console_states.CONF), screen_type=TourScreen) as it:
-        await it.press("4", "e", "down", "end", "enter", *"token: 5000", "ctrl+s", "escape", "enter", "enter", "y")
-        assert "save_conf" in it.did
-        assert "apply" in it.did
+    assert guide.endswith("Ctrl+S, Esc, Enter twice, y.")
+    async with console(replace(console_states.planned(), conf=console_states.CONF), screen_type=TourScreen) as ui:
+        await ui.press("4", "e", "down", "end", "enter", *"token: 5000", "ctrl+s", "escape", "enter", "enter", "y")
+        assert "save_conf" in ui.called
+        assert "execute" in ui.called
 
 
-async def test_a_readonly_console_breaks_nothing() -> None:
-    async with console(RING, screen_type=TourScreen, readonly=True) as it:
-        await it.press("space")
-        assert "Space lets the firewall" in it.text
+async def test_readonly_console_does_not_inject_the_fault() -> None:
+    async with console(RING, screen_type=TourScreen, readonly=True) as ui:
+        await ui.press("space")
+        assert ui.session.screen.tour.stage is Stage.BREAK

@@ -1,4 +1,4 @@
-"""Every pane and every dialog in the conditions an operator meets: what the snapshots show and the bench measures."""
+"""Every pane and dialog in its typical states, for snapshots and benchmarks."""
 
 from __future__ import annotations
 
@@ -26,22 +26,22 @@ Question = Callable[[ConsolePrompter], Coroutine[Any, Any, object]]
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """A state of the workflow, and what the operator does in it."""
+    """A workflow state and the operator's actions in it."""
 
     name: str
-    """ "PANE-CONDITION" or "dialog-NAME"; also the name of the snapshot's file."""
+    """The name of the scene and its snapshot file: "PANE-CONDITION" or "dialog-NAME"."""
     state: WorkflowState
-    """What the console shows before any key."""
+    """The state before any key is pressed."""
     keys: tuple[str, ...] = ()
     """Keys pressed in that state, named as Textual names them."""
     events: tuple[Event, ...] = ()
-    """What the workflow reports before the keys are pressed."""
+    """Events that the workflow reports before the keys are pressed."""
     question: Question | None = None
-    """What ssh asks the operator before the keys are pressed, None for nothing."""
+    """An ssh prompt that opens before the keys are pressed, or None."""
 
     @property
     def is_passive(self) -> bool:
-        """Whether the operator only looks, so that another scene can follow on the same console."""
+        """True if the scene has no input or events, so that the next scene can reuse the console."""
         return not self.keys and not self.events and self.question is None
 
 
@@ -54,8 +54,8 @@ def _loading(step: Step) -> WorkflowState:
 
 
 def _lost(base: WorkflowState) -> WorkflowState:
-    """The same with the connection to node3 lost; what is known of it is 42 s old."""
-    failure = WorkError(SILENT, next_step="Look whether it runs.")
+    """Return the state with the connection to node3 lost and its facts 42 s old."""
+    failure = WorkError(SILENT, next_step="Check that the node is running.")
     gone = NodeStatus("node3", Connection.LOST, SILENT, facts("node3", age=42.0), failure=failure)
     return replace(base, nodes=(*base.nodes[:2], gone))
 
@@ -74,8 +74,9 @@ def _installing(*, error: str = "") -> WorkflowState:
     progress = Progress(
         ProgressKind.INSTALL, title, tuple(cells), NAMES, cells, {"install corosync": 600.0}, running, error
     )
-    busy, since = (title, NOW - 9) if running else ("", None)
-    base = states.at(Step.SOFTWARE, states.looked())
+    busy = title if running else ""
+    since = NOW - 9 if running else None
+    base = states.at(Step.SOFTWARE, states.discovered())
     return replace(base, progress=progress, busy=busy, busy_since=since, error=error)
 
 
@@ -83,15 +84,15 @@ def _refused_plan() -> WorkflowState:
     planned = states.planned()
     assert planned.plan is not None
     refusals = (
-        Refusal("pacemaker", "Pacemaker runs there.", "node2", override=Override.PACEMAKER),
+        Refusal("pacemaker", "Pacemaker is running.", "node2", override=Override.PACEMAKER),
         Refusal("release", "corosync 1.4.2 cannot read this file.", "node3", next_step="Upgrade it."),
     )
     return replace(planned, plan=replace(planned.plan, failed_checks=refusals))
 
 
 def _without_ring(*, busy: bool) -> WorkflowState:
-    asking = ("asking 3 nodes", NOW - 2) if busy else ("", None)
-    return replace(states.planned(), step=Step.RING, busy=asking[0], busy_since=asking[1])
+    state = replace(states.planned(), step=Step.RING)
+    return replace(state, busy="querying 3 nodes", busy_since=NOW - 2) if busy else state
 
 
 def _ring_without_quorum() -> WorkflowState:
@@ -101,7 +102,7 @@ def _ring_without_quorum() -> WorkflowState:
         states.view("node3", up=False),
     )
     events = (
-        legacy_event(NOW - 90, "the ring is whole", detail="3 members, quorum"),
+        legacy_event(NOW - 90, "the cluster is healthy", detail="3 members, quorum"),
         legacy_event(NOW - 42, "node3 left", Severity.WARNING, "node3", "2 members, quorum kept"),
         legacy_event(NOW - 41, "node2 left", Severity.ERROR, "node2", "1 member, quorum lost"),
     )
@@ -118,9 +119,9 @@ BROKEN_CONF = states.CONF.replace(b"cluster_name:", b"cluster_nam:").replace(b"n
 PANES: tuple[Scene, ...] = (
     Scene("nodes-empty", states.empty()),
     Scene("nodes-loading", states.connecting()),
-    Scene("nodes-normal", states.looked("3.1.7", running=40)),
+    Scene("nodes-normal", states.discovered("3.1.7", running=40)),
     Scene("nodes-error", replace(states.connecting(), busy="", busy_since=None, error=f"node3: {REFUSED}")),
-    Scene("nodes-lost", _lost(states.looked("3.1.7"))),
+    Scene("nodes-lost", _lost(states.discovered("3.1.7"))),
     Scene("software-empty", _empty(Step.SOFTWARE)),
     Scene("software-loading", _loading(Step.SOFTWARE)),
     Scene("software-normal", states.lacking()),
@@ -142,7 +143,7 @@ PANES: tuple[Scene, ...] = (
     Scene("configuration-error", replace(states.configured(), proposed_conf=BROKEN_CONF)),
     Scene("configuration-lost", _lost(states.configured())),
     Scene("rollout-empty", _empty(Step.ROLLOUT)),
-    Scene("rollout-planning", replace(states.planned(), plan=None, busy="making the plan", busy_since=NOW - 1)),
+    Scene("rollout-planning", replace(states.planned(), plan=None, busy="planning", busy_since=NOW - 1)),
     Scene("rollout-normal", states.planned()),
     Scene("rollout-refused", _refused_plan()),
     Scene("rollout-loading", states.rolling()),
@@ -177,7 +178,7 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-help", states.lacking(), ("question_mark",)),
     Scene("dialog-help-doctor", replace(states.ring(), doctor=states.FINE), ("d", "question_mark")),
     Scene("dialog-confirm-fix", states.lacking(), ("enter",)),
-    Scene("dialog-confirm-install", states.at(Step.SOFTWARE, states.looked()), ("enter",)),
+    Scene("dialog-confirm-install", states.at(Step.SOFTWARE, states.discovered()), ("enter",)),
     Scene("dialog-confirm-rollout", states.planned(), ("enter",)),
     Scene("dialog-confirm-remove", states.fresh(), ("down", "x")),
     Scene("dialog-add-node", states.empty(), ("a",)),

@@ -1,4 +1,4 @@
-"""States of a workflow at every step, in several conditions, for the screens that show them."""
+"""Workflow states for every step in several conditions, for console tests."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ CONF = generate_conf(RingSpec("db", tuple(NodeSpec(f"node{i}", i, (f"10.77.0.{i}
 LOOPBACK = Finding(
     Severity.WARNING,
     "name-on-loopback",
-    "node2's name means 127.0.1.1 there.",
+    "node2's name resolves to 127.0.1.1.",
     "node2",
-    why="corosync then takes the loopback address for its own.",
+    why="corosync would bind to the loopback address.",
     remedies=(
         Remedy("put 10.77.0.2 in /etc/hosts", "node2", ("sed -i 's/^127.0.1.1 .*/10.77.0.2 node2/' /etc/hosts",)),
     ),
@@ -51,23 +51,23 @@ MISSING = tuple(
     )
     for name in NAMES
 )
-FINE = tuple(Finding(Severity.OK, f"fine-{i}", "It is fine.", name) for name in NAMES for i in range(4))
+FINE = tuple(Finding(Severity.OK, f"fine-{i}", "Check passed.", name) for name in NAMES for i in range(4))
 FIREWALL = Finding(
     Severity.ERROR,
     "host-firewall",
     "node3's firewall drops UDP 5405",
     "node3",
     evidence=(
-        Evidence("node1 hears node3, node3 hears nobody", "node1, node3", "rx_ping +5 / +0 in 5 s"),
+        Evidence("node3 can send but not receive", "node1, node3", "rx_ping +5 / +0 in 5 s"),
         Evidence("a rule with a growing counter", "node3", "nft input drop, 42 packets"),
     ),
     remedies=(
         Remedy(
-            "fix on node3, kept over a restart",
+            "open the port on node3 permanently",
             "node3",
             ("nft insert rule inet filter input udp dport 5405 accept",),
             risk=Risk.NODE,
-            consequence="node3 joins the ring: 3 of 3.",
+            consequence="node3 will rejoin the cluster.",
         ),
     ),
     ruled_out=("key differs (same hash)", "address gone (10.77.0.3 is there)"),
@@ -75,34 +75,34 @@ FIREWALL = Finding(
 
 
 def steps(**standings: StepState) -> tuple[StepStatus, ...]:
-    """All steps to do but those named."""
+    """Return the status of all steps. Steps that are not given are still to do."""
     return tuple(StepStatus(step, standings.get(step.value, StepState.TODO), "") for step in Step)
 
 
 def empty(directory: str = "/proc/nowhere") -> WorkflowState:
-    """A new directory."""
+    """Return the state of a new directory."""
     return WorkflowState(Cluster("db"), directory, Step.NODES, steps(nodes=StepState.NEEDS_ATTENTION), ())
 
 
 def fresh(directory: str = "/proc/nowhere") -> WorkflowState:
-    """Three nodes, nobody asked yet."""
+    """Return three nodes that have not been queried yet."""
     return replace(
         empty(directory), cluster=Cluster("db", NODES), nodes=tuple(NodeStatus(n) for n in NAMES), steps=steps()
     )
 
 
 def connecting() -> WorkflowState:
-    """While the nodes are being asked."""
+    """Return the state while the nodes are being queried."""
     nodes = (
         NodeStatus("node1", Connection.CONNECTED, facts=facts("node1", corosync=""), live=True),
         NodeStatus("node2", Connection.CONNECTING),
         NodeStatus("node3", Connection.FAILED, "10.77.0.3 port 22 refuses the connection. Start sshd there."),
     )
-    return replace(fresh(), nodes=nodes, busy="asking 3 nodes", busy_since=NOW - 2, steps=steps(nodes=StepState.BUSY))
+    return replace(fresh(), nodes=nodes, busy="querying 3 nodes", busy_since=NOW - 2, steps=steps(nodes=StepState.BUSY))
 
 
-def looked(corosync: str = "", *, running: int = 0) -> WorkflowState:
-    """All nodes answer, nothing is wrong."""
+def discovered(corosync: str = "", *, running: int = 0) -> WorkflowState:
+    """Return the state after all nodes have responded without problems."""
     nodes = tuple(
         NodeStatus(n, Connection.CONNECTED, facts=facts(n, corosync=corosync, running=running), live=True)
         for n in NAMES
@@ -117,10 +117,10 @@ def looked(corosync: str = "", *, running: int = 0) -> WorkflowState:
 
 
 def lacking() -> WorkflowState:
-    """At Software, with something to fix on each node."""
+    """Return the Software step with a finding to fix on each node."""
     found = (LOOPBACK, *MISSING, *FINE)
     return replace(
-        looked(),
+        discovered(),
         step=Step.SOFTWARE,
         findings_by_step={Step.SOFTWARE: found},
         steps=steps(nodes=StepState.DONE, software=StepState.NEEDS_ATTENTION),
@@ -128,17 +128,17 @@ def lacking() -> WorkflowState:
 
 
 def at(step: Step, base: WorkflowState | None = None) -> WorkflowState:
-    """The same, standing at another step."""
-    return replace(base or looked("3.1.7"), step=step)
+    """Return the `base` state at another step."""
+    return replace(base or discovered("3.1.7"), step=step)
 
 
 def network() -> WorkflowState:
-    """At Network: one subnet that all nodes have, one that two have, and a finding."""
+    """Return the Network step with a finding, one subnet on all nodes, and one subnet on two nodes."""
     return replace(at(Step.NETWORK), findings_by_step={Step.NETWORK: (LOOPBACK,)})
 
 
 def probing() -> WorkflowState:
-    """At Network, while a probe runs; node3 is not ready yet."""
+    """Return the Network step during a probe, with node3 not ready yet."""
     state = at(Step.NETWORK)
     ready = ProgressCell(ProgressState.DONE, since=NOW - 3, seconds=0.4)
     cells = {"listen": {"node1": ready, "node2": ready, "node3": ProgressCell(ProgressState.RUNNING, since=NOW - 3)}}
@@ -147,7 +147,7 @@ def probing() -> WorkflowState:
 
 
 def probed() -> WorkflowState:
-    """At Network, after a probe: node2's own firewall lets nothing in."""
+    """Return the Network step after a probe found that node2's firewall drops incoming packets."""
     chain = "chain input {\ntype filter hook input priority 0; policy accept;\nudp dport 5405 drop\n}"
     wall = Firewall("nftables", True, f"table inet filter {{\n{chain}\n}}")
     report = report_probe(
@@ -158,12 +158,12 @@ def probed() -> WorkflowState:
 
 
 def configured() -> WorkflowState:
-    """At Configuration, with a file."""
+    """Return the Configuration step with a proposed file."""
     return replace(at(Step.CONFIGURATION), chosen_links=(link(0).network,), proposed_conf=CONF)
 
 
 def planned() -> WorkflowState:
-    """At Rollout, with a plan."""
+    """Return the Rollout step with a plan."""
     diff = "--- on the node\n+++ new\n@@ -0,0 +1,20 @@\n"
     diff += "".join(f"+{line}\n" for line in CONF.decode().splitlines())
     nodes = tuple(
@@ -190,21 +190,17 @@ def planned() -> WorkflowState:
             key_source="node1",
             ring_limit=38.0,
             summary=(
-                "node1 makes an authkey; node2 and node3 get it through memory.",
-                "All 3 nodes get corosync.conf, tested there with corosync -t first.",
-                "corosync starts on 3 nodes at once.",
+                "Create an authkey on node1 and copy it to node2 and node3.",
+                "Test corosync.conf and write it to all 3 nodes.",
+                "Start corosync on all 3 nodes simultaneously.",
             ),
             warnings=("node2's clock is 4 s behind.",),
             report=PlanReport(
                 found=("corosync.conf on node3 was edited by hand at 2026-11-24 19:50:00 UTC: token 3000 -> 9000.",),
-                settings=("totem.token takes a reload.",),
+                settings=("totem.token requires a reload.",),
                 steps=(
-                    PlanStep(
-                        "test the new files", NAMES, "corosync -t", "none: no daemon reads it", "they are removed"
-                    ),
-                    PlanStep(
-                        "start", NAMES, "systemctl start corosync", "none: no ring runs there", "it is stopped again"
-                    ),
+                    PlanStep("test the new files", NAMES, "corosync -t", "none", "remove the new files"),
+                    PlanStep("start", NAMES, "systemctl start corosync", "none", "stop corosync"),
                 ),
             ),
             impact=Impact(QuorumImpact(QuorumEffect.NOT_RUNNING), started=NAMES, rollback=Rollback.AUTOMATIC),
@@ -213,11 +209,11 @@ def planned() -> WorkflowState:
 
 
 def rolling(*, running: bool = True, error: str = "") -> WorkflowState:
-    """At Rollout, while node3 tests the file."""
+    """Return the Rollout step while node3 is testing the file."""
     done = ProgressCell(ProgressState.DONE, seconds=0.1)
     cells = {
         "stage files": dict.fromkeys(NAMES, done),
-        "test there": {
+        "test files": {
             "node1": done,
             "node2": done,
             "node3": ProgressCell(ProgressState.RUNNING, "corosync -t", NOW - 2)
@@ -226,8 +222,8 @@ def rolling(*, running: bool = True, error: str = "") -> WorkflowState:
         },
         "commit": dict.fromkeys(NAMES, ProgressCell()),
         "start": dict.fromkeys(NAMES, ProgressCell()),
-        "one ring": {
-            "": ProgressCell(ProgressState.WAITING, "waits for 3 members", NOW - 1) if running else ProgressCell()
+        "membership": {
+            "": ProgressCell(ProgressState.WAITING, "waiting for 3 members", NOW - 1) if running else ProgressCell()
         },
     }
     progress = Progress(
@@ -236,7 +232,7 @@ def rolling(*, running: bool = True, error: str = "") -> WorkflowState:
         tuple(cells),
         NAMES,
         cells,
-        {"one ring": 38.0, "test there": 10.0},
+        {"membership": 38.0, "test files": 10.0},
         running,
         error,
     )
@@ -245,7 +241,7 @@ def rolling(*, running: bool = True, error: str = "") -> WorkflowState:
 
 
 def view(name: str, *, up: bool = True, age: float = 0.4, lost: tuple[str, ...] = ()) -> NodeView:
-    """What a node says of the others."""
+    """Return a node's view of the cluster."""
     others = tuple(other for other in NAMES if other != name)
     if not up:
         return NodeView(name, reachable=False, taken_at=NOW - 42, error="10.77.0.3 did not answer within 5 s")
@@ -270,7 +266,7 @@ def view(name: str, *, up: bool = True, age: float = 0.4, lost: tuple[str, ...] 
 
 
 def ring_with_device(*, votes: int = 2) -> WorkflowState:
-    """At Ring, all three in it, with a quorum device that casts its votes or none for node2."""
+    """Return the Ring step with three members and a quorum device that gives `votes` to node2."""
     devices = [DeviceView("10.77.0.9", "lms", True, True, count > 0, count) for count in (2, votes, 2)]
     nodes = tuple(
         replace(view(name), device=device, total_votes=3 + (device.votes or 0), expected_votes=5, quorum=3)
@@ -280,9 +276,8 @@ def ring_with_device(*, votes: int = 2) -> WorkflowState:
 
 
 def ring(*, healthy: bool = True, age: float = 0.4) -> WorkflowState:
-    """At Ring, all three in it, or node3 lost."""
+    """Return the Ring step with three members, or with node3 lost."""
     lost = () if healthy else ("node3",)
     nodes = tuple(view(n, age=age, up=n not in lost, lost=lost) for n in NAMES)
     members = tuple(n for n in NAMES if n not in lost)
-    whole = Ring(healthy, True, 3, members, nodes)
-    return replace(planned(), step=Step.RING, ring=whole)
+    return replace(planned(), step=Step.RING, ring=Ring(healthy, True, 3, members, nodes))

@@ -1,4 +1,4 @@
-"""A workflow that does nothing on any node: it shows given states and records its calls."""
+"""A fake workflow that shows given states, records its calls and contacts no node."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ DONE = Outcome(RolloutStatus.DONE, "Done.")
 
 
 class FakeWorkflow(Workflow):
-    """`calls` holds what was called, in order; `refuse` is raised by the next call that may refuse."""
+    """`calls` records each call in order. If `refuse` is set, the next call raises it."""
 
     def __init__(self, state: WorkflowState) -> None:
         super().__init__(Directory(Path(state.directory)), prompter=NonInteractive())
@@ -48,34 +48,35 @@ class FakeWorkflow(Workflow):
         self.calls: list[tuple[object, ...]] = []
         self.refuse: CorotuiError | None = None
         self.fix_error: CorotuiError | None = None
-        """Why `fix` fails. It is shown in the state and raised, like any failure of work on nodes."""
+        """The error with which fixes fail. It is stored in the state and raised, like a real failure."""
         self.begun_with: Collection[bytes | None] = ()
-        """What the file held when the text was begun that was saved last."""
+        """The base versions that were passed to the last `save_conf`."""
         self.gate: asyncio.Event | None = None
         self.log: tuple[LoggedLine, ...] = ()
         self.service_plan = Plan("db", CONF, "", ())
 
-    # It is each of its groups of operations.
+    # This class also implements each group of operations.
     edit = nodes = members = rollout = ring = doctor = property(lambda self: self)
     qdevice = property(lambda self: FakeQdevice(self))
     fixes = property(lambda self: FakeFixes(self))
     recovery = property(lambda self: FakeRecovery(self))
 
     def show(self, state: WorkflowState) -> None:
-        """Takes a new state and tells the listeners, as an operation would."""
+        """Set a new state and notify the subscribers."""
         self._state = state
         for on_state, _ in list(self._subscribers):
             on_state(state)
 
-    def tell(self, event: Event) -> None:
-        """Reports an event, as an operation would."""
+    def report_event(self, event: Event) -> None:
+        """Send an event to the subscribers."""
         for _, on_event in list(self._subscribers):
             on_event(event)
 
     def _call(self, *what: object) -> None:
         self.calls.append(what)
         if self.refuse is not None:
-            refuse, self.refuse = self.refuse, None
+            refuse = self.refuse
+            self.refuse = None
             raise refuse
 
     @asynccontextmanager
@@ -89,11 +90,11 @@ class FakeWorkflow(Workflow):
         if self.gate is not None:
             await self.gate.wait()
 
-    def load(self, *, judge: bool = True) -> None:
+    def load(self, *, evaluate: bool = True) -> None:
         self._call("load")
 
-    def judge(self) -> None:
-        """Nothing changes: the state is what the test says."""
+    def evaluate(self) -> None:
+        """Do nothing, so that the state stays as the test has set it."""
 
     def go_to(self, step: Step) -> None:
         self._call("go_to", step)
@@ -201,7 +202,7 @@ class FakeWorkflow(Workflow):
         return replace(self.service_plan, kept_resources=()) if options.move_resources else self.service_plan
 
     async def execute(self, approved: Approved[Plan]) -> Outcome:
-        """Records the requested file for a rollout, and the whole plan for other changes."""
+        """Record the requested file for a rollout, and the whole plan for other changes."""
         plan = approved.plan
         await self._work(
             "execute", plan.request.conf if isinstance(plan.request, ConfRequest) else plan, approved.overrides.checks
@@ -270,7 +271,8 @@ class FakeQdevice:
 
     async def plan(self, request: DeviceRequest) -> QdevicePlan:
         await self.workflow._work("plan_device")
-        action, host = ("add", request.host.host) if request.host else ("remove", "10.77.0.9")
+        action = "add" if request.host else "remove"
+        host = request.host.host if request.host else "10.77.0.9"
         step = QdeviceStep("service", "node1, node2", "It starts.", "systemctl start corosync-qdevice", "none", "no")
         votes = ("Now: 3 of 3 votes, 2 needed.",)
         names = self.workflow.state.node_names

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from textual import events
 from textual.pilot import Pilot
 
-from corotui.console.background import import_the_rest
+from corotui.console.background import import_remaining_modules
 from corotui.console.clusters import ClusterListScreen
 from corotui.console.dialogs import base as dialogs
 from corotui.console.dialogs.prompter import ConsolePrompter
@@ -28,15 +28,15 @@ from tests.support.console_scenes import Scene
 from tests.support.fake_workflow import FakeWorkflow
 from tests.support.states import NOW
 
-asyncio.run(import_the_rest())  # else the first test would wait for it, at any of its keys
-dialogs.PAUSE = 0.01  # the operator of a test looks at a question before answering it
+asyncio.run(import_remaining_modules())  # otherwise the first test would wait for the imports in mid-test
+dialogs.PAUSE = 0.01  # tests wait for a prompt before they answer it
 T = TypeVar("T")
-_ROUNDS = 3  # a message, what comes of it, and what comes of that
+_ROUNDS = 3  # a message and two levels of follow-up messages
 _CHARACTERS = {"space": " ", "question_mark": "?", "colon": ":", "slash": "/"}
 
 
 def _key_event(key: str) -> events.Key:
-    """The event of a key. A character that is no letter and no digit has its Unicode name as its key's name."""
+    """Return the event for a key. Textual names punctuation keys by their Unicode names."""
     if len(key) == 1:
         return events.Key(
             key if key.isalnum() else unicodedata.name(key).lower().replace(" ", "_").replace("-", "_"), key
@@ -50,24 +50,24 @@ class Console:
 
     app: ConsoleApp
     workflow: FakeWorkflow
-    ask: ConsolePrompter
+    prompter: ConsolePrompter
     pilot: Pilot[int]
 
     async def press(self, *keys: str) -> None:
-        """Presses keys, named as Textual names them or as their character, and waits until all is rendered."""
+        """Press keys, given as Textual names or characters, and wait until the screen is rendered."""
         for key in keys:
             await self.press_blindly(key)
-            await self._notice_question()
+            await self._wait_for_prompt()
         await self.settle()
 
     async def press_blindly(self, *keys: str) -> None:
-        """Presses keys without a look at the screen: a question that comes up meanwhile goes unnoticed."""
+        """Press keys without waiting for an unexpected prompt to accept input."""
         for key in keys:
             await self._type(key)
-            await self.let_widgets_work()
+            await self.process_messages()
 
     async def press_at_once(self, *keys: str) -> None:
-        """Presses keys as a fast typist on a slow line does: all are there before the first has been handled."""
+        """Queue all keys before the first is handled, as with fast typing on a slow connection."""
         await self._type(*keys)
         await self.settle()
 
@@ -77,54 +77,54 @@ class Console:
         await self.app.keys_handled()
 
     async def settle(self) -> None:
-        """Waits until everything that is due has been rendered, and a question takes its answer."""
-        await self.let_widgets_work()
-        await self._notice_question()
+        """Wait until the screen is rendered and any open prompt accepts input."""
+        await self.process_messages()
+        await self._wait_for_prompt()
         if self.app.is_running and self.app.session is not None:
             self.session.screen.render_all()
-            await self.let_widgets_work()
+            await self.process_messages()
 
     async def until(self, condition: Callable[[], object]) -> None:
-        """Waits for what work in the background brings about."""
+        """Wait until background work has made a condition true."""
         async with asyncio.timeout(60):
             while not condition():
                 await self.settle()
 
-    async def asked(self, question: Coroutine[object, object, T]) -> asyncio.Task[T]:
-        """Shows a question of `ask`; returns it, and it waits for its answer."""
+    async def open_prompt(self, question: Coroutine[object, object, T]) -> asyncio.Task[T]:
+        """Open an ssh prompt and return the task that waits for its answer."""
         task = asyncio.create_task(question)
         await self.settle()
         return task
 
     async def become(self, state: WorkflowState) -> None:
-        """Shows another state."""
+        """Show another state."""
         self.workflow.show(state)
         await self.settle()
 
-    async def _notice_question(self) -> None:
-        """Waits until a question that came unexpectedly takes its answer."""
-        while self.app.is_running and isinstance(self.app.screen, dialogs.Dialog) and not self.app.screen.takes_keys:
-            await self.let_widgets_work()
+    async def _wait_for_prompt(self) -> None:
+        """Wait until an unexpected prompt accepts input."""
+        while self.app.is_running and isinstance(self.app.screen, dialogs.Dialog) and not self.app.screen.accepts_keys:
+            await self.process_messages()
 
-    async def let_widgets_work(self) -> None:
-        """Waits until all widgets have handled their messages, and those that came of these.
+    async def process_messages(self) -> None:
+        """Wait until all widgets have handled their messages, including follow-up messages.
 
-        Pilot's own press and pause also wait until the process is idle: at least 65 ms a key. These rounds take 5 ms.
+        Pilot's own `press` and `pause` also wait until the process is idle, which takes at least 65 ms instead of 5 ms.
         """
         for _ in range(_ROUNDS):
             await self.pilot.pause(0)
 
     async def show(self, scene: Scene) -> None:
-        """Reports the scene's events and shows its state."""
+        """Report the scene's events and shows its state."""
         for event in scene.events:
-            self.workflow.tell(event)
+            self.workflow.report_event(event)
         await self.become(scene.state)
 
     async def perform(self, scene: Scene) -> asyncio.Task[object] | None:
-        """Asks the scene's question and presses its keys; returns the question, which waits for its answer."""
-        asked = await self.asked(scene.question(self.ask)) if scene.question is not None else None
+        """Open the scene's prompt and press its keys. Return the task that waits for the prompt's answer, if any."""
+        pending = await self.open_prompt(scene.question(self.prompter)) if scene.question is not None else None
         await self.press(*scene.keys)
-        return asked
+        return pending
 
     @property
     def session(self) -> Session:
@@ -134,7 +134,7 @@ class Console:
 
     @property
     def opened(self) -> Path | None:
-        """The cluster that lies over the list of clusters."""
+        """The directory of the cluster that was opened from the list, or None."""
         return Path(self.session.state.directory) if self.app.session and len(self.app.screen_stack) > 1 else None
 
     @property
@@ -154,16 +154,16 @@ class Console:
 
     @property
     def words(self) -> str:
-        """The screen with each run of blanks as one, for sentences that wrap."""
+        """The screen text with whitespace collapsed, for matching sentences that wrap."""
         return " ".join(self.text.split())
 
     @property
     def step(self) -> str:
-        """The step that the workflow is at."""
+        """The current step of the workflow."""
         return self.workflow.state.step.value
 
     @property
-    def did(self) -> list[str]:
+    def called(self) -> list[str]:
         """Names of the methods that were called on the workflow, in order."""
         return [str(call[0]) for call in self.workflow.calls]
 
@@ -178,8 +178,9 @@ def make_app(
     keymap: Keymap | None = None,
     screen_type: type[MainScreen] = MainScreen,
 ) -> tuple[ConsoleApp, FakeWorkflow, ConsolePrompter]:
-    """The console on a fake workflow with this state, which asks by the prompter. Its clock stands still at NOW."""
-    workflow, prompter = FakeWorkflow(state), ConsolePrompter()
+    """Return a console with its fake workflow and prompter. The clock is fixed at NOW."""
+    workflow = FakeWorkflow(state)
+    prompter = ConsolePrompter()
     app = app_type(StyleContext(PALETTES[theme], lambda: NOW, keymap or Keymap(), ascii=ascii_only))
     app.session = Session(app, workflow, prompter, screen_type, readonly=readonly)
     return app, workflow, prompter
@@ -187,27 +188,27 @@ def make_app(
 
 @asynccontextmanager
 async def console(state: WorkflowState, size: tuple[int, int] = (80, 24), **options: Any) -> AsyncIterator[Console]:
-    """An open console; `options` as for `make_app`."""
+    """Open a console. `options` are passed to `make_app`."""
     app, workflow, prompter = make_app(state, **options)
     async with app.run_test(size=size) as pilot:
-        it = Console(app, workflow, prompter, pilot)
-        await it.settle()
+        ui = Console(app, workflow, prompter, pilot)
+        await ui.settle()
         try:
-            yield it
+            yield ui
         finally:
             app.detach()
-            await it.session.background.stop_watches()
+            await ui.session.background.stop_watches()
 
 
 @asynccontextmanager
 async def cluster_list(
     here: Path, size: tuple[int, int] = (100, 24), *, selected: str = "", readonly: bool = False, **style: Any
 ) -> AsyncIterator[Console]:
-    """The open list of the clusters in a folder. A cluster that is opened from it has a real workflow."""
+    """Open the cluster list for a directory. Clusters that are opened from it use a real workflow."""
     app = ConsoleApp(StyleContext(now=lambda: NOW, **style))
     app.home = ClusterListScreen(app, here, here / selected, readonly=readonly)
     async with app.run_test(size=size) as pilot:
-        it = Console(app, None, None, pilot)
-        await it.settle()
-        yield it
+        ui = Console(app, None, None, pilot)
+        await ui.settle()
+        yield ui
     await app.home.background.stop_watches()

@@ -1,4 +1,4 @@
-"""A terminal that is not there: the console draws on it as on a real one, and what it writes is counted."""
+"""An emulated terminal that counts the console's output and shows the resulting screen."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from tests.support.screen_emulator import Screen
 
 
 class RecordingDriver(ConsoleDriver):
-    """Counts what is written and shows it on a screen. Reads nothing: keys are events."""
+    """Counts the output and feeds it to an emulated screen. Keys are posted as events instead of being read."""
 
     def __init__(
         self, app: App[Any], *, debug: bool = False, mouse: bool = True, size: tuple[int, int] | None = None
     ) -> None:
         super().__init__(app, debug=debug, mouse=mouse, size=size)
         self.written = 0
-        """How many bytes were written so far."""
+        """The number of bytes written so far."""
         self.screen = Screen(*(size or (80, 24)))
-        """What a terminal shows of them."""
+        """The resulting screen."""
         self._recorded_app = app
         self._given_size = size or (80, 24)
 
@@ -56,19 +56,19 @@ class RecordingDriver(ConsoleDriver):
 
 
 class RecordedApp(ConsoleApp):
-    """A console whose terminal never vanishes, and which does not outlive a defect."""
+    """A console that never loses its terminal, and raises internal errors instead of surviving them."""
 
-    first_defect: Exception | None = None
+    first_error: Exception | None = None
 
-    def handle_defect(self, error: Exception) -> bool:
-        self.first_defect = self.first_defect or error
+    def handle_internal_error(self, error: Exception) -> bool:
+        self.first_error = self.first_error or error
         return False
 
     def exit_if_terminal_gone(self) -> bool:
         return False
 
     def action_suspend_process(self) -> None:
-        """There is no shell that could wake the process up again."""
+        """Do nothing, because no shell could resume the process."""
 
 
 class RecordedConsole(Console):
@@ -76,7 +76,7 @@ class RecordedConsole(Console):
 
     @property
     def terminal(self) -> RecordingDriver:
-        """The driver: how many bytes were written, and the screen that they make."""
+        """The driver, with the byte count and the emulated screen."""
         driver = self.app._driver
         assert isinstance(driver, RecordingDriver)
         return driver
@@ -89,7 +89,7 @@ async def run_recorded(
     *,
     readonly: bool = False,
 ) -> None:
-    """Opens the console on a fake workflow and lets `drive` use it; the clock stands still at NOW.
+    """Open the console on a fake workflow and pass it to `drive`. The clock is fixed at NOW.
 
     Raises the first exception of the console or of `drive`.
     """
@@ -98,26 +98,26 @@ async def run_recorded(
     app.driver_class = RecordingDriver
 
     async def auto_pilot(pilot: Pilot[Any]) -> None:
-        it = RecordedConsole(app, workflow, prompter, pilot)
-        await it.settle()
+        ui = RecordedConsole(app, workflow, prompter, pilot)
+        await ui.settle()
         try:
-            await drive(it)
+            await drive(ui)
         finally:
             app.detach()
-            await it.session.background.stop_watches()
+            await ui.session.background.stop_watches()
             app.exit(0)
 
     await app.run_async(size=size, auto_pilot=auto_pilot)
-    if app.first_defect is not None:
-        raise app.first_defect
+    if app.first_error is not None:
+        raise app.first_error
 
 
-def meant(it: RecordedConsole) -> Screen:
-    """The screen as a terminal shows it that gets every line, rendered anew."""
-    for each in it.app.screen_stack:
-        for widget in each.walk_children(Widget, with_self=True):
+def full_render(ui: RecordedConsole) -> Screen:
+    """Return the screen that results from rendering and writing every line again."""
+    for layer in ui.app.screen_stack:
+        for widget in layer.walk_children(Widget, with_self=True):
             widget._styles_cache.clear()
-    screen = Screen(*it.app.size)
-    for y, strip in enumerate(it.app.frame()):
-        screen.feed(f"\x1b[{y + 1}H{strip.render(it.app.console)}".encode())
+    screen = Screen(*ui.app.size)
+    for y, strip in enumerate(ui.app.frame()):
+        screen.feed(f"\x1b[{y + 1}H{strip.render(ui.app.console)}".encode())
     return screen

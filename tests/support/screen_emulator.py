@@ -1,4 +1,4 @@
-"""A terminal to read what the console writes: pyte, with the sequences taken out that it does not know."""
+"""A terminal emulator for reading the console's output. It wraps pyte and filters out unsupported sequences."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ _COMPLETE = re.compile(
 )
 _UNKNOWN = re.compile(
     r"\x1b\[[<>=][0-9;]*[@-~]|\x1b\[[?]?[0-9;]*\$[@-~]|\x1b[\]P^_X][^\x07\x1b]*(?:\x07|\x1b\\)"
-    r"|\x1b\[\?[0-9;]*n"  # questions: tmux 3.8 asks for the colour scheme
+    r"|\x1b\[\?[0-9;]*n"  # queries; tmux 3.8 requests the color scheme
 )
 _OTHER_BUFFER = re.compile(r"\x1b\[\?1049[hl]")
 
 Look = tuple[str, ...]
-"""A character, its colours and attributes. A blank has only what can be seen of it."""
+"""A character with its colors and attributes. A space has only its visible attributes."""
 
 
 class _Terminal(pyte.Screen):
-    """Erases also lines that nothing was written to."""
+    """A pyte screen that also erases cells that were never written."""
 
     def erase_in_display(self, how: int = 0, *args: object, **kwargs: object) -> None:
         for y in range(self.lines):
@@ -33,7 +33,7 @@ class _Terminal(pyte.Screen):
 
 
 class Screen:
-    """A terminal's screen. `feed` takes output in pieces of any size."""
+    """An emulated screen. `feed` accepts output in chunks of any size."""
 
     def __init__(self, columns: int = 80, rows: int = 24) -> None:
         self._screen = _Terminal(columns, rows)
@@ -43,7 +43,7 @@ class Screen:
 
     @property
     def lines(self) -> list[str]:
-        """The lines, without blanks at their ends."""
+        """The lines without trailing spaces."""
         screen = self._screen
         return ["".join(screen.buffer[y][x].data for x in range(screen.columns)).rstrip() for y in range(screen.lines)]
 
@@ -54,17 +54,17 @@ class Screen:
 
     @property
     def words(self) -> str:
-        """The screen with each run of blanks as one."""
+        """The screen text with whitespace collapsed."""
         return " ".join(self.text.split())
 
     @property
     def cells(self) -> list[list[Look]]:
-        """Every cell as it is seen, line by line."""
+        """The appearance of every cell, line by line."""
         screen = self._screen
         return [[_seen(screen.buffer[y][x]) for x in range(screen.columns)] for y in range(screen.lines)]
 
     def feed(self, data: bytes) -> None:
-        """Takes output. A sequence or a character that is not complete waits for the rest."""
+        """Process output. An incomplete sequence or character is buffered until the rest arrives."""
         text = self._rest + self._decoder.decode(data)
         escape = text.rfind("\x1b")
         if text[escape:] == "\x1b\\":  # the end of a string

@@ -1,8 +1,8 @@
-"""Screens as text files that a review can read; one file per scene and size.
+"""Screens as text files for review, one file per scene and size.
 
     UPDATE_SNAPSHOTS=1 python -m pytest tests/console/test_snapshots.py
 
-writes them anew. Look at the difference before committing it.
+regenerates them. Review the diff before committing it.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ UPDATE = bool(os.environ.get("UPDATE_SNAPSHOTS"))
 
 
 def snapshot_path(name: str, size: tuple[int, int]) -> Path:
-    """Where the screen of a scene at a size (columns, rows) is kept."""
+    """Return the path of a scene's snapshot at a size (columns, rows)."""
     return FOLDER / f"{size[0]}x{size[1]}" / f"{name}.txt"
 
 
 def compare_snapshot(name: str, size: tuple[int, int], text: str) -> list[str]:
-    """The difference of a screen to its snapshot, line by line; nothing where they agree. Writes it in an update."""
+    """Return the diff between a screen and its snapshot. In update mode, write the snapshot instead."""
     path = snapshot_path(name, size)
     text = text.rstrip("\n") + "\n"
     if UPDATE:
@@ -34,7 +34,7 @@ def compare_snapshot(name: str, size: tuple[int, int], text: str) -> list[str]:
 
 
 def unknown_snapshots(names: set[str], sizes: list[tuple[int, int]]) -> list[Path]:
-    """Files that belong to no scene. Deletes them in an update."""
+    """Return the snapshot files that belong to no scene. In update mode, delete them instead."""
     wanted = {snapshot_path(name, size) for name in names for size in sizes}
     unknown = [path for path in sorted(FOLDER.rglob("*.txt")) if path not in wanted]
     if UPDATE:

@@ -1,4 +1,4 @@
-"""A console in a pseudo-terminal of its own, driven by keystrokes and read from its screen."""
+"""Runs a console in its own pseudo-terminal, sends it keys and reads its screen."""
 
 from __future__ import annotations
 
@@ -34,15 +34,20 @@ KEYS = {
 
 
 def _take_terminal() -> None:
-    """As a shell starts a job in the foreground. Tests that a script starts with `&` would pass on that SIGINT is
-    ignored, and Python then raises no KeyboardInterrupt."""
+    """Set up the process as a shell sets up a foreground job.
+
+    If a script starts the tests with `&`, SIGINT is inherited as ignored, and Python raises no KeyboardInterrupt.
+    """
     fcntl.ioctl(0, termios.TIOCSCTTY, 0)
     signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 class Terminal:
-    """`presses` counts keys. `read_at`: when the last bytes came, in seconds of perf_counter. `controlling`: the
-    process gets SIGHUP when the terminal goes."""
+    """A process in a pseudo-terminal.
+
+    `presses` counts keys, and `read_at` is the perf_counter time of the last output. If `controlling` is true, the
+    process receives SIGHUP when the terminal closes.
+    """
 
     def __init__(
         self,
@@ -72,11 +77,11 @@ class Terminal:
         self.read_at = 0.0
 
     def resize(self, columns: int, rows: int) -> None:
-        """Gives the terminal another size. What is read from then on is emulated at the first one."""
+        """Resize the terminal. The emulated screen keeps its original size."""
         fcntl.ioctl(self.master, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
 
     def read(self, until: Callable[[], bool], limit: float = PATIENCE) -> bool:
-        """Reads until the condition holds, the time is over, or the process ends; whether it holds."""
+        """Read until the condition is true, the timeout expires or the process ends. Return the condition."""
         end = time.monotonic() + limit
         while not until() and time.monotonic() < end:
             if select.select([self.master], [], [], 0.1)[0]:
@@ -92,34 +97,34 @@ class Terminal:
         return until()
 
     def cpu_ms(self) -> float:
-        """The CPU time that the process has taken so far, in milliseconds: the load of the machine does not count."""
+        """Return the CPU time of the process in milliseconds, which is independent of the machine's load."""
         threads = Path(f"/proc/{self.process.pid}/task").iterdir()
         return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e6
 
     def wait_for(self, text: str, limit: float = PATIENCE) -> None:
-        """Until the text stands on the screen."""
+        """Wait until the text is on the screen."""
         assert self.read(lambda: text in self.screen.words, limit), (
             f"no {text!r} within {limit:g} s on\n{self.screen.text}"
         )
 
     def press(self, *keys: str) -> None:
-        """Types keys, by name or as they are."""
+        """Type keys, given by name or literally."""
         for key in keys:
             self.presses += 1
             os.write(self.master, KEYS.get(key, key).encode())
 
     def answer(self, *keys: str) -> None:
-        """Types the answer to a question that no key has opened: it takes none before a pause."""
+        """Answer an unexpected prompt, which accepts keys only after a pause."""
         self.read(lambda: False, 1.0)
         self.press(*keys)
 
     def end(self) -> int:
-        """Reads to the end; the exit code."""
+        """Read the remaining output and return the exit code."""
         self.read(lambda: False)
         return self.process.wait(PATIENCE)
 
     def hang_up(self) -> int:
-        """Takes the terminal away, as a lost ssh session does; the exit code."""
+        """Close the terminal, as a lost ssh session does, and return the exit code."""
         os.close(self.master)
         self.master = os.open(os.devnull, os.O_RDONLY)
         return self.process.wait(PATIENCE)
@@ -134,8 +139,8 @@ def terminal(
     environment: Mapping[str, str] | None = None,
     **environ: str,
 ) -> Iterator[Terminal]:
-    """A console that is gone when the test ends. `environ` is laid over `environment`."""
-    it = Terminal(
+    """Start a console and kill it when the test ends. `environ` overrides `environment`."""
+    ui = Terminal(
         *arguments,
         program=program,
         controlling=controlling,
@@ -143,10 +148,10 @@ def terminal(
         size=size,
     )
     try:
-        yield it
+        yield ui
     finally:
-        if it.process.poll() is None:
-            it.process.kill()
-            it.process.wait()
+        if ui.process.poll() is None:
+            ui.process.kill()
+            ui.process.wait()
         with contextlib.suppress(OSError):
-            os.close(it.master)
+            os.close(ui.master)

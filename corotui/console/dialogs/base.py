@@ -24,14 +24,14 @@ from corotui.console.widgets import ButtonRow, Buttons, RowList, StatusLine
 
 T = TypeVar("T")
 
-PAUSE = 0.5  # seconds without a key after which the next one is meant for a question that came unexpectedly
-LINE_PAUSE = 3.0  # the same pause after half a line: else the rest of a password would be sent as the whole password
-_NOT_TAKEN = "What you typed was not taken: this question had just come up."
-_FRAME_HEIGHT = 5  # lines that the body must leave for heading, gaps, buttons, and a look at the screen behind
+PAUSE = 0.5  # seconds without a key press before an unexpected dialog accepts input
+LINE_PAUSE = 3.0  # the pause after an unfinished line, so that the rest of a password is not sent on its own
+_INPUT_IGNORED = "Your input was ignored because this prompt had just opened."
+_FRAME_HEIGHT = 5  # lines reserved for the heading, gaps, buttons and part of the screen behind
 
 
 class Dialog(ConsolePart, ModalScreen[T]):
-    """A question with a body, fields and buttons. Subclasses define them, and turn the chosen button into a result."""
+    """A dialog with a body, fields and buttons. Subclasses define them and turn the chosen button into a result."""
 
     DEFAULT_CSS = """
     Dialog { align: left bottom; background: transparent; }
@@ -48,47 +48,48 @@ class Dialog(ConsolePart, ModalScreen[T]):
     ]
 
     def __init__(self, heading: str, buttons: Buttons) -> None:
-        """`heading`: the question, in a few words."""
+        """The first of `buttons` is the harmless default."""
         super().__init__()
         self.heading = heading
         self.buttons = buttons
         self._harmless = next(iter(buttons))
         self.is_unexpected = False
-        """Whether work opened the dialog, not a key. Keys typed at that moment are meant for something else: the dialog
-        takes none before it is drawn and the operator has paused."""
+        """True if background work opened the dialog. Keys typed at that moment are meant for something else, so the
+        dialog ignores input until it is drawn and the operator has paused.
+        """
         self._pause: Timer | None = None
-        self._is_amid_line = False  # whether the last key that was dropped leaves a line without its Enter
+        self._is_mid_line = False  # True if the ignored input did not end with Enter
         self._sheet = Vertical()
         self._heading_line = StatusLine()
         self._notice = StatusLine()
         self.rows = RowList(focusable=False)
-        """What the operator needs to know to answer."""
+        """The widget that shows the body."""
 
     def answer(self, result: T) -> None:
-        """Closes the dialog with a result. A second call, from a key pressed twice, does nothing."""
+        """Close the dialog with a result. A second call, caused by a repeated key, does nothing."""
         if self.is_current:
             self.dismiss(result)
 
     @property
-    def takes_keys(self) -> bool:
-        """Whether keys and clicks reach the dialog. Only then a button is marked or a field has the cursor."""
+    def accepts_keys(self) -> bool:
+        """True if the dialog accepts keys and clicks. Only then is a button or field focused."""
         return self._sheet.is_attached and not self._sheet.disabled
 
     def body(self, context: RenderContext) -> Sequence[Row]:
-        """Returns what the operator needs to know to answer."""
+        """Return the text of the dialog."""
         return ()
 
     def fields(self) -> Sequence[Widget]:
-        """Returns widgets between body and buttons. Each has the class "field"."""
+        """Return the widgets between the body and the buttons. Each has the CSS class "field"."""
         return ()
 
     def choose(self, key: str) -> None:
-        """Called with the key of the chosen button; answers, unless something is wrong."""
+        """Handle the chosen button. Closes the dialog unless the input is invalid."""
         raise NotImplementedError
 
     def action_decline(self) -> None:
-        """Esc: chooses the harmless button."""
-        if self.takes_keys:
+        """Choose the harmless button. Bound to Esc."""
+        if self.accepts_keys:
             self.choose(self._harmless)
         else:
             self._drop("escape")
@@ -108,32 +109,32 @@ class Dialog(ConsolePart, ModalScreen[T]):
             self.call_after_refresh(self._wait_for_pause)
 
     def on_key(self, event: events.Key) -> None:
-        if not self.takes_keys:
+        if not self.accepts_keys:
             event.stop()
             event.prevent_default()
             self._drop(event.key)
         elif event.key == "question_mark":
             left, right = (display_key(key, ascii=self.style_context.ascii) for key in ("left", "right"))
-            text = f"{left} and {right} choose, Enter takes what is marked. Esc: {self.buttons[self._harmless]}."
+            text = f"{left} and {right} select, Enter confirms the selection. Esc: {self.buttons[self._harmless]}."
             self._notice.show(StyledLine(" ", (text, "context")))
 
     def on_paste(self, event: events.Paste) -> None:
-        if not self.takes_keys:
+        if not self.accepts_keys:
             self._drop("paste")
 
     def _drop(self, key: str) -> None:
-        """Says that a key was not taken, and waits for the end of what is being typed."""
-        self._notice.show(StyledLine(" ", (_NOT_TAKEN, "needs")))
-        self._is_amid_line = key not in ("enter", "escape") and bool(self.query(".field"))
+        """Report that a key was ignored, and wait for the operator to stop typing."""
+        self._notice.show(StyledLine(" ", (_INPUT_IGNORED, "needs")))
+        self._is_mid_line = key not in ("enter", "escape") and bool(self.query(".field"))
         self._wait_for_pause()
 
     def _wait_for_pause(self) -> None:
-        """Takes keys after a moment without one."""
+        """Accept input after a pause without key presses."""
         if self._pause is not None:
             self._pause.stop()
-        self._pause = self.set_timer(LINE_PAUSE if self._is_amid_line else PAUSE, self._take_keys)
+        self._pause = self.set_timer(LINE_PAUSE if self._is_mid_line else PAUSE, self._accept_keys)
 
-    def _take_keys(self) -> None:
+    def _accept_keys(self) -> None:
         if self._sheet.disabled:
             self._sheet.disabled = False
             self.focus_next(self.AUTO_FOCUS or "*")
@@ -148,7 +149,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
         return max(0, self.app.size.height - fields_height - _FRAME_HEIGHT)
 
     def update_content(self) -> None:
-        """Renders heading and body for the size of the screen."""
+        """Render the heading and body for the current screen size."""
         width = self.app.size.width
         self._heading_line.show(self.style_context.render_context(width).rule(self.heading))
         rows = self.body(self.style_context.render_context(max(8, width - 3)))
@@ -156,19 +157,19 @@ class Dialog(ConsolePart, ModalScreen[T]):
         self.rows.set_rows(rows)
 
     def action_scroll_body(self, lines: int) -> None:
-        """Scrolls the body. The buttons keep the focus."""
+        """Scroll the body. The buttons keep the focus."""
         self.rows.scroll_relative(y=lines, animate=False)
 
     def on_input_submitted(self) -> None:
-        """Enter in a field: chooses the button of that key."""
+        """Choose the "enter" button when Enter is pressed in a field."""
         self.choose("enter")
 
 
 class Sheet(Dialog[str]):
-    """Shows rows, and returns the key of the button that is chosen. Without buttons it is only read."""
+    """A dialog that shows rows and returns the key of the chosen button. The default button just closes it."""
 
     def __init__(self, heading: str, body: Callable[[RenderContext], Sequence[Row]], **buttons: str) -> None:
-        """`body` makes the rows for the width of the screen."""
+        """`body` renders the rows for the width of the screen."""
         super().__init__(heading, buttons or {"q": "back"})
         self._body = body
 

@@ -2,24 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from corotui.cluster.phrasing import format_node_names
 from corotui.cluster.text import lines_of
 from corotui.console.dialogs.base import Sheet
+from corotui.console.render.impact import render_impact
 from corotui.console.render.layout import (
     RenderContext,
     Row,
     StyledLine,
     sections,
 )
+from corotui.rollout.impact import Impact
 
 
-def ask_to_confirm(title: str, text: str, commands: Iterable[tuple[str, str]], node_count: int, **more: str) -> Sheet:
-    """Asks whether to do what the title says ("Install corosync on 3 nodes").
+def confirmation_dialog(
+    title: str,
+    text: str,
+    commands: Iterable[tuple[str, str]],
+    node_count: int,
+    *,
+    impact: Impact | None = None,
+    details: Sequence[str] = (),
+    can_move: bool = False,
+) -> Sheet:
+    """Return a dialog that confirms the action in `title`, such as "Install corosync on 3 nodes".
 
-    `text`: what it means, a sentence per line. `commands`: (node, command line); each is shown once.
-    `node_count`: nodes of the cluster. `more`: buttons between no and yes.
+    The dialog shows `text` (one sentence per line), the impact, the details and the commands. `commands` are
+    (node, command line) pairs; equal commands are shown once. `can_move` adds a button that moves resources first.
     """
     nodes: dict[str, list[str]] = {}
     for node, command in commands:
@@ -28,31 +39,33 @@ def ask_to_confirm(title: str, text: str, commands: Iterable[tuple[str, str]], n
     column = min(max(map(len, labels.values()), default=0), 24)
 
     def render(context: RenderContext) -> list[Row]:
-        told = context.text(*filter(str.strip, lines_of(text)))
+        description = context.text(*filter(str.strip, lines_of(text)))
+        impact_table = [] if impact is None else render_impact(impact, context)
         run: list[Row] = []
         for command, label in labels.items():
             first = StyledLine(StyledLine(label).pad(column), ("  $ ", "context"))
             for line in lines_of(command) or [""]:
                 run += context.text(line, first=first)
                 first = StyledLine(" " * first.width)
-        return sections(told, run)
+        return sections(description, impact_table, context.text(*details), run)
 
-    return Sheet(title, render, n="not now", **more, y="yes")
+    move = {"m": "move resources first"} if can_move else {}
+    return Sheet(title, render, n="cancel", **move, y="yes")
 
 
-def ask_how_to_quit(work: str) -> Sheet:
-    """Asks what happens to running work ("rolling out to 3 nodes"); returns n to stay, s to stop, r to let it run."""
+def quit_dialog(work: str) -> Sheet:
+    """Return the dialog for quitting during `work`. Its result is n (stay), s (stop) or r (keep running)."""
 
     if_stopped = (
-        "If you stop it, it ends at its next safe point: a rollout on all nodes or on none, a rolling restart after "
-        "this node."
+        "If you stop the operation, it ends at the next safe point. A rollout applies to all nodes or to none, and a "
+        "rolling restart ends after the current node."
     )
     if_left = (
-        "If you let it run, it goes on in this terminal without the screen, also when the terminal is lost. The next "
-        "console shows it."
+        "If you let it run, it continues in this terminal, even if the terminal is lost. Open the console again to "
+        "see its progress."
     )
     buttons = {"n": "stay here", "s": "stop it, then quit", "r": "quit, let it run"}
     running = f"Still running: {work}."
     return Sheet(
-        "Work is running", lambda context: context.text(running) + context.note(if_stopped, if_left), **buttons
+        "Operation in progress", lambda context: context.text(running) + context.note(if_stopped, if_left), **buttons
     )

@@ -29,19 +29,19 @@ from corotui.errors import CorotuiError, UsageError
 
 
 class Form(Dialog[None]):
-    """Fields to fill in. If what they hold is not accepted, the form says why and stays."""
+    """A dialog with input fields. If the input is invalid, the form shows the error and stays open."""
 
     AUTO_FOCUS = "Input"
 
     def __init__(
         self, heading: str, text: str, button: str, form: FormFields, accept: Callable[[Mapping[str, str]], object]
     ) -> None:
-        """`button`: what Enter does. `accept` does that with the values of the fields, or raises a CorotuiError."""
+        """`button` is the label of Enter. `accept` receives the field values and can raise a CorotuiError."""
         super().__init__(heading, {"esc": "cancel", "enter": button})
         self.text = text
-        """What is said while nothing is wrong."""
+        """The text that is shown while there is no error."""
         self.problem = ""
-        """What is wrong."""
+        """The current error message, or ""."""
         self.form = form
         self._accept = accept
 
@@ -62,16 +62,16 @@ class Form(Dialog[None]):
 
 
 class NodeForm(Form):
-    """Adds a node, or changes how ssh reaches it."""
+    """The form for adding a node or editing its ssh settings."""
 
     HINTS: ClassVar = {
-        "host": "name or address that ssh connects to; user@host works too",
-        "name": "its name; empty: the same as the host",
-        "user": "empty: from ~/.ssh/config",
-        "sudo": "yes or no: whether the user becomes root with sudo",
-        "port": "empty: 22, or from ~/.ssh/config",
-        "key": "private key file; empty: the default keys and the agent",
-        "through": "jump host; empty: none",
+        "host": "host name or address for ssh, or user@host",
+        "name": "node name (default: the host)",
+        "user": "ssh user (default: from ~/.ssh/config)",
+        "sudo": "yes to become root with sudo, otherwise no",
+        "port": "ssh port (default: from ~/.ssh/config, or 22)",
+        "key": "private key file (default: the usual keys and the agent)",
+        "through": "jump host (default: none)",
     }
 
     def __init__(
@@ -82,8 +82,10 @@ class NodeForm(Form):
         like: Node | None = None,
         title: str = "Add a node",
     ) -> None:
-        """`save` may refuse the node by a CorotuiError. `changed`: the node that is changed; None for a new one, which
-        starts with the ssh settings of `like`."""
+        """`save` can reject the node by raising a CorotuiError.
+
+        `changed` is the node to edit, or None for a new node. A new node starts with the ssh settings of `like`.
+        """
         node = changed or like
         ssh = node.ssh if node is not None else Ssh()
         values = {
@@ -95,8 +97,8 @@ class NodeForm(Form):
             "key": ssh.key or "",
             "through": ssh.jump or "",
         }
-        title = f"How ssh reaches {changed.name}" if changed else title
-        text = "Tab or ↓ goes to the next line, Enter saves, Esc cancels."
+        title = f"Edit the ssh settings of {changed.name}" if changed else title
+        text = "Tab or ↓ moves to the next field, Enter saves, Esc cancels."
         super().__init__(title, text, "save", FormFields(self.HINTS, values), lambda values: save(self._parse(values)))
         self._changed = changed
 
@@ -109,7 +111,7 @@ class NodeForm(Form):
         user = user or values["user"] or None
         port = port or values["port"] or None
         if not host:
-            raise self._refuse("host", "The node needs a host.")
+            raise self._refuse("host", "Enter a host name or address.")
         name = values["name"] or name_from_host(host)
         checks = (
             ("host", host, host_fault),
@@ -122,7 +124,7 @@ class NodeForm(Form):
             if value and (problem := fault(value)):
                 raise self._refuse(field, f"{value!r} {problem}.")
         if port is not None and not (port.isascii() and port.isdigit() and 0 < int(port[:6]) < 65536):
-            raise self._refuse("port", f"{port!r} is not a port. Ports are 1 to 65535.")
+            raise self._refuse("port", f"{port!r} is not a valid port. Use a number from 1 to 65535.")
         sudo = values["sudo"].lower()
         if sudo not in ("yes", "no", "y", "n", ""):
             raise self._refuse("sudo", "sudo must be yes or no.")

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
-from functools import cache
-from pathlib import Path
 
-import corotui
 from corotui.console.dialogs.base import Dialog
+from corotui.console.help_topics import HelpTopic
 from corotui.console.keymap.actions import ACTIONS
 from corotui.console.keys import LETTERS, KeyBinding, display_key
 from corotui.console.render.layout import (
@@ -23,46 +19,20 @@ from corotui.console.render.layout import (
 )
 from corotui.messages.glossary import load_glossary
 
-_COLUMN = 7  # cells of a key, or of the word before a text
+_COLUMN = 7  # width of the label column, in cells
 _GRID_GAP = 2  # cells between two keys of a row
 _MEANINGS = {
     "done": "done",
     "running": "current",
     "todo": "to do",
-    "needs": "needs you",
+    "needs": "needs attention",
     "failed": "failed",
     "stale": "stale",
     "up": "up",
     "down": "down",
-    "partly": "partly, or in progress",
+    "partly": "partial or in progress",
 }
-"""State -> what its glyph says."""
-
-
-@dataclass(frozen=True, slots=True)
-class HelpTopic:
-    """What `?` says about a screen."""
-
-    title: str
-    """Its name."""
-    what: str
-    """What it shows, and what can be done there."""
-    why: str
-    """Why that is needed, or why it is safe."""
-    shell: str
-    """How to do the same in a shell, with a verb of corotui."""
-    node: str
-    """What one types on a node to see it, or do it, by hand."""
-
-
-@cache
-def help_topic(title: str) -> HelpTopic:
-    """Reads what the guide says of a screen in `guide/screens.md`: four paragraphs beside its pictures."""
-    page = Path(corotui.__file__).with_name("guide") / "screens.md"
-    section = page.read_text("utf-8").replace("`", "").partition(f"\n## {title}\n")[2].partition("\n## ")[0]
-    texts = [text for text in section.strip().split("\n\n") if not re.search(r"^!|:$", text)]
-    what, why, shell, node = texts
-    return HelpTopic(title, what, why, shell.partition(": ")[2], node.partition(": ")[2])
+"""State -> the meaning of its glyph."""
 
 
 class HelpDialog(Dialog[None]):
@@ -72,7 +42,7 @@ class HelpDialog(Dialog[None]):
         self, topic: HelpTopic, screen: str, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]
     ) -> None:
         """`screen` is the name of the screen's table in keys.toml."""
-        super().__init__(topic.title, {"q": "back", "w": "words"})
+        super().__init__(topic.title, {"q": "back", "w": "glossary"})
         self._topic = topic
         self._table = screen
         self._own_keys = own_keys
@@ -86,7 +56,12 @@ class HelpDialog(Dialog[None]):
         notices_height = len(notices) + 1 if notices else 0
         keys, key_details = self._layout_keys(context, self.max_body_height - notices_height)
         topic = self._topic
-        explanation = {"what": topic.what, "why": topic.why, "shell": topic.shell, "node": topic.node}
+        explanation = {
+            "about": topic.about,
+            "why": topic.why,
+            "shell": "; ".join(topic.commands),
+            "node": "; ".join(topic.node_commands),
+        }
         glyphs = "   ".join(f"{GLYPHS[state][0]} {means}" for state, means in _MEANINGS.items())
         return sections(
             keys,
@@ -120,7 +95,7 @@ class HelpDialog(Dialog[None]):
         for key in keys:
             text = key.help or LETTERS.get(key.key, key.label)
             if key.disabled_reason:
-                text += f" (not now: {key.disabled_reason})"
+                text += f" (unavailable: {key.disabled_reason})"
             texts.append((self._display_key(key), text))
         return _render_texts(texts, context, style="key")
 
@@ -157,6 +132,6 @@ class HelpDialog(Dialog[None]):
 def _render_texts(
     texts: Collection[tuple[str, str]], context: RenderContext, style: StyleName = "context"
 ) -> list[Row]:
-    """Returns each text with what it is about before it."""
+    """Return (label, text) pairs as two aligned columns."""
     column = max([_COLUMN, *(len(word) + 2 for word, _ in texts)])
     return [row for word, text in texts for row in context.text(text, first=StyledLine((f"{word:<{column}}", style)))]

@@ -20,19 +20,19 @@ from corotui.console.render.layout import (
 from corotui.console.search import Entry, search
 from corotui.console.widgets import FormFields
 
-_ROWS = 8  # matches that are seen at once; the dialog keeps its height whatever is typed
+_ROWS = 8  # visible matches; the dialog keeps a fixed height
 
 
 class PaletteDialog(Dialog[None]):
-    """Arrows choose a match, Enter closes the dialog and does it."""
+    """A search dialog. The arrow keys select a match, and Enter runs it."""
 
     AUTO_FOCUS = "Input"
 
     def __init__(
-        self, entries: Sequence[Entry], hint: str = "a step, a command, a node, a finding, an option or a word"
+        self, entries: Sequence[Entry], hint: str = "a step, command, node, finding, option or glossary term"
     ) -> None:
-        """`hint`: what can be found."""
-        super().__init__("Go to, do or explain", {"esc": "back", "enter": "take it"})
+        """`hint` is the placeholder of the search field."""
+        super().__init__("Search", {"esc": "back", "enter": "select"})
         self._hint = hint
         self._entries = entries
         self._found: Sequence[Entry] = entries
@@ -44,7 +44,7 @@ class PaletteDialog(Dialog[None]):
         for number, entry in enumerate(self._found[first : first + _ROWS], first):
             text = StyledLine(mark("running"), (entry.text, "strong")) if number == self._index else f"  {entry.text}"
             rows.append(Row(spread(text, faint(entry.kind), context.width)))
-        rows = rows or context.note("Nothing is called so.")
+        rows = rows or context.note("No matches.")
         return [*rows, *[BLANK_ROW] * (_ROWS - len(rows))]
 
     def fields(self) -> Sequence[Widget]:
@@ -56,7 +56,7 @@ class PaletteDialog(Dialog[None]):
         self.update_content()
 
     def action_scroll_body(self, lines: int) -> None:
-        """Arrows and page keys: choose another match."""
+        """Move the selection. Bound to the arrow and page keys."""
         self._index = max(0, min(self._index + lines, len(self._found) - 1))
         self.update_content()
 

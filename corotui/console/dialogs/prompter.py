@@ -29,27 +29,29 @@ T = TypeVar("T")
 _ONLY_KEY = "ctrl+o"  # printable keys go into the field
 
 
-def ask_about_host_key(node: str, host: str, port: int, key_type: str, fingerprint: str) -> Sheet:
-    """Asks whether the host key of a new node is the right one."""
+def host_key_dialog(node: str, host: str, port: int, key_type: str, fingerprint: str) -> Sheet:
+    """Return the dialog that verifies the host key of a new node."""
     address = host if port == 22 else f"{host} port {port}"
 
     def render(context: RenderContext) -> list[Row]:
         return sections(
-            context.text(f"{address} has a host key that was never seen before:"),
+            context.text(f"{address} presented an unknown host key:"),
             context.text(fingerprint, style="strong", first=faint(f"  {key_type}  "), indent=2),
             [
-                *context.note("To compare it, run this on the node's own console:"),
+                *context.note("To verify the key, run this command on the node's own console:"),
                 *context.note(key_command(key_type), first="  "),
-                *context.note("If you accept it, it is kept in the cluster directory, and any other key is refused."),
+                *context.note("An accepted key is saved in the cluster directory. Other keys are then rejected."),
             ],
         )
 
-    return Sheet(f"First contact with {node}", render, n="refuse", y="it is the same, accept")
+    return Sheet(f"Unknown host key for {node}", render, n="reject", y="accept")
 
 
 class SecretDialog(Dialog[SudoAnswer | None]):
-    """Asks for a password or a passphrase, which is kept in memory only. The result has it, and the nodes on which sudo
-    may get it; it is None if the operator declined."""
+    """Prompts for a password or passphrase, which is kept only in memory.
+
+    The result holds the secret and the nodes on which sudo may use it, or is None if the operator declined.
+    """
 
     DEFAULT_CSS = """
     SecretDialog Input { border: none; height: 1; margin: 1 0 0 1; padding: 0; background: $panel; }
@@ -58,14 +60,16 @@ class SecretDialog(Dialog[SudoAnswer | None]):
     BINDINGS: ClassVar[list[BindingType]] = [Binding(_ONLY_KEY, "only_first", show=False)]
 
     def __init__(self, heading: str, text: str, sudo_nodes: Sequence[str] = ()) -> None:
-        """`text`: what the secret is for, a sentence per line. `sudo_nodes`: those that a password of sudo may be given
-        to; the first one asks for it."""
-        buttons = {"esc": "go on without", "enter": "use it"}
+        """`text` explains what the secret is for, one sentence per line.
+
+        `sudo_nodes` are the nodes on which a sudo password may be used. The first of them requested it.
+        """
+        buttons = {"esc": "skip", "enter": "submit"}
         if len(sudo_nodes) > 1:
             buttons = {
-                "esc": "go on without",
+                "esc": "skip",
                 _ONLY_KEY: f"only {sudo_nodes[0]}",
-                "enter": f"use it on all {len(sudo_nodes)}",
+                "enter": f"use on all {len(sudo_nodes)}",
             }
         super().__init__(heading, buttons)
         self._text = text
@@ -80,7 +84,7 @@ class SecretDialog(Dialog[SudoAnswer | None]):
         return (field,)
 
     def action_only_first(self) -> None:
-        """Uses the password on no other node."""
+        """Use the password only on the node that requested it."""
         if self._sudo_nodes:
             self.choose(_ONLY_KEY)
 
@@ -93,7 +97,7 @@ class SecretDialog(Dialog[SudoAnswer | None]):
 
 
 class ConsolePrompter:
-    """A `Prompter` of ssh. While there is no screen, every question is declined."""
+    """The console's ssh `Prompter`. Every prompt is declined while no screen is attached."""
 
     def __init__(self) -> None:
         self._open_dialog: Callable[..., object] | None = None
@@ -101,36 +105,34 @@ class ConsolePrompter:
         self._pending_answer: asyncio.Future[Any] | None = None
 
     def attach(self, open_dialog: Callable[..., object]) -> None:
-        """Questions appear on a screen from now on; see `ConsoleApp.open_dialog`."""
-        self._open_dialog = partial(contextvars.copy_context().run, open_dialog)  # a task that asks may lack the app's
+        """Show prompts on a screen from now on. See `ConsoleApp.open_dialog`."""
+        self._open_dialog = partial(contextvars.copy_context().run, open_dialog)  # the caller may lack the app context
 
     def detach(self) -> None:
-        """The screen is gone: an open question and all others are declined."""
+        """Decline the open prompt and all later ones, because the screen has closed."""
         self._open_dialog = None
         _settle(self._pending_answer, None)
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
-        return await self._ask(ask_about_host_key, node, host, port, key_type, fingerprint) == "y"
+        return await self._prompt(host_key_dialog, node, host, port, key_type, fingerprint) == "y"
 
     async def password(self, node: str, prompt: str) -> Secret | None:
-        return await self._ask_secret(f"{node} asks", prompt.strip() or "Password:")
+        return await self._prompt_for_secret(f"Log in to {node}", prompt.strip() or "Password:")
 
     async def passphrase(self, path: str) -> Secret | None:
-        return await self._ask_secret("Passphrase of a key", f"{path} is protected by a passphrase.")
+        return await self._prompt_for_secret("Key passphrase", f"{path} is protected by a passphrase.")
 
     async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
-        where = (
-            f"{format_list(others)} can be given it too: you choose below." if others else f"It is used on {node} only."
-        )
-        text = f"sudo on {node} asks for {user}'s password. It is kept in memory.\n{where}"
-        return await self._ask(SecretDialog, f"sudo on {node}", text, (node, *others))
+        where = f"You can also use it on {format_list(others)}." if others else f"It is used only on {node}."
+        text = f"sudo on {node} requires {user}'s password. The password is kept in memory.\n{where}"
+        return await self._prompt(SecretDialog, f"sudo on {node}", text, (node, *others))
 
-    async def _ask_secret(self, heading: str, text: str) -> Secret | None:
-        answer = await self._ask(SecretDialog, heading, text)
+    async def _prompt_for_secret(self, heading: str, text: str) -> Secret | None:
+        answer = await self._prompt(SecretDialog, heading, text)
         return answer.password if answer else None
 
-    async def _ask(self, make_dialog: Callable[..., Dialog[T]], *arguments: object) -> T | None:
-        """Shows a dialog and waits for its result; None if there is no screen, or none any more."""
+    async def _prompt(self, make_dialog: Callable[..., Dialog[T]], *arguments: object) -> T | None:
+        """Show a dialog and return its result. Return None if there is no screen or the screen closes."""
         async with self._lock:
             if self._open_dialog is None:
                 return None
@@ -147,6 +149,6 @@ class ConsolePrompter:
 
 
 def _settle(answer: asyncio.Future[Any] | None, result: object) -> None:
-    """Gives a question its answer, unless it has one or is no longer asked."""
+    """Set the result of a prompt, unless it is already answered or canceled."""
     if answer is not None and not answer.done():
         answer.set_result(result)

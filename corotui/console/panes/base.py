@@ -1,4 +1,4 @@
-"""What the panes of all steps have in common."""
+"""The base class of all panes."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number
 
 
 def why_not_interrupted(state: WorkflowState) -> str:
-    """Returns why no rollout can be finished or undone; "" if one was interrupted."""
+    """Return the reason why there is nothing to recover, or "" if a rollout was interrupted."""
     return "" if state.interrupted else state.lost_journal or "No rollout was interrupted."
 
 
 class StepPane(ConsolePart, Vertical):
-    """Shows a step: its title, and its rows. A subclass renders the rows and offers keys."""
+    """Shows the title and rows of a step. Subclasses render the rows and define the keys."""
 
     DEFAULT_CSS = """
     StepPane { height: 1fr; }
@@ -45,18 +45,18 @@ class StepPane(ConsolePart, Vertical):
 
     step: ClassVar[Step]
     heading: ClassVar[str] = ""
-    """The title, and which section of the guide `?` shows; "" for the name of the step."""
+    """The title of the pane and of its help topic. If empty, the name of the step is used."""
     has_details: ClassVar[bool] = False
-    """Whether a wide screen shows something beside the rows; see `render_details`."""
-    _judgement: object = None
-    _told_at = 0.0
+    """True if a wide screen shows details beside the rows. See `render_details`."""
+    _result: object = None
+    _first_shown_at = 0.0
 
     def __init__(self, console: Session) -> None:
         super().__init__()
         self.console = console
         self.workflow = console.workflow
         self.title_line = StatusLine()
-        """The first line, with an empty one below."""
+        """The title, followed by a blank line."""
         self.title_line.styles.height = 2
         self.row_list = RowList()
         """The list of rows under the title."""
@@ -73,48 +73,50 @@ class StepPane(ConsolePart, Vertical):
 
     @property
     def selected(self) -> object:
-        """What the item under the cursor is about; None if there is none."""
+        """The subject of the selected item, or None if nothing is selected."""
         return self.row_list.selected
 
     @property
     def is_typing(self) -> bool:
-        """Whether a text editor has the focus and takes most keys."""
+        """True if a text editor has the focus and consumes most keys."""
         return False
 
     def activate(self) -> None:
         """Called each time the pane is shown."""
 
-    # What is shown
+    # Rendering
 
     def summary(self, state: WorkflowState) -> str:
-        """Returns what stands beside the title while no work is running."""
+        """Return the text beside the title while no operation is running."""
         return next(status.summary for status in state.steps if status.step is self.step)
 
-    def asked_at(self, state: WorkflowState) -> float:
-        """Returns the time of the oldest fact that the step uses, in Unix seconds. 0 where the rows show times, or
-        nothing is known. The title shows a clock: an age would change an idle screen."""
+    def data_time(self, state: WorkflowState) -> float:
+        """Return the Unix time of the oldest data in the pane, or 0 if it is unknown or the rows show their own times.
+
+        The title shows a time, because an age would keep changing an idle screen.
+        """
         if self.step not in (Step.NETWORK, Step.CONFIGURATION):
             return 0.0
         return min((facts.taken_at for facts in state.facts.values()), default=0.0)
 
-    def told_at(self, judgement: object) -> float:
-        """Returns when a judgement of the nodes was shown first, in Unix seconds; 0 for None."""
-        if judgement is not self._judgement:
-            self._judgement = judgement
-            self._told_at = self.style_context.now()
-        return 0.0 if judgement is None else self._told_at
+    def first_shown_at(self, result: object) -> float:
+        """Return the Unix time at which a plan or diagnosis was first shown, or 0 for None."""
+        if result is not self._result:
+            self._result = result
+            self._first_shown_at = self.style_context.now()
+        return 0.0 if result is None else self._first_shown_at
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        """Returns the rows of the pane."""
+        """Return the rows of the pane."""
         raise NotImplementedError
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        """Returns what stands beside the rows: more about the selected item."""
+        """Return the details of the selected item, which are shown beside the rows."""
         return ()
 
     @property
     def is_split(self) -> bool:
-        """Whether the details are shown."""
+        """True if the details are shown."""
         return self.has_details and self.size.width >= WIDE
 
     def on_row_list_moved(self) -> None:
@@ -125,8 +127,8 @@ class StepPane(ConsolePart, Vertical):
         self.update_content()
 
     def update_content(self) -> None:
-        """Renders title and rows for the current state and size."""
-        if self.display and self.size:  # else its first layout is still to come
+        """Render title and rows for the current state and size."""
+        if self.display and self.size:  # the size is unknown before the first layout
             width = self.size.width
             is_split = self.is_split
             context = self.style_context.render_context(width - 2)  # without cursor and scrollbar
@@ -139,13 +141,13 @@ class StepPane(ConsolePart, Vertical):
                 self._details.set_rows([Row(row.line) for row in details])
 
     def _render_title(self, state: WorkflowState, context: RenderContext) -> StyledLine:
-        """Returns the title with the running work, how long it has been running and may take; or with the summary."""
+        """Return the title, followed by the running operation with its elapsed time and timeout, or the summary."""
         title = self.heading or self.step.title()
         if self.app.size.width < _NARROW_WIDTH:
             title = f"{list(Step).index(self.step) + 1}/{len(Step)} {title}"
-        asked_at = self.asked_at(state)
-        told = (self.summary(state), f"as of {format_clock(asked_at)}" if asked_at else "")
-        right = faint(", ".join(filter(None, told)))
+        data_time = self.data_time(state)
+        parts = (self.summary(state), f"as of {format_clock(data_time)}" if data_time else "")
+        right = faint(", ".join(filter(None, parts)))
         if state.busy:
             progress = state.progress
             limits = progress.limits if progress is not None and progress.running and len(progress.steps) == 1 else {}
@@ -155,41 +157,41 @@ class StepPane(ConsolePart, Vertical):
         return spread(StyledLine((title, "strong")), right.truncate(max(0, room)), context.width)
 
     def text_to_copy(self) -> tuple[str, str]:
-        """Returns the text that `y` copies, and what it is in a few words."""
+        """Return the text that `y` copies, and a short description of it."""
         rows = self.row_list.rows
         selected = self.selected
         if selected is None:
             return plain_text(rows), "the page"
         return plain_text(row for row in rows if row.about == selected), "the item"
 
-    # What keys do
+    # Keys
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
-        """Returns the pane's own keys, the most important first. The screen adds Enter, `?` and `:`.
+        """Return the pane's own keys, the most important first. The screen adds Enter, `?` and `:`.
 
-        A binding of "escape" takes the place of going back: Esc runs it once no filter is left to clear.
+        A binding for "escape" replaces going back. It runs only if there is no filter to clear.
         """
         return ()
 
     def press(self, key_name: str) -> bool:
-        """Does what a key of the pane does, or says why it does nothing now or was refused. False if it is none."""
+        """Run the pane's action for a key, or show why it is disabled. Return False if the key is not bound."""
         keys = (self.enter_key(), *self.key_bindings(self.state))
         key = next((key for key in keys if key.key == key_name), None)
         if key is None:
             return False
         if key.disabled_reason:
-            self.console.say(key.disabled_reason)
+            self.console.show_message(key.disabled_reason)
         else:
             self.console.attempt(key.action)
             self.console.render_now()
         return True
 
     def action(self) -> Action:
-        """Returns the step's main action."""
+        """Return the step's main action."""
         return main_action(self.state)
 
     def enter_key(self) -> KeyBinding:
-        """Returns the binding of Enter, which runs the step's main action; without a label where there is none."""
+        """Return the binding that runs the step's main action. Its label is empty if there is no action."""
         action = self.action()
         label = "" if action.kind is ActionKind.NONE else action.label[:1].lower() + action.label[1:]
         is_change = action.kind not in (ActionKind.NEXT, ActionKind.DISCOVER, ActionKind.NONE)
@@ -218,36 +220,36 @@ class StepPane(ConsolePart, Vertical):
         self.start(plan_and_confirm, self.console, prepare)
 
     def start(self, work: Callable[..., Coroutine[object, object, object]], *arguments: object) -> None:
-        """Starts work on nodes in the background."""
+        """Start work on nodes in the background."""
         self.console.background.start(partial(work, *arguments))
 
     def push_conf_undo(self, description: str) -> None:
-        """Remembers how to bring back the corosync.conf before that which the directory has now."""
+        """Register an undo action that restores the previous corosync.conf."""
         written = self.state.conf
 
         def revert() -> None:
             if self.state.conf != written:
-                raise UsageError("corosync.conf is another one since then.", changed="")
+                raise UsageError("Cannot undo, because corosync.conf has changed since then.", changed="")
             self.workflow.edit.undo_conf()
 
         self.console.push_undo(description, revert)
 
     def discover_key(self, unavailable: str = "") -> KeyBinding:
-        """Returns the binding of `r`, which asks the nodes again. `unavailable`: why it makes no sense here."""
+        """Return the binding of `r`, which queries the nodes again. `unavailable` is a reason to disable it."""
         reason = self.console.refusal(changes=False) or unavailable
-        return KeyBinding("r", "check again", self.console.discover, "connect and ask all nodes again", reason)
+        return KeyBinding("r", "refresh", self.console.discover, "reconnect and query all nodes again", reason)
 
     # Findings
 
     def fix_key(self, findings: Sequence[Finding]) -> KeyBinding:
-        """Returns the binding of `f`, which fixes the finding under the cursor."""
+        """Return the binding of `f`, which fixes the finding under the cursor."""
         finding = find_selected(findings, self.selected)
         reason = self.console.refusal()
         label = "fix"
         if finding is None:
-            reason = reason or "Move the cursor to a finding first."
+            reason = reason or "Select a finding first."
         elif not finding.chosen_remedies:
-            reason = reason or "There is no command that fixes this."
+            reason = reason or "This finding has no automatic fix."
         elif finding.node and all(remedy.node for remedy in finding.chosen_remedies):
             label = f"fix on {finding.node}"
         fix = do_nothing if finding is None else partial(self.fix, finding)

@@ -1,4 +1,4 @@
-"""The Configuration step: an editor for corosync.conf, what its text means, and what is wrong with it."""
+"""The Configuration step: the corosync.conf editor with the effective settings and diagnostics."""
 
 from __future__ import annotations
 
@@ -32,19 +32,21 @@ from corotui.workflow.link_selection import conf_from_links
 from corotui.workflow.next_action import main_action, run_action
 from corotui.workflow.state import Step, WorkflowState
 
-_STAGE_TEXT = {"parser": "refused when read", "start": "refused at start", "wrong": "accepted, but wrong"}
+_STAGE_TEXT = {"parser": "rejected by parser", "start": "rejected at start", "wrong": "accepted, but wrong"}
+_NO_PROBLEMS = "No problems found."
 
 
 def render_effects(effects: ConfEffects) -> list[Row]:
-    """Returns what the file means, a figure per line."""
+    """Return the effective timeouts, votes and transport, one per line."""
     slowest = max(effects.link_down_ms.values(), default=None)
     has_votes = effects.votes is not None and effects.quorum is not None
+    votes = {"votes": f"{effects.votes}, quorum {effects.quorum}"} if has_votes else {"quorum": "not used"}
     figures: dict[str, Cell] = {
         "token": f"{effects.token_ms:.0f} ms",
         "dead node": f"{effects.dead_node_ms / 1000:.1f} s",
         "link down": "" if slowest is None else f"{slowest / 1000:.1f} s",
-        "ring forms": f"about {max(1, round(effects.ring_forms_ms / 1000))} s",
-        "votes" if has_votes else "quorum": f"{effects.votes}, quorum {effects.quorum}" if has_votes else "not used",
+        "membership": f"about {max(1, round(effects.ring_forms_ms / 1000))} s",
+        **votes,
         "may fail": format_count(effects.may_fail, "node"),
         "transport": effects.transport,
         "encrypted": "yes" if effects.encrypted else StyledLine(("no", "needs")),
@@ -53,10 +55,10 @@ def render_effects(effects: ConfEffects) -> list[Row]:
 
 
 def render_diagnostics(diagnostics: Sequence[Diagnostic], context: RenderContext) -> list[Row]:
-    """Returns an item for each diagnostic, errors first: its line, what is wrong, the certain fix, and its stage."""
+    """Return an item for each diagnostic, errors first, with its line, message, fix and stage."""
     if not diagnostics:
-        return context.text("Nothing is wrong with this text.", first=mark("done"))
-    ordered = sorted(diagnostics, key=lambda each: (each.severity.rank, each.line, each.column))
+        return context.text(_NO_PROBLEMS, first=mark("done"))
+    ordered = sorted(diagnostics, key=lambda diagnostic: (diagnostic.severity.rank, diagnostic.line, diagnostic.column))
     return [row for diagnostic in ordered for row in _render_diagnostic(diagnostic, context)]
 
 
@@ -65,20 +67,20 @@ def _render_diagnostic(diagnostic: Diagnostic, context: RenderContext) -> list[R
     stage = "accepted" if diagnostic.severity is Severity.INFO else _STAGE_TEXT[diagnostic.stage]
     fix = StyledLine(("f ", "key"), diagnostic.fix.title, "  ") if diagnostic.fix else ""
     right = StyledLine(fix, (stage if context.width >= 56 else "", "context"))
-    whole = StyledLine(first, diagnostic.message)
-    if whole.width + right.width + 2 <= context.width:
-        return [Row(spread(whole, right, context.width), diagnostic)]
+    line = StyledLine(first, diagnostic.message)
+    if line.width + right.width + 2 <= context.width:
+        return [Row(spread(line, right, context.width), diagnostic)]
     below = [Row(spread("", right, context.width))] if right.width else []
     return item(diagnostic, context.text(diagnostic.message, first=first), below)
 
 
 def render_option(option: Option, release: Version, context: RenderContext) -> list[Row]:
-    """Returns what an option is, which values it accepts in `release`, and what a change of it needs."""
+    """Return the description of an option, its values in `release`, and how a change takes effect."""
     default = option.default_in(release)
     parts = [describe_option(option)]
     parts += [f"0: {option.zero_means}"] if option.zero_means else []
     parts += [f"default {default}"] if default and not option.required else []
-    parts += [f"a change needs {APPLY_METHODS[option.change]}"] if option.change != "none" else []
+    parts += [f"a change requires {APPLY_METHODS[option.change]}"] if option.change != "none" else []
     first = StyledLine("  ", (option.name, "strong"), "  ")
     return context.text("; ".join(parts) + ".", style="context", first=first, indent=2)
 
@@ -86,7 +88,7 @@ def render_option(option: Option, release: Version, context: RenderContext) -> l
 def render_differences(
     nodes_by_conf: Mapping[str, Sequence[str]], data: bytes, release: Version, context: RenderContext
 ) -> list[Row]:
-    """Returns what replacing each of the nodes' files by this text changes: its meaning first, then the lines."""
+    """Return the differences between each node's file and `data`: changed settings first, then the diff."""
     new = parse(data)
     parts = []
     for text, names in nodes_by_conf.items():
@@ -94,20 +96,20 @@ def render_differences(
         rows = context.text(", ".join(names), style="strong")
         lines = lines_of(diff(old, data))[2:]
         if not lines:
-            parts.append(rows + context.note("has the same text.", first="  "))
+            parts.append(rows + context.note("No differences.", first="  "))
             continue
         meaning = diff_documents(parse(old), new, release=release)
         for change in meaning.changes:
-            sentence = f"{change.what}: {change.old or 'nothing'} → {change.new or 'nothing'}"
+            sentence = f"{change.what}: {change.old or 'unset'} → {change.new or 'unset'}"
             rows += context.text(sentence, first="  ", indent=4)
-        need = f"Where corosync runs, that needs {meaning.apply_method_text}."
-        rows += context.text(need if meaning.changes else "The meaning stays the same.", first="  ")
+        need = f"On a running cluster, this change requires {meaning.apply_method_text}."
+        rows += context.text(need if meaning.changes else "No setting changes.", first="  ")
         parts.append(rows + render_diff(lines))
     return sections(*parts)
 
 
 class ConfigurationPane(StepPane):
-    """The editor, what the text means beside it, and its diagnostics below, which are the rows of the pane."""
+    """Shows the editor, with the effective settings beside it and the diagnostics below it."""
 
     step = Step.CONFIGURATION
 
@@ -116,7 +118,7 @@ class ConfigurationPane(StepPane):
         self.editor = Editor()
         self.conf = EditedConf(self.editor, self.workflow.directory.state_dir / "draft.conf")
         """The text with its diagnostics."""
-        self._begun_with: bytes | None = None  # the directory's file when the operator began to change the text
+        self._base_conf: bytes | None = None  # the directory's file when editing started
         self._effects = RowList(focusable=False)
 
     def compose(self) -> ComposeResult:
@@ -126,22 +128,22 @@ class ConfigurationPane(StepPane):
         yield self.row_list
 
     def on_mount(self) -> None:
-        self._take_file()
+        self._load_file()
         if self.conf.restore_draft():
-            self.console.say("This is the unsaved text of your last session.")
+            self.console.show_message("Restored the unsaved text of your last session.")
 
     @property
     def is_typing(self) -> bool:
         return self.editor.has_focus
 
-    # What is shown
+    # Rendering
 
-    def _take_file(self) -> None:
-        """Loads the proposed text, else the file, unless the operator changed the text here."""
+    def _load_file(self) -> None:
+        """Load the proposed text, or else the file, unless the editor has unsaved changes."""
         state = self.state
         source = state.proposed_conf if state.proposed_conf is not None else state.conf or b""
         if not self.conf.modified:
-            self._begun_with = state.conf
+            self._base_conf = state.conf
             if source != self.conf.original:
                 self.conf.load(source)
         self.conf.analyse(state)
@@ -149,9 +151,9 @@ class ConfigurationPane(StepPane):
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         if not self.conf.data:
-            text = "There is no configuration yet. Choose links in the step Network, or press e to write one."
+            text = "There is no configuration yet. Choose links in the Network step, or press e to write one."
             return context.note(text)
-        note = "This file has bytes that an editor would change. It is only shown, and stays as it is."
+        note = "This file is shown read-only, because the editor would alter some of its bytes."
         return [
             *([] if self.conf.round_trips else context.text(note, first=mark("needs"))),
             *render_diagnostics(self.conf.diagnostics, context),
@@ -161,9 +163,9 @@ class ConfigurationPane(StepPane):
     def update_content(self) -> None:
         if not self.display:
             return
-        self._take_file()
+        self._load_file()
         effects = self._effects
-        (width, height) = self.size
+        width, height = self.size
         effects.display = width >= 52
         effects.styles.width = 36 if width >= 90 else 26
         about_line = 2 if width >= WIDE else 4  # lines that explain the option under the cursor
@@ -175,7 +177,7 @@ class ConfigurationPane(StepPane):
             effects.set_rows(render_effects(known) if known else [])
 
     def _explanation(self, context: RenderContext) -> Sequence[Row]:
-        """Explains the selected diagnostic, else the option in the line of the cursor."""
+        """Explain the selected diagnostic, or else the option on the cursor line."""
         diagnostic = self.conf.diagnostic_at_cursor(self.selected)
         if diagnostic is not None and diagnostic.why:
             return context.note(diagnostic.why, first="  ")
@@ -198,9 +200,9 @@ class ConfigurationPane(StepPane):
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal()
-        no_findings = "" if self.conf.diagnostics else "Nothing is wrong with this text."
+        no_findings = "" if self.conf.diagnostics else _NO_PROBLEMS
         next_finding = KeyBinding("f8", "next finding", self._go_to_next_diagnostic, disabled_reason=no_findings)
-        save = KeyBinding("ctrl+s", "save", self._save_and_stay, "save and stay here", reason)
+        save = KeyBinding("ctrl+s", "save", self._save_and_stay, "save without leaving this step", reason)
         if self.editor.has_focus:
             return (
                 KeyBinding("escape", "done", self.row_list.focus),
@@ -212,46 +214,46 @@ class ConfigurationPane(StepPane):
                 KeyBinding("ctrl+q", "quit", self.console.request_quit),
             )
         no_file = "" if nodes_by_conf(state) else "No node has a corosync.conf."
-        about_undo = "go back to the text before your changes, or before the last save"
-        about_propose = "replace this text with one made from the links"
+        about_undo = "discard unsaved changes, or undo the last save"
+        about_propose = "replace this text with one generated from the links"
         return (
-            KeyBinding("e", "edit", self._edit, "edit the text; Esc comes back here", reason),
+            KeyBinding("e", "edit", self._edit, "edit the text; Esc leaves the editor", reason),
             self._fix_text_key("f", reason),
-            KeyBinding("D", "difference", self._compare_with_nodes, "compare with the files on the nodes", no_file),
+            KeyBinding("D", "diff", self._compare_with_nodes, "compare with the files on the nodes", no_file),
             next_finding,
             save,
             KeyBinding("u", "undo", self._undo, about_undo, reason),
-            KeyBinding("W", "propose again", self._confirm_propose, about_propose, reason),
+            KeyBinding("W", "regenerate", self._confirm_propose, about_propose, reason),
             self.discover_key(),
         )
 
     def _fix_text_key(self, key: str, reason: str) -> KeyBinding:
         diagnostic = self.conf.diagnostic_at_cursor(self.selected)
         if diagnostic is None or diagnostic.fix is None:
-            reason = reason or "There is no certain fix for this line."
-            return KeyBinding(key, "fix", do_nothing, "apply the certain fix", reason)
+            reason = reason or "This line has no automatic fix."
+            return KeyBinding(key, "fix", do_nothing, "apply the suggested fix", reason)
         apply_fix = partial(self.conf.apply_fix, diagnostic)
-        return KeyBinding(key, diagnostic.fix.title, apply_fix, "apply the certain fix", reason)
+        return KeyBinding(key, diagnostic.fix.title, apply_fix, "apply the suggested fix", reason)
 
     def enter_key(self) -> KeyBinding:
         if not self.conf.modified:
             return super().enter_key()
         return KeyBinding(
-            "enter", "save corosync.conf and go on", self._save_and_go_on, disabled_reason=self.console.refusal()
+            "enter", "save corosync.conf and continue", self._save_and_continue, disabled_reason=self.console.refusal()
         )
 
-    def _save_and_go_on(self) -> None:
+    def _save_and_continue(self) -> None:
         self._save()
-        self.start(self._go_on)
+        self.start(self._continue)
 
-    async def _go_on(self) -> None:
-        """Goes on if the file has no errors."""
+    async def _continue(self) -> None:
+        """Continue to the next step if the file has no errors."""
         await self.workflow.evaluated()
         action = main_action(self.state)
-        if not action.reason and all(each.severity is not Severity.ERROR for each in self.conf.diagnostics):
+        if not action.reason and all(diagnostic.severity is not Severity.ERROR for diagnostic in self.conf.diagnostics):
             await run_action(self.workflow, action)
         else:
-            self.console.say(action.reason)
+            self.console.show_message(action.reason)
 
     def _edit(self) -> None:
         diagnostic = self.conf.diagnostic_at_cursor(self.selected)
@@ -265,44 +267,45 @@ class ConfigurationPane(StepPane):
 
     def _compare_with_nodes(self) -> None:
         render = partial(render_differences, nodes_by_conf(self.state), self.conf.data, self.conf.release)
-        self.console.open_dialog(Sheet("Difference to the nodes", render))
+        self.console.open_dialog(Sheet("Differences from the nodes", render))
 
     def _save_and_stay(self) -> None:
         if not self.conf.modified and self.state.proposed_conf is None:
-            self.console.say("There is nothing to save: the text is the same as the file.")
+            self.console.show_message("There are no changes to save.")
         else:
             self._save()
-            self.console.say("corosync.conf is saved.")
+            self.console.show_message("Saved corosync.conf.")
 
     def _save(self) -> None:
         data = self.conf.data
         try:
-            self.workflow.edit.save_conf(data, (self._begun_with,))
+            self.workflow.edit.save_conf(data, (self._base_conf,))
         finally:
-            self._begun_with = self.state.conf  # the operator knows now if it is another one
+            self._base_conf = self.state.conf  # after a conflict has been reported, saving again overwrites it
         self.conf.original = data
         self.conf.keep_draft()
         self.push_conf_undo("corosync.conf was saved")
 
     def _undo(self) -> None:
         if self.conf.modified:
-            text = "The text becomes what it was before you changed it. No file is changed."
+            text = "Your unsaved edits will be lost. No file will be changed."
             discard = partial(self.conf.load, self.conf.original)
-            self.console.confirm("Throw away what is not saved", discard, text=text)
+            self.console.confirm("Discard unsaved changes", discard, text=text)
         elif not self.workflow.edit.undo_conf():
-            self.console.say("There is no corosync.conf before this one.")
+            self.console.show_message("There is no earlier corosync.conf to restore.")
 
     def _confirm_propose(self) -> None:
         state = self.state
         old = self.conf.document
         new = parse(conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts))
-        comments = [redact(line) for each in old.lines if (line := old.line_text(each.number).strip())[:1] == "#"]
+        texts = (old.line_text(line.number).strip() for line in old.lines)
+        comments = [redact(text) for text in texts if text.startswith("#")]
         changes = [
             *(change.sentence for change in diff_documents(old, new, release=self.conf.release).changes),
-            *(f"The comment goes: {comment}" for comment in comments if comment.encode() not in new.data),
+            *(f"This comment will be removed: {comment}" for comment in comments if comment.encode() not in new.data),
         ]
-        text = "This text is replaced by one made from the links. The file is not changed before you save."
-        self.console.confirm("Propose again", self._propose, text="\n".join((text, *changes)))
+        text = "The text will be generated again from the links. The file does not change until you save."
+        self.console.confirm("Regenerate the configuration", self._propose, text="\n".join((text, *changes)))
 
     def _propose(self) -> None:
         self.conf.load(self.workflow.edit.propose_conf(anew=True))

@@ -1,4 +1,4 @@
-"""The doctor, which is shown instead of a step: opened from the ring and by `:doctor`."""
+"""The doctor pane, which `d` and `:doctor` show in place of the current step."""
 
 from __future__ import annotations
 
@@ -15,46 +15,46 @@ from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.render.ring import render_events
 from corotui.workflow.state import Step, WorkflowState
 
-_FIX = "show the fix"  # what Enter does, and f as in every step
-_MAX_EVENTS = 10  # of the last changes that stand beside the causes
+_FIX = "show the fix"  # the label of both Enter and f
+_MAX_EVENTS = 10  # recent events shown beside the causes
 
 
 def render_doctor(state: WorkflowState, context: RenderContext, gone: Finding | None = None) -> list[Row]:
-    """Returns the causes, the likeliest first. `gone`: what was fixed just now."""
+    """Return the causes, most likely first. `gone` is the finding that was just fixed."""
     if state.doctor is None:
         return context.text(
-            "The nodes are being examined." if state.busy else "r examines the nodes. Nothing is changed."
+            "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."
         )
     causes = [finding for finding in state.doctor if finding.severity is not Severity.OK]
     return sections(
         [] if gone is None else context.text(f"Fixed: {gone.what}", first=mark("done")),
-        [] if causes else context.text("The doctor found nothing wrong."),
+        [] if causes else context.text("The doctor found no problems."),
         *(render_cause(finding, context) for finding in causes),
     )
 
 
 class DoctorPane(StepPane):
-    """Shows causes. Enter shows the commands that fix the selected one, asks, and runs them."""
+    """Shows the diagnosed causes. Enter shows the fix for the selected cause and runs it after a confirmation."""
 
     step = Step.RING
     heading = "Doctor"
     has_details = True
     _is_due = False
-    """Whether the nodes are to be examined as soon as no other work runs."""
+    """True if a diagnosis should start as soon as no other operation is running."""
     _gone: Finding | None = None
-    """The cause that was fixed last, if it was gone afterwards."""
+    """The most recently fixed cause, if the fix was verified."""
 
     def summary(self, state: WorkflowState) -> str:
         return summarize_findings(state.doctor) if state.doctor else ""
 
-    def asked_at(self, state: WorkflowState) -> float:
-        return self.told_at(state.doctor)
+    def data_time(self, state: WorkflowState) -> float:
+        return self.first_shown_at(state.doctor)
 
     def activate(self) -> None:
         self._is_due = True
 
     def update_content(self) -> None:
-        """Renders the causes. Begins to examine the nodes once no other work runs any more."""
+        """Render the causes, and start a pending diagnosis if no other operation is running."""
         super().update_content()
         if self._is_due and not self.state.busy:
             self._is_due = False
@@ -64,7 +64,7 @@ class DoctorPane(StepPane):
         return render_doctor(state, context, self._gone)
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        """What is fine, what happened last, and what the node of the selected cause logs."""
+        """Return the passed checks, the latest events, and the log of the selected cause's node."""
         cause = find_selected(state.doctor or (), self.selected)
         logged = self.console.logged
         fine = [finding for finding in state.doctor or () if finding.severity is Severity.OK]
@@ -101,7 +101,7 @@ class DoctorPane(StepPane):
         return (
             replace(self.fix_key(state.doctor or ()), label=_FIX),
             KeyBinding("r", "examine again", self._examine, disabled_reason=reason),
-            KeyBinding("escape", "to the ring", partial(self.console.show_doctor, False)),
+            KeyBinding("escape", "back", partial(self.console.show_doctor, False)),
         )
 
     def _examine(self) -> None:

@@ -1,4 +1,4 @@
-"""The Network step: chooses the links of the ring, and tests them."""
+"""The Network step, where the operator chooses and tests the cluster's links."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ from corotui.workflow.state import Step, WorkflowState
 
 
 class LinkForm(Form):
-    """Takes a network as a further link, and judges it while it is typed."""
+    """The form for adding a network as a link. It validates the input as the operator types."""
 
-    _HINT = "It is judged while you type. Enter takes it, Esc cancels."
+    _HINT = "The network is checked as you type. Enter adds it, Esc cancels."
 
     def __init__(self, get_state: Callable[[], WorkflowState], use: Callable[[IpNetwork], object]) -> None:
         form = FormFields({"network": "10.0.0.0/24, or an address in it"}, {})
-        super().__init__("Use another network as a link", self._HINT, "use it", form, lambda _: use(self._judge()[0]))
+        super().__init__("Use another network as a link", self._HINT, "add", form, lambda _: use(self._validate()[0]))
         self._get_state = get_state
 
-    def _judge(self) -> tuple[IpNetwork, str]:
+    def _validate(self) -> tuple[IpNetwork, str]:
         return judge_typed_link(self._get_state(), self.form.values["network"])
 
     def on_input_changed(self, event: Input.Changed) -> None:
         try:
-            self.text = self._judge()[1] if event.value else self._HINT
+            self.text = self._validate()[1] if event.value else self._HINT
             self.problem = ""
         except UsageError as error:
             self.problem = str(error)
@@ -43,7 +43,7 @@ class LinkForm(Form):
 
 
 class NetworkPane(StepPane):
-    """Chooses the links of the ring and tests that UDP passes on them. Enter makes the configuration from them."""
+    """Chooses the links and tests them with UDP. Enter generates the configuration from them."""
 
     step = Step.NETWORK
 
@@ -55,16 +55,16 @@ class NetworkPane(StepPane):
         link = next((link for link in state.known_links if link.network == self.selected), None)
         used = tuple(state.selected_links.values())
         label = "use link"
-        unusable = "Move the cursor to a subnet first."
+        unusable = "Select a subnet first."
         if link is not None:
-            label = "leave link out" if link in used else "add link"
+            label = "remove link" if link in used else "add link"
             unusable = "" if link.usable or link in used else f"{link.network} cannot be a link: {link.reason}."
-            # Without any other, the links of the file or the recommended ones are used.
+            # With no link selected, the links of the file or the recommended links would apply again.
             if used == (link,) and (link.recommended or state.conf is not None):
                 unusable = "This is the only link. Add another one first."
         no_links = "" if used else "There is no link to test."
-        use = "use the selected subnet as a link, or not"
-        probe = "send UDP between all pairs, and say who stops what"
+        use = "add or remove the selected subnet as a link"
+        probe = "test UDP between all pairs of nodes and locate blocked traffic"
         return (
             KeyBinding(
                 "space", label, partial(self.toggle, link.network) if link else do_nothing, use, reason or unusable
@@ -76,12 +76,12 @@ class NetworkPane(StepPane):
         )
 
     def toggle(self, network: IpNetwork) -> None:
-        """Uses a network as a further link, or leaves it out if it is one."""
+        """Add a network as a link, or remove it if it is already one."""
         choose = self.workflow.edit.choose_links
         before = self.state.chosen_links
         used = [link.network for link in self.state.selected_links.values()]
-        choose([each for each in used if each != network] if network in used else [*used, network])
-        self.console.push_undo("the links were chosen differently", partial(choose, before))
+        choose([other for other in used if other != network] if network in used else [*used, network])
+        self.console.push_undo("the selection of links was changed", partial(choose, before))
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
         """Probe again if a probe reported one of the findings."""

@@ -1,4 +1,4 @@
-"""The Nodes step: the machines, how ssh reaches them, and whether they answer."""
+"""The Nodes step: the machines, their ssh settings and their connection state."""
 
 from __future__ import annotations
 
@@ -20,25 +20,26 @@ from corotui.workflow.state import NodeStatus, Step, WorkflowState
 _CONNECTIONS = {
     Connection.CONNECTING: ("busy", "connecting"),
     Connection.CONNECTED: ("up", "connected"),
-    Connection.FAILED: ("failed", "not reached"),
+    Connection.FAILED: ("failed", "unreachable"),
     Connection.LOST: ("failed", "lost"),
     Connection.UNKNOWN: ("todo", "not connected"),
 }
-"""State of a connection -> its glyph and words."""
+"""Connection state -> its glyph and label."""
 
 
 def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Returns an item for each node."""
+    """Return an item for each node."""
     nodes = state.cluster.nodes
     if not nodes:
-        text = "Press a to add one: its name in the ring, and where ssh reaches it. A ring needs two, better three."
-        return [*context.text("No node yet."), *context.note(text)]
+        text = "Press a to add a node. A cluster needs at least two nodes, and three are recommended."
+        return [*context.text("No nodes yet."), *context.note(text)]
     rows: list[Row] = []
     if state.without:
-        text = f"Going on without {format_list(state.without)}, which will miss the change. w takes all nodes in again."
+        skipped = format_list(state.without)
+        text = f"Continuing without {skipped}, which will miss the change. Press w to include all nodes."
         rows += context.text(text, style="needs")
     is_wide = context.width >= WIDE
-    heads = ["name", "ssh goes to", "connection", "checked", *(("system", "kernel", "addresses") if is_wide else ())]
+    heads = ["name", "ssh target", "connection", "checked", *(("system", "kernel", "addresses") if is_wide else ())]
     lines = []
     for node, status in zip(nodes, state.nodes, strict=True):
         cells: list[Cell] = [node.name, ssh_target(node), render_connection(status), render_age(status, context)]
@@ -61,7 +62,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
 
 
 def ssh_target(node: Node) -> str:
-    """Returns where ssh goes, as far as cluster.toml says it: "ec2-user@10.0.0.11 port 2222 through bastion"."""
+    """Return the ssh target from cluster.toml, such as "ec2-user@10.0.0.11 port 2222 through bastion"."""
     if node.local:
         return "this machine"
     user = f"{node.ssh.user}@" if node.ssh.user else ""
@@ -71,13 +72,13 @@ def ssh_target(node: Node) -> str:
 
 
 def render_connection(status: NodeStatus) -> StyledLine:
-    """Returns glyph and words for the connection to a node."""
+    """Return the glyph and label for a node's connection state."""
     state, words = _CONNECTIONS[status.connection]
     return StyledLine(mark(state), words)
 
 
 def render_age(status: NodeStatus, context: RenderContext) -> StyledLine:
-    """Returns how long ago a node said what is known of it, marked where that was in an earlier session."""
+    """Return the age of a node's facts, marked as stale if they are from an earlier session."""
     if status.facts is None:
         return StyledLine(GLYPHS["none"])
     return StyledLine("" if status.live else mark("stale"), (context.ago(status.facts.taken_at), "context"))
@@ -96,22 +97,22 @@ class NodesPane(StepPane):
         node = next((node for node in state.cluster.nodes if node.name == self.selected), None)
         no_node = ""
         if node is None:
-            no_node = "Move the cursor to a node first." if state.nodes else "There is no node yet."
-        not_listed = "" if node and _is_listed(state, node) else "corosync.conf does not name this node."
+            no_node = "Select a node first." if state.nodes else "There are no nodes yet."
+        not_listed = "" if node and _is_listed(state, node) else "This node is not listed in corosync.conf."
 
         def key(name: str, label: str, act: Callable[[Node], object], text: str, why: str = "") -> KeyBinding:
             return KeyBinding(name, label, partial(act, node) if node else do_nothing, text, reason or no_node or why)
 
-        remove = "remove the selected node: from the ring, too, if it is in one; shows the plan first"
-        dead = "remove the selected node although it is dead for ever and cannot be asked; shows the plan first"
-        without = "go on without the selected node, which is down; again: take all nodes in"
+        remove = "remove the selected node from the cluster; shows the plan first"
+        dead = "remove a node that is permanently down; shows the plan first"
+        without = "continue without the selected node, or include all nodes again"
         return (
             KeyBinding("a", "add node", self._add_node, disabled_reason=reason),
             self.discover_key("" if state.nodes else no_node),
-            key("e", "change", self._change_node, "change how ssh reaches the selected node"),
+            key("e", "edit", self._change_node, "edit the ssh settings of the selected node"),
             key("x", "remove", self._remove_node, remove),
             key("X", "remove dead", partial(self._propose_removal, dead=True), dead, not_listed),
-            key("w", "take all in" if state.without else "without", self._toggle_without, without),
+            key("w", "include all" if state.without else "skip node", self._toggle_without, without),
         )
 
     def _add_node(self) -> None:
@@ -143,7 +144,7 @@ class NodesPane(StepPane):
             workflow.edit.replace_node(old.name, new)
             self.console.push_undo(f"{old.name} was changed", partial(workflow.edit.replace_node, new.name, old))
         elif replace(new, name=old.name) != old:
-            raise UsageError("Change the name alone: it changes corosync.conf and the ring as well.", changed="")
+            raise UsageError("Renaming a node requires a rollout. Change the other settings separately.", changed="")
         else:
             workflow.members.propose_rename(old.name, new.name)
             self.console.go_to_step(Step.ROLLOUT)
@@ -157,11 +158,11 @@ class NodesPane(StepPane):
             self.workflow.edit.remove_node(node.name)
             self.console.push_undo(f"{node.name} was removed", partial(self.workflow.edit.add_node, node))
 
-        text = f"{node.name} is removed from cluster.toml. Nothing changes on the node itself."
+        text = f"{node.name} will be removed from cluster.toml. The node itself will not be changed."
         self.console.confirm(f"Remove {node.name}", remove, text=text)
 
     def _propose_removal(self, node: Node, *, dead: bool = False) -> None:
-        """Shows what the rollout would do. Nothing is written before the operator agrees there."""
+        """Show the removal plan in the Rollout step. Nothing is written until the operator approves it."""
         self.workflow.members.propose_removal(node.name, dead=dead)
         self.console.go_to_step(Step.ROLLOUT)
 
@@ -172,7 +173,7 @@ class NodesPane(StepPane):
 def _is_listed(state: WorkflowState, node: Node) -> bool:
     if state.conf is None:
         return False
-    from corotui.conf.document import parse  # only now: the first screen of a new cluster reads no file
+    from corotui.conf.document import parse  # imported late, because a new cluster has no file to parse
     from corotui.workflow.members import listed_node
 
     return listed_node(parse(state.conf), node) is not None

@@ -1,4 +1,4 @@
-"""The Ring step: the ring as it is and as it was, what its nodes log, and what restarts, upgrades or extends it."""
+"""The Ring step: current and past membership, node logs, and the keys that restart, upgrade or extend the cluster."""
 
 from __future__ import annotations
 
@@ -58,40 +58,40 @@ from corotui.workflow.qdevice import require_outside
 from corotui.workflow.state import Step, WorkflowState
 
 _SPANS = {"10 min": 600.0, "hour": 3600.0, "day": 86400.0, "week": 7 * 86400.0}
-"""The times over which latency and loss of a node's links are shown, in seconds."""
+"""The selectable time spans of the latency and loss graphs, in seconds."""
 _FIGURES_EVERY = 10.0
-"""Seconds after which latency and loss are read again."""
+"""Seconds between two refreshes of the latency and loss graphs."""
 _WIDE = 100
-"""Width of the page from which on latency over time has all its steps, and loss over time is shown, too."""
+"""Minimum page width for the full latency graph and the loss graph."""
 _MEDIUM = 68
-"""Width from which on latency has half of its steps; below it a quarter, so that the last columns stay at 80x24."""
+"""Minimum width for a half-size latency graph. Narrower pages get a quarter, so that all columns fit at 80x24."""
 _HIGH_LOSS = 50
-"""Percent of lost packets from which on a bar has its full height."""
+"""The packet loss, in percent, at which a bar reaches its full height."""
 _MAX_CHANGES = 3
-"""Changes at a past moment that are shown above the ring. The list below the ring has all."""
+"""Maximum number of events shown above a past state. The list below it shows all of them."""
 _NEAR = 15.0
-"""Seconds before and after an event in which the lines of the log may explain it."""
+"""Log lines within this many seconds of an event are shown with the event."""
 _MAX_RUNS = 50
 _RUNS_SINCE = 12 * 3600.0
-"""The history shows so many runs of corotui, and none that is older than so many seconds."""
-_AFTERMATH = 5.0
-"""Seconds after the end of a run in which its changes are still noticed."""
-_GRAVITY = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
+"""The history shows at most `_MAX_RUNS` operations, none older than this many seconds."""
+_SETTLE_TIME = 5.0
+"""Events up to this many seconds after an operation are attributed to it."""
+_SEVERITY_ORDER = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
 
 
-# What stands above a ring of the past
+# The heading of a past state
 
 
 def render_past(moment: Moment, context: RenderContext) -> list[Row]:
-    """Returns the moment in words, and a day of the ring on one line with the moment marked below it."""
+    """Return the time that is shown, and a one-day timeline with a marker at that time."""
     past = moment.past
     today = datetime.fromtimestamp(context.now).astimezone().date()
     then = datetime.fromtimestamp(past.at).astimezone().date()
     day = "" if then == today else f"{then.isoformat()} "
-    text = f"THE PAST: {day}{format_clock(past.at)}, {context.ago(past.at)}. Esc: now."
+    text = f"HISTORY: {day}{format_clock(past.at)}, {context.ago(past.at)}. Esc returns to the present."
     rows = [Row(StyledLine(mark("old"), (text, "strong")))]
     if past.gap is not None:
-        unseen = f"Nobody looked at that time. This was seen last before, at {format_moment(past.seen_at)}."
+        unseen = f"The cluster was not monitored then. The last known state is from {format_moment(past.seen_at)}."
         rows += context.text(unseen, style="needs", first="  ")
     changes = [event for event in past.events if event.at == past.at]
     if changes:
@@ -104,19 +104,19 @@ def _render_time_line(line: TimeLine, at: float, context: RenderContext) -> list
     if not cells:
         return []
     joined = CELLS // cells
-    marks = [max(line.marks[cell : cell + joined], key=_GRAVITY.index) for cell in range(0, CELLS, joined)]
+    marks = [max(line.marks[cell : cell + joined], key=_SEVERITY_ORDER.index) for cell in range(0, CELLS, joined)]
     here = line.cell_of(at, cells)
     label = format_clock(at)[:5]
     fits_right = here + len(label) + 2 <= cells
     pointer = " " * here + f"^ {label}" if fits_right else f"{label} ^".rjust(here + 1)
-    ends = f"  the day until {format_clock(line.began + 24 * 3600)[:5]}, {format_age(24 * 3600 / cells)} each"
+    ends = f"  24 h until {format_clock(line.began + 24 * 3600)[:5]}, {format_age(24 * 3600 / cells)} per cell"
     is_wide = context.width >= cells + len(ends)
     first = StyledLine(*map(_render_moment, marks), (ends if is_wide else "", "context"))
     return [Row(first), Row(StyledLine((pointer, "accent")))]
 
 
 def _render_moment(severity: Severity | None) -> Piece:
-    """A glyph for one cell: nobody looked, nothing changed, or the gravest change."""
+    """Return the glyph of a timeline cell: not monitored, no change, or the most severe event."""
     if severity is None:
         return " ", ""
     if severity is Severity.OK:
@@ -124,21 +124,21 @@ def _render_moment(severity: Severity | None) -> Piece:
     return GLYPHS["up" if severity is Severity.INFO else severity]
 
 
-# A node and its log
+# Node details and logs
 
 
 def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) -> list[Row]:
-    """Returns the lines of a node, or of all for "" with their names, the newest first."""
+    """Return the log lines of a node, newest first. If `node` is "", return the lines of all nodes."""
     rows: list[Row] = [
         LazyRow(partial(_render_line, line, has_name=not node), line)
         for line in reversed(lines)
         if node in ("", line.node)
     ]
-    return rows or context.note("Nothing of corosync is in the journal yet.")
+    return rows or context.note("The journal has no corosync messages yet.")
 
 
 def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
-    """Marks what a healthy ring does not log."""
+    """Return a log line, with a mark if a healthy cluster would not log it."""
     known = explain_line(line.text)
     severity = known.message.severity if known is not None else "info"
     first = "  " if severity == "info" else mark(severity)
@@ -147,12 +147,12 @@ def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
 
 
 def render_node(node: NodeView, figures: LinkFigures, span: str, context: RenderContext) -> list[Row]:
-    """Returns what a node says of itself: its part in the ring, its links one by one, and its counters.
+    """Return a node's own view: its membership, links and counters.
 
-    `figures`: its links over a span, which is named `span`.
+    `figures` are the link statistics for the time span that is labeled `span`.
     """
     if not node.reachable or not node.running:
-        return context.text(node.error or "corosync does not run there", style="broken")
+        return context.text(node.error or "corosync is not running on this node", style="broken")
     facts = (
         f"corosync {node.corosync_version}" if node.corosync_version else "",
         f"node id {node.node_id}" if node.node_id is not None else "",
@@ -223,9 +223,9 @@ def _loss_bar(sample: LinkView | None) -> str:
 
 
 def _counters(node: NodeView) -> list[str]:
-    """What went wrong since corosync started there."""
+    """Return the node's error counters since corosync started."""
     parts = [
-        f"{format_count(node.retransmits or 0, 'message')} sent again",
+        f"{format_count(node.retransmits or 0, 'message')} retransmitted",
         format_count(node.token_losses or 0, "lost token"),
     ]
     if node.last_pause is not None:
@@ -234,15 +234,14 @@ def _counters(node: NodeView) -> list[str]:
     if node.late_token is not None:
         parts.append(f"token {format_duration(node.late_token[1])} late at {format_clock(node.late_token[0])}")
     if node.clock_jump is not None:
-        parts.append(f"clock set by {node.clock_jump[1]:+.0f} s at {format_clock(node.clock_jump[0])}")
+        parts.append(f"clock jumped by {node.clock_jump[1]:+.0f} s at {format_clock(node.clock_jump[0])}")
     return parts
 
 
 class RingPane(StepPane):
-    """Shows the ring, which is watched all the time. `d` opens the doctor, `v` adds or removes the quorum device.
+    """Shows the continuously monitored cluster, its history and its logs.
 
-    `<` and `>` show it as it was after each change; the other keys are for the present. They restart, stop and start
-    nodes, upgrade them, and make a new key. `o` shows what all nodes log, Enter on a node its links, counters and log.
+    `<` and `>` move through past states. Keys that change the cluster work only while the present state is shown.
     """
 
     step = Step.RING
@@ -251,29 +250,29 @@ class RingPane(StepPane):
     def __init__(self, console: Session) -> None:
         super().__init__(console)
         self._moment: Moment | None = None
-        """The past moment that is shown, None for the present."""
-        self._looking = asyncio.Lock()
+        """The past state that is shown, or None for the present."""
+        self._history_lock = asyncio.Lock()
         self._log_of: str | None = None
-        """The node whose log is shown; "" for the log of all nodes, None if the ring is shown."""
+        """The node whose log is shown, "" for the logs of all nodes, or None if no log is shown."""
         self._figures: LinkFigures = {}
         self._spans = deque(_SPANS)
-        """Names of time spans. The first one is shown."""
+        """The names of the time spans. The first one is selected."""
         self._followed = ""
-        """The node whose figures are read, "" for none."""
+        """The node whose link statistics are loaded, or ""."""
         self._runs: Sequence[Run] = ()
         self._opened: set[Run] = set()
-        """Runs whose changes are shown."""
+        """The operations whose events are expanded."""
         self._journal_of: object = None
-        """The state for which the journal was read."""
+        """The state for which the journal was last read."""
 
     def activate(self) -> None:
         self.console.watch_ring()
 
-    # What is shown
+    # Rendering
 
     @property
     def is_split(self) -> bool:
-        return super().is_split and self._log_of is None  # a log has the whole width
+        return super().is_split and self._log_of is None  # a log uses the full width
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         moment = self._moment
@@ -286,18 +285,20 @@ class RingPane(StepPane):
             ring_then = render_ring(moment.past.ring, render_events(moment.past.events, then), {}, then)
             return sections(render_past(moment, context), ring_then)
         if ring is None:
-            return context.text("The nodes are being asked." if state.busy else "The ring has not been checked yet.")
+            return context.text("Querying the nodes." if state.busy else "The cluster has not been checked yet.")
         history = render_history(state.ring_events, self._runs, self._opened, context)
         rows = render_ring(ring, history, self.console.latencies, context)
         progress = state.progress
         if progress is None or not progress.running:
             return rows
-        whose = "" if progress.in_this_process else f" by {progress.operator or 'another corotui'}: {progress.title}"
-        head = context.text(f"What is missing here belongs to the work under way{whose}.", first=mark("busy"))
+        operation = "An operation is in progress."
+        if not progress.in_this_process:
+            operation = f"{progress.title}: in progress by {progress.operator or 'another corotui'}."
+        head = context.text(f"{operation} Nodes and links may be down temporarily.", first=mark("busy"))
         return sections(head, [replace(row, line=as_planned(row.line)) for row in rows])
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        """A node with its links and log, an event with what was logged around it, a run with its changes; resources."""
+        """Return the details of the selected node, event or operation, or else the Pacemaker resources."""
         selected = self.selected
         node = self._selected_node()
         ring = state.ring
@@ -309,8 +310,8 @@ class RingPane(StepPane):
             return context.text(selected.title, style="strong") + render_events(own, context)
         if isinstance(selected, RingEvent):
             near = [line for line in lines if abs(line.at - selected.at) < _NEAR]
-            told = context.text(selected.text, style="strong") + context.text(selected.detail)
-            return sections(told, render_logs(near, "", context) if near else [])
+            description = context.text(selected.text, style="strong") + context.text(selected.detail)
+            return sections(description, render_logs(near, "", context) if near else [])
         if not node:
             return pacemaker
         about = context.text(node, style="strong") + self._render_node(node, context)
@@ -321,7 +322,7 @@ class RingPane(StepPane):
         return render_node(view, self._figures, self._spans[0], context) if view else []
 
     def update_content(self) -> None:
-        """Renders the pane, and follows logs and figures of the node that it shows."""
+        """Render the pane, and follow the log and link statistics of the node that it shows."""
         node = self._log_of or (self._selected_node() if self.is_split else "")
         if self.is_split or self._log_of is not None:
             self.console.background.start_watch("logs", self._follow_logs)
@@ -336,11 +337,11 @@ class RingPane(StepPane):
 
     def summary(self, state: WorkflowState) -> str:
         if self._log_of is not None:
-            return f"{self._log_of or 'all nodes'}, newest first, times of this machine"
-        return "as it was" if self._moment else ""  # the first line of the screen has the present
+            return f"{self._log_of or 'all nodes'}, newest first, in this machine's time"
+        return "past state" if self._moment else ""  # the header always shows the present
 
     def _selected_node(self) -> str:
-        """Returns the name of the node whose log Enter shows; "" for none."""
+        """Return the name of the selected node, or "" if there is none or the present state is not shown."""
         is_present = self._moment is None and self._log_of is None
         return str(self.selected) if is_present and self.selected in self.state.node_names else ""
 
@@ -349,39 +350,38 @@ class RingPane(StepPane):
     def enter_key(self) -> KeyBinding:
         selected = self.selected
         if isinstance(selected, LoggedLine):
-            return KeyBinding("enter", "what it means", partial(self._explain, selected))
+            return KeyBinding("enter", "explain", partial(self._explain, selected))
         if isinstance(selected, RingEvent):
-            return KeyBinding("enter", f"the ring at {format_clock(selected.at)}", partial(self.show_at, selected.at))
+            return KeyBinding("enter", f"state at {format_clock(selected.at)}", partial(self.show_at, selected.at))
         if isinstance(selected, Run):
-            label = "fold" if selected in self._opened else "what it changed"
+            label = "collapse" if selected in self._opened else "show events"
             return KeyBinding("enter", label, partial(self._opened.symmetric_difference_update, {selected}))
         if selected is Pacemaker:
             return KeyBinding("enter", "nodes and resources", self._show_pacemaker)
         if isinstance(selected, Need):
             reason = self.console.refusal() or ("" if self.state.conf else "The directory has no corosync.conf.")
-            return KeyBinding("enter", "make it ready", self._make_ready, disabled_reason=reason)
+            return KeyBinding("enter", "prepare upgrade", self._make_ready, disabled_reason=reason)
         if node := self._selected_node():
-            return KeyBinding("enter", f"{node} and its log", partial(self._show_log, node))
-        return KeyBinding(
-            "enter", "", do_nothing, disabled_reason="The ring updates by itself. d asks the doctor what is wrong."
-        )
+            return KeyBinding("enter", "node details", partial(self._show_log, node))
+        reason = "This screen updates automatically. Press d to diagnose the cluster."
+        return KeyBinding("enter", "", do_nothing, disabled_reason=reason)
 
     def _explain(self, line: LoggedLine) -> None:
-        """Shows a whole line, and what it means."""
+        """Show a log line in full, with its explanation."""
 
         def render(context: RenderContext) -> list[Row]:
-            meaning = render_meaning(line.text, context) or context.note("The dictionary does not know this line.")
+            meaning = render_meaning(line.text, context) or context.note("No explanation is available.")
             return sections(context.text(line.text), meaning)
 
         self.console.open_dialog(Sheet(f"{line.node} at {format_clock(line.at)}", render))
 
     def _make_ready(self) -> None:
-        """Saves the file that corosync 3.2 takes, and shows what its rollout costs."""
+        """Save a configuration that corosync 3.2 accepts, and show the plan for its rollout."""
         self.workflow.edit.save_conf(self.workflow.edit.ready_conf())
         self.console.go_to_step(Step.ROLLOUT)
 
     def _show_pacemaker(self) -> None:
-        """Shows the nodes and resources of Pacemaker as they are while the sheet is open."""
+        """Open a dialog with Pacemaker's current nodes and resources."""
 
         def render(context: RenderContext) -> list[Row]:
             ring = self.state.ring
@@ -390,57 +390,59 @@ class RingPane(StepPane):
         self.console.open_dialog(Sheet("Pacemaker", render))
 
     def show_at(self, at: float) -> None:
-        """Shows the ring as it was at a time, in Unix seconds."""
-        self.start(self._look, at, 0)
+        """Show the cluster state at a Unix time."""
+        self.start(self._load_past, at, 0)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
-        back = partial(self.start, self._look, None, -1)
-        on = partial(self.start, self._look, None, 1)
-        earlier = KeyBinding("less_than_sign", "earlier", back, "the ring as it was after the change before")
-        later = KeyBinding("greater_than_sign", "later", on, "the ring as it was after the next change")
-        doctor = KeyBinding("d", "doctor", self.console.show_doctor, "ask the doctor what is wrong, and why")
+        back = partial(self.start, self._load_past, None, -1)
+        on = partial(self.start, self._load_past, None, 1)
+        earlier = KeyBinding("less_than_sign", "earlier", back, "show the state after the previous event")
+        later = KeyBinding("greater_than_sign", "later", on, "show the state after the next event")
+        doctor = KeyBinding("d", "doctor", self.console.show_doctor, "diagnose the cluster")
         if self._log_of is not None:
-            leave = KeyBinding("escape", "the ring", self._show_log, "show the ring again")
-            span = KeyBinding("c", "span", self._next_span, "latency and loss over another time")
+            leave = KeyBinding("escape", "back", self._show_log, "close the log")
+            span = KeyBinding("c", "time span", self._next_span, "change the time span of the latency and loss graphs")
             return (leave, doctor, span) if self._log_of else (leave, doctor)
         if self._moment is not None:
-            now = KeyBinding("escape", "now", self._show_log, "show the present again")
+            now = KeyBinding("escape", "now", self._show_log, "return to the present")
             return (now, earlier, later, doctor)
         busy = self.console.refusal()
         node = self._selected_node()
         no_node = busy or ("" if node else "Select a node first.")
-        no_ring = busy or ("" if state.ring is not None else "Wait until the ring is known.")
+        no_ring = busy or ("" if state.ring is not None else "Wait until the cluster state has been read.")
         device = "remove qdevice" if _has_device(state) else "add qdevice"
-        about_device = "add a quorum device, or take it out; shows first what happens to the quorum"
+        about_device = "add or remove a quorum device; shows the impact first"
 
         def service(key: str, label: str, request: Request, text: str, reason: str = busy) -> KeyBinding:
-            ask = partial(self.confirm_change, partial(plan_request, self.console, request))
-            return KeyBinding(key, label, ask, f"{text}; says before what quorum is left, and asks", reason)
+            confirm = partial(self.confirm_change, partial(plan_request, self.console, request))
+            return KeyBinding(key, label, confirm, f"{text}; shows the impact first", reason)
 
         return (
             doctor,
-            KeyBinding("o", "logs", partial(self._show_log, ""), "what corosync logs on all nodes; / searches"),
-            service("R", "restart", ServiceRequest("restart"), "restart all nodes, one after another"),
+            KeyBinding("o", "logs", partial(self._show_log, ""), "show the corosync logs of all nodes; / searches"),
+            service("R", "restart", ServiceRequest("restart"), "restart all nodes, one at a time"),
             service("s", "stop", ServiceRequest("stop", (node,)), "stop corosync on the selected node", no_node),
-            service("t", "start", ServiceRequest("start"), "start corosync where it does not run"),
+            service("t", "start", ServiceRequest("start"), "start corosync on stopped nodes"),
             KeyBinding("v", device, self._change_device, about_device, no_ring),
-            service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node after another"),
-            service("A", "new key", KeyRotationRequest(), "give all nodes a new authkey"),
+            service("U", "upgrade", UpgradeRequest(), "upgrade corosync, one node at a time"),
+            service("A", "new key", KeyRotationRequest(), "replace the authkey on all nodes"),
             earlier,
             self.discover_key(),
         )
 
-    # The past
+    # History
 
-    async def _look(self, at: float | None, changes: int) -> None:
-        """Shows the ring of that time, or so many changes later. None: the moment that is shown."""
-        async with self._looking:  # of two keys the second goes on from where the first has led
+    async def _load_past(self, at: float | None, changes: int) -> None:
+        """Show the state at time `at`, moved by `changes` events. If `at` is None, start from the displayed time."""
+        async with self._history_lock:  # a second key press continues from the result of the first
             now = self.style_context.now()
             if at is None:
                 at = self._moment.past.at if self._moment else now
             moment = await asyncio.to_thread(look_back, self.workflow.directory, at, now, changes=changes)
         if moment is None:
-            self.console.say("The history knows of no other change there." if changes else "Nobody had looked yet.")
+            self.console.show_message(
+                "The history has no more events." if changes else "No history exists for that time."
+            )
         else:
             self._moment = moment
             self._log_of = None
@@ -449,7 +451,7 @@ class RingPane(StepPane):
     # Logs
 
     def _show_log(self, node: str | None = None) -> None:
-        """Shows the log of a node, "" of all nodes, None: the ring as it is now."""
+        """Show the log of a node, the logs of all nodes for "", or the present state for None."""
         self._moment = None
         self._log_of = node
 
@@ -472,7 +474,7 @@ class RingPane(StepPane):
             self.console.background.start_watch("figures", partial(self._follow_figures, node))
 
     async def _follow_figures(self, node: str) -> None:
-        """Reads the figures of the node's links from the history, over the span that is chosen."""
+        """Keep loading the node's link statistics for the selected time span."""
         while self._followed == node:
             now = self.style_context.now()
             began = now - _SPANS[self._spans[0]]
@@ -483,7 +485,7 @@ class RingPane(StepPane):
     # Services and the quorum device
 
     def _change_device(self) -> None:
-        """Asks for the qnetd host, or plans at once that the device goes; both end in a question."""
+        """Plan the removal of the quorum device if there is one. Otherwise prompt for the qnetd host to add."""
         if _has_device(self.state):
             self._confirm_device(None)
             return
@@ -493,7 +495,7 @@ class RingPane(StepPane):
             require_outside(host, self.state.cluster)
             self._confirm_device(host)
 
-        title = "Add a quorum device: its qnetd host"
+        title = "Add a quorum device: enter the qnetd host"
         like = nodes[-1] if nodes else None
         self.console.open_dialog(NodeForm(accept, like=like, title=title))
 
@@ -503,13 +505,13 @@ class RingPane(StepPane):
 
 
 def _runs(directory: Directory, now: float) -> Sequence[Run]:
-    """Returns what was done in the last hours, the newest first."""
+    """Return the recent operations from the journal, newest first."""
     if not directory.state_dir.exists():
         return ()
     with Journal(directory) as journal:
         records = journal.runs(_MAX_RUNS)
     return [
-        Run(record.title, record.operator, record.began, record.ended + _AFTERMATH if record.ended else inf)
+        Run(record.title, record.operator, record.began, record.ended + _SETTLE_TIME if record.ended else inf)
         for record in records
         if now - record.began < _RUNS_SINCE
     ]

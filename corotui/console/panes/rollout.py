@@ -1,4 +1,4 @@
-"""The Rollout step: the plan, its progress, and what came of it."""
+"""The Rollout step: the plan, its progress and its result."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from corotui.console.activity_log import LogEntry, render_log
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane, why_not_interrupted
+from corotui.console.render.impact import render_impact
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
@@ -22,13 +23,12 @@ from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.workflow.state import Progress, Step, WorkflowState
 
-_LIVE_LINES = 40  # newest lines of a node beside the steps
-_AT_WORK = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAITING)
+_LIVE_LINES = 40  # log lines shown beside the progress
+_ACTIVE_STATES = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAITING)
 
 
 def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[LogEntry] = ()) -> list[Row]:
-    """Returns the whole page. On a wide one the log of the node that is waited for stands beside the progress, and the
-    difference of the files beside the plan."""
+    """Return the page. A wide page shows the active node's log beside the progress, and the diff beside the plan."""
     progress = state.rollout_progress
     plan = state.plan
     if progress is not None and progress.running:
@@ -42,33 +42,34 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
         _render_members(state, context),
     )
     if plan is None:
-        text = "There is no plan yet. r makes one. It compares the nodes with the configuration and changes nothing."
+        text = "There is no plan yet. Press r to compare the nodes with the configuration. This changes nothing."
         if state.conf is None:
-            text = "There is no corosync.conf yet. Make one in the step Configuration."
+            text = "There is no corosync.conf yet. Create it in the Configuration step."
         elif state.busy:
-            text = "The plan is being made."
+            text = "Creating the plan."
         return sections(above, [] if state.interrupted else context.text(text))
     return sections(above, context.side_by_side(partial(render_plan, plan), partial(render_diffs, plan)))
 
 
 def _render_interrupted(state: WorkflowState, context: RenderContext) -> list[Row]:
     text = (
-        "It was interrupted. Enter finishes it if the new file is in place already, and undoes it if not. If it "
-        "can be neither, as when a node is gone for ever, F closes it and says what is left."
+        "This operation was interrupted. Enter completes it if the new file is already in place, and otherwise rolls "
+        "it back. If neither is possible, for example because a node is permanently down, F closes it and lists the "
+        "state of each node."
     )
     return [*context.text(state.interrupted, first=mark("needs")), *context.note(text, first="  ")]
 
 
 def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Returns a proposed change of the members, and which nodes are left out or miss a change; nothing for none."""
+    """Return the proposed membership change, the skipped nodes, and the nodes with pending changes."""
     texts = []
     edit = state.member_edit
     if edit is not None:
-        text = f"Proposed: {edit.title}. The rollout writes cluster.toml and corosync.conf; until then nothing changes."
+        text = f"Proposed: {edit.title}. cluster.toml and corosync.conf will not change until the rollout."
         texts.append(" ".join((text, *edit.notes)))
     if state.without:
-        texts.append(f"Going on without {format_list(state.without)}.")
-    texts += [f"{debt.node} misses generation {debt.generation} of corosync.conf." for debt in state.debts]
+        texts.append(f"Continuing without {format_list(state.without)}.")
+    texts += [f"{debt.node} is missing generation {debt.generation} of corosync.conf." for debt in state.debts]
     return context.text(*texts, style="needs")
 
 
@@ -76,25 +77,28 @@ def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:
 
 
 def render_plan(plan: Plan, context: RenderContext) -> list[Row]:
-    """Sentences, refusals, warnings, a table of the nodes, and the steps."""
+    """Return the summary, refusals, warnings, impact, node table and steps of a plan."""
     failed = mark("failed")
     needs = mark("needs")
     report = plan.report
     rows = context.text(*report.found, first=needs)
     rows += context.text(*plan.summary)
     if plan.is_empty and not plan.summary:
-        rows += context.text("The nodes are as the configuration says. There is nothing to change.")
+        rows += context.text("The nodes match the configuration. There is nothing to change.")
     for refusal in plan.refusals:
-        rows += context.text(refusal.sentence, first=failed)
+        rows += context.text(refusal.sentence, first=needs if refusal.override else failed)
         rows += context.note(refusal.next_step, first="  ") if refusal.next_step else []
     rows += context.text(*plan.warnings, first=needs)
-    rows += context.text(*plan.conclusion, style="strong")
+    impact: list[Row] = []
+    if not plan.changes_nothing:
+        impact = render_impact(plan.impact, context)
+        impact += context.note(report.revert) if report.revert else []
     steps: list[Row] = []
     for number, step in enumerate(report.steps, 1):
         steps += context.text(f"{step.command}  on {', '.join(step.nodes)}", first=f"{number}. ", indent=3)
-        steps += context.note(f"risk: {step.risk}; undo: {step.undo}", first="   ")
+        steps += context.note(f"risk: {step.risk}; rollback: {step.undo}", first="   ")
     nodes = _render_nodes(plan.nodes, context) if plan.nodes else []
-    return sections(rows, nodes, context.note(*report.settings), steps)
+    return sections(rows, impact, nodes, context.note(*report.settings), steps)
 
 
 def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row]:
@@ -108,7 +112,7 @@ def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row
             StyledLine(("install", "accent") if node.needs_install else (node.version, "context")),
             cell(node.key_action, "not needed"),
             cell(node.conf_action),
-            cell(node.service_action, "runs"),
+            cell(node.service_action, "running"),
             StyledLine(("enable", "accent") if node.enable else ("as is", "context")),
         )
         for node in nodes
@@ -117,7 +121,7 @@ def _render_nodes(nodes: Sequence[NodePlan], context: RenderContext) -> list[Row
 
 
 def render_diffs(plan: Plan, context: RenderContext) -> list[Row]:
-    """Each different difference of corosync.conf, with the nodes that have it."""
+    """Return each distinct diff of corosync.conf, with the nodes that it applies to."""
     parts = []
     for diff, names in diffs_by_content(plan).items():
         where = f"all {len(names)} nodes" if len(names) == len(plan.nodes) > 1 else ", ".join(names)
@@ -127,11 +131,11 @@ def render_diffs(plan: Plan, context: RenderContext) -> list[Row]:
 
 
 def render_diff(lines: Sequence[str]) -> list[Row]:
-    """Returns the lines of a unified diff, what is new in another colour."""
+    """Return the lines of a unified diff, with added lines highlighted."""
     return [Row(StyledLine((line.expandtabs(4), "accent" if line[:1] == "+" else "context"))) for line in lines]
 
 
-# Its progress, and what came of it
+# Progress and result
 
 
 def _render_progress(progress: Progress, context: RenderContext) -> list[Row]:
@@ -166,34 +170,34 @@ def _describe_other_process(progress: Progress) -> str:
 
 def _render_live_log(progress: Progress, log: Sequence[LogEntry], context: RenderContext) -> list[Row]:
     cells = [(cell, node) for step in progress.cells.values() for node, cell in step.items() if node]
-    node = next((node for state in _AT_WORK for cell, node in cells if cell.state is state), "")
+    node = next((node for state in _ACTIVE_STATES for cell, node in cells if cell.state is state), "")
     began = min((cell.since for cell, _ in cells if cell.since is not None), default=context.now)
     own = [entry for entry in log if entry.timestamp >= began and (not node or node in entry.nodes)]
     rows = render_log(own[-_LIVE_LINES:], context, len(progress.nodes))
-    return [*context.note(f"log of {node or 'all nodes'}"), *(rows or context.note("Nothing yet."))]
+    return [*context.note(f"log of {node or 'all nodes'}"), *(rows or context.note("No output yet."))]
 
 
 def describe_changes(progress: Progress) -> str:
-    """Returns what a rollout has changed on the nodes so far, in one sentence; "" if there is nothing to say."""
+    """Return a sentence about what a rollout has changed on the nodes so far, or "" if none applies."""
     commits = progress.cells.get(COMMIT, {})
     leaving = progress.cells.get(LEAVE, {})
     states = [cell.state for node, cell in commits.items() if node]
     if all(state is ProgressState.TODO for state in states):
         if progress.running:
-            return "Nothing on the nodes changes before the commit."
-        return "Nothing on the nodes was changed." if progress.error else ""
+            return "The nodes are not changed until the commit step."
+        return "No node was changed." if progress.error else ""
     is_restart = all(state is ProgressState.SKIPPED for state in states)
-    if is_restart or UNDO in progress.cells or not progress.running:  # the outcome says what is left of one that ended
+    if is_restart or UNDO in progress.cells or not progress.running:  # after the end, the outcome describes the state
         return ""
     nodes = [node for node in progress.nodes if node in commits or node not in leaving]
     done = sum(state in (ProgressState.DONE, ProgressState.SKIPPED) for state in states)
     if done < len(nodes):
-        return f"The new file is on {done} of {len(nodes)} nodes. It goes to all of them, or is undone on all."
+        return f"The new file is on {done} of {len(nodes)} nodes. If a node fails, all nodes will be rolled back."
     return f"The new file is on all {len(nodes)} nodes."
 
 
 def nodes_by_conf(state: WorkflowState) -> dict[str, list[str]]:
-    """Returns each different corosync.conf that nodes have, one character a byte, with the names of these nodes."""
+    """Return each distinct corosync.conf on the nodes (decoded as Latin-1) with the nodes that have it."""
     names: dict[str, list[str]] = {}
     for name, facts in state.facts.items():
         if facts.corosync.conf is not None:
@@ -202,7 +206,7 @@ def nodes_by_conf(state: WorkflowState) -> dict[str, list[str]]:
 
 
 def _key_holders(plan: Plan | None) -> dict[str, str]:
-    """Digest of each different key that the nodes have -> the first node with it, where the plan needs a key."""
+    """Return the digest of each distinct authkey with the first node that has it. Empty if no key is needed."""
     holders: dict[str, str] = {}
     for node in plan.nodes if plan is not None else ():
         if node.key_action is not KeyAction.NONE and node.key_sha256_before != ABSENT:
@@ -211,16 +215,15 @@ def _key_holders(plan: Plan | None) -> dict[str, str]:
 
 
 class RolloutPane(StepPane):
-    """Making the plan reads the nodes and changes nothing. Enter rolls it out, after asking. Esc stops at the next safe
-    point."""
+    """Shows the plan. Enter runs it after a confirmation, and Esc stops it at the next safe point."""
 
     step = Step.ROLLOUT
 
     def activate(self) -> None:
         self.console.plan_if_needed()
 
-    def asked_at(self, state: WorkflowState) -> float:
-        return self.told_at(state.plan)
+    def data_time(self, state: WorkflowState) -> float:
+        return self.first_shown_at(state.plan)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         return render_rollout(state, context, self.console.activity_log.entries)
@@ -233,18 +236,16 @@ class RolloutPane(StepPane):
         reason = self.console.refusal()
         no_conf = "" if state.conf is not None else "There is no corosync.conf yet."
         no_file = "" if nodes_by_conf(state) else "No node has a corosync.conf."
-        same_key = "" if len(_key_holders(state.plan)) > 1 else "The nodes do not have different keys."
+        same_key = "" if len(_key_holders(state.plan)) > 1 else "The nodes do not have different authkeys."
         busy = self.console.refusal(changes=False)
         not_interrupted = reason or why_not_interrupted(state)
-        about_restore = "roll the previous configuration out again"
-        about_undo = "undo an interrupted rollout on all nodes"
-        about_forget = "close an interrupted rollout that can be neither finished nor undone"
-        about_pull = (
-            "take the nodes' corosync.conf over into the cluster directory, as after a change with pcs or by hand"
-        )
-        about_keep = "choose whether a change whose start, reload or ring fails stays, or is undone"
-        about_key = "where keys differ: take another node's"
-        keep = "undo a failed change" if state.plan_options.keep_failed else "keep a failed change"
+        about_restore = "roll back to the previous configuration"
+        about_undo = "roll back an interrupted rollout on all nodes"
+        about_forget = "close an interrupted rollout that cannot be completed or rolled back"
+        about_pull = "import the nodes' corosync.conf, for example after a change with pcs"
+        about_keep = "choose whether a failed change is kept or rolled back"
+        about_key = "use another node's authkey if the nodes have different keys"
+        keep = "revert on failure" if state.plan_options.keep_failed else "keep on failure"
         plan = KeyBinding("r", "plan again", self._plan, "compare the nodes again", busy or no_conf)
         go_back = partial(self.confirm_change, partial(changes.plan_restore, self.console))
         restore = KeyBinding("b", "roll back", go_back, about_restore, reason or state.no_earlier_conf)
@@ -255,13 +256,13 @@ class RolloutPane(StepPane):
             forget = KeyBinding("F", "forget", close, about_forget, reason)
             return (undo, forget, restore, plan)
         if state.member_edit is not None:
-            undo = KeyBinding("x", "forget it", self._drop_proposal, "forget the proposed change of the members")
+            undo = KeyBinding("x", "discard", self._drop_proposal, "discard the proposed membership change")
         return (
             plan,
             restore,
-            KeyBinding("g", "get nodes' file", self._pull, about_pull, reason or no_file),
+            KeyBinding("g", "pull config", self._pull, about_pull, reason or no_file),
             KeyBinding("K", keep, self._toggle_keep, about_keep, reason),
-            KeyBinding("c", "another key", self._choose_next_key, about_key, reason or same_key),
+            KeyBinding("c", "other authkey", self._choose_next_key, about_key, reason or same_key),
             undo,
         )
 
@@ -272,7 +273,7 @@ class RolloutPane(StepPane):
 
     def _drop_proposal(self) -> None:
         self.workflow.members.drop_proposal()
-        self.console.say("The proposed change is forgotten; nothing was written.")
+        self.console.show_message("Discarded the proposed change. No file was written.")
         self._plan()
 
     def _choose_next_key(self) -> None:
@@ -287,30 +288,30 @@ class RolloutPane(StepPane):
     def _toggle_keep(self) -> None:
         options = self.state.plan_options
         self.workflow.edit.set_plan_options(replace(options, keep_failed=not options.keep_failed))
-        self.console.say(f"A failed change will be {'rolled back' if options.keep_failed else 'left in place'}.")
+        self.console.show_message(
+            f"A failed change will be {'rolled back' if options.keep_failed else 'left in place'}."
+        )
         self.console.plan_if_needed()
 
     def _pull(self) -> None:
-        """Asks whose file it shall be where they differ."""
+        """Import the nodes' corosync.conf. Prompts for the source node if the files differ."""
         groups = {str(number): names for number, names in enumerate(nodes_by_conf(self.state).values(), 1)}
         if len(groups) == 1:
             self.start(self._pull_from, "")
             return
-        text = (
-            "The nodes have different files. `D` in the step Configuration shows how each differs from the directory's."
-        )
+        text = "The nodes have different files. To compare them, press D in the Configuration step."
         lines = [f"{key}  {format_list(names)}" for key, names in groups.items()]
-        buttons = {"n": "no one's"} | {key: names[0] for key, names in groups.items()}
-        ask = Sheet("Whose corosync.conf?", lambda context: context.text(text) + context.note(*lines), **buttons)
-        self.console.open_dialog(ask, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
+        buttons = {"n": "cancel"} | {key: names[0] for key, names in groups.items()}
+        dialog = Sheet("Import from which node?", lambda context: context.text(text) + context.note(*lines), **buttons)
+        self.console.open_dialog(dialog, lambda key: self.start(self._pull_from, buttons[key]) if key != "n" else None)
 
     async def _pull_from(self, source: str) -> None:
         console = self.console
         before = self.state.conf
         await self.workflow.edit.pull(source)
         if self.state.conf == before:
-            console.say("The cluster directory has this corosync.conf already.")
+            console.show_message("The cluster directory already has this corosync.conf.")
         else:
-            self.push_conf_undo("the nodes' corosync.conf was taken over")
-            console.say("The cluster directory has the nodes' corosync.conf now. u brings the one before back.")
+            self.push_conf_undo("the nodes' corosync.conf was imported")
+            console.show_message("Imported the nodes' corosync.conf into the cluster directory. Press u to undo.")
         await self.workflow.rollout.plan()

@@ -1,4 +1,4 @@
-"""The Software step: what each node lacks for a ring, and how corosync gets there."""
+"""The Software step: missing prerequisites on each node, and the installation of corosync."""
 
 from __future__ import annotations
 
@@ -21,17 +21,19 @@ from corotui.workflow.setup_errors import fixable_errors
 from corotui.workflow.state import NodeStatus, ProgressKind, Step, WorkflowState
 
 _METHODS = {
-    InstallMethod.PACKAGE: "the distribution's own package",
-    InstallMethod.SOURCE: "built from the release archives, then installed as packages",
-    InstallMethod.PRESENT: "it is installed already; corotui installs nothing",
+    InstallMethod.PACKAGE: "install the distribution's package",
+    InstallMethod.SOURCE: "build packages from the release archives",
+    InstallMethod.PRESENT: "use the installed corosync and install nothing",
 }
 
 
 def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bool = False) -> list[Row]:
-    """Returns work that runs or failed, then the findings of each node. What is fine is only counted, unless `show_ok`.
-    The methods of installing corosync come first where Enter installs it."""
+    """Return running or failed work, then the findings of each node and the installation methods.
+
+    Passed checks are only counted unless `show_ok` is true. The methods come first if installing is the next action.
+    """
     if not state.nodes:
-        return context.note("There is no node yet. Add one in the step Nodes.")
+        return context.note("There are no nodes yet. Add one in the Nodes step.")
     progress = state.progress
     is_own = progress is not None and progress.kind in (ProgressKind.FIX, ProgressKind.INSTALL)
     common = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node is None]
@@ -47,20 +49,20 @@ def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bo
 
 
 def _render_node(status: NodeStatus, state: WorkflowState, context: RenderContext, *, show_ok: bool) -> list[Row]:
-    # Only a build needs one of them selected; else the cursor goes from finding to finding.
+    # Nodes are selectable only for choosing the build node. Otherwise the cursor moves between findings.
     about = status.name if state.cluster.install.method is InstallMethod.SOURCE else None
     name = StyledLine((status.name, "strong"))
     if status.facts is None:
         is_down = status.connection.is_down
         right = render_connection(status) if is_down else faint("not checked yet")
-        error = context.text(status.error or "It has not answered.", first=" ") if is_down else []
+        error = context.text(status.error or "The node did not respond.", first=" ") if is_down else []
         return item(about, [Row(spread(name, right, context.measure))], error)
     findings = [finding for finding in state.findings_of(Step.SOFTWARE) if finding.node == status.name]
-    told = [finding for finding in findings if finding not in state.packages_missing]  # the title says those
-    counts = faint(f"{summarize_findings(told)}  ")
+    shown = [finding for finding in findings if finding not in state.packages_missing]  # the title already counts these
+    counts = faint(f"{summarize_findings(shown)}  ")
     left = StyledLine(name, (f"  {system_summary(status.facts)}", "context"))
     heading = spread(left, StyledLine(counts, render_age(status, context)), context.measure)
-    return [Row(heading, about), *_render_findings(told, context, show_ok=show_ok)]
+    return [Row(heading, about), *_render_findings(shown, context, show_ok=show_ok)]
 
 
 def _render_findings(findings: list[Finding], context: RenderContext, *, show_ok: bool) -> list[Row]:
@@ -70,7 +72,7 @@ def _render_findings(findings: list[Finding], context: RenderContext, *, show_ok
 
 def _render_method(method: InstallMethod, state: WorkflowState, context: RenderContext) -> list[Row]:
     install = state.cluster.install
-    text = f"{_METHODS[method]}{'; Pacemaker, too' * install.pacemaker}"
+    text = f"{_METHODS[method]}{', with Pacemaker' * install.pacemaker}"
     is_chosen = install.method is method
     first = StyledLine(mark("running") if is_chosen else "  ", (f"{method.value:<8}  ", "strong" if is_chosen else ""))
     if not is_chosen:
@@ -86,8 +88,7 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
 
 
 def _describe_build(install: Install) -> tuple[str, str]:
-    """Returns what a build from source makes, the last built first, or why it cannot be built; and what is known of
-    vulnerabilities in it."""
+    """Return the releases to build in reverse build order (or why none can be built), and their vulnerabilities."""
     try:
         releases = releases_to_build(install)[::-1]
     except (RefusedError, UsageError) as error:
@@ -96,7 +97,7 @@ def _describe_build(install: Install) -> tuple[str, str]:
 
 
 class SoftwarePane(StepPane):
-    """Enter fixes all that corotui can fix, then installs corosync where it is missing. `f` fixes one finding."""
+    """Enter fixes all fixable errors, then installs corosync on the nodes that lack it. `f` fixes one finding."""
 
     step = Step.SOFTWARE
     _show_ok = False
@@ -108,12 +109,14 @@ class SoftwarePane(StepPane):
         reason = self.console.refusal()
         findings = state.findings_of(Step.SOFTWARE)
         any_ok = any(finding.severity is Severity.OK for finding in findings)
-        no_method = "" if isinstance(self.selected, InstallMethod) else "Move the cursor to a method first."
-        no_node = "" if self.selected in state.node_names else "Move the cursor to a node first."
+        no_method = "" if isinstance(self.selected, InstallMethod) else "Select an installation method first."
+        no_node = "" if self.selected in state.node_names else "Select a node first."
         from_source = state.cluster.install.method is InstallMethod.SOURCE
-        not_built = reason or ("" if from_source else "This is for a build from source. Choose that method first.")
-        label = "hide what is fine" if self._show_ok else "show what is fine"
-        nothing_hidden = "" if any_ok else "Everything that was found is shown already."
+        not_built = reason or (
+            "" if from_source else "This key applies only to the source method. Choose that method first."
+        )
+        label = "hide passed" if self._show_ok else "show passed"
+        nothing_hidden = "" if any_ok else "There are no passed checks to show."
         build_here = "build from source on the selected node"
         choose = partial(self._set_install, method=self.selected)
         toggle_pacemaker = partial(self._set_install, pacemaker=not state.cluster.install.pacemaker)
@@ -141,4 +144,4 @@ class SoftwarePane(StepPane):
         save = self.workflow.edit.set_install
         before = self.state.cluster.install
         save(replace(before, **changes))
-        self.console.push_undo("the way to install was changed", partial(save, before))
+        self.console.push_undo("the installation settings were changed", partial(save, before))

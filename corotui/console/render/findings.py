@@ -1,4 +1,4 @@
-"""Findings with their remedies, drawn the same way in every step."""
+"""Renders findings and their fixes in the same way for every step."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from corotui.cluster.phrasing import format_count
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, spread
 from corotui.facts.model import NodeFacts
 
-_MAX_COMMANDS = 4  # commands of a remedy that are shown; the question before it runs shows all
+_MAX_COMMANDS = 4  # commands shown for each fix; the confirmation dialog shows all
 
 
 def identity(finding: Finding) -> tuple[str, str | None, str]:
-    """Returns what stays the same if the text of the finding changes, for example because of a number in it."""
+    """Return a key that identifies a finding even if its text changes."""
     return finding.code, finding.node, finding.place
 
 
 def find_selected(findings: Sequence[Finding], selected: object) -> Finding | None:
-    """Returns the finding of the selected item; None if it is gone or another kind of item."""
+    """Return the selected finding, or None if it no longer exists or the selection is not a finding."""
     return next((finding for finding in findings if identity(finding) == selected), None)
 
 
 def render_finding(finding: Finding, context: RenderContext) -> list[Row]:
-    """Returns what was found, why it matters, and the first way to fix it."""
+    """Return a finding with its explanation and its first fix."""
     rows = context.text(finding.what, first=StyledLine(" ", mark(finding.severity)))
     if finding.why and finding.severity in (Severity.ERROR, Severity.WARNING):
         rows += context.note(finding.why, first="   ")
@@ -34,7 +34,7 @@ def render_finding(finding: Finding, context: RenderContext) -> list[Row]:
 
 
 def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
-    """Returns a cause as the doctor tells it: how certain it is, why, what it is not, and what fixes it."""
+    """Return a diagnosed cause with its certainty, evidence, ruled-out alternatives and fix."""
     certainty = faint("certain" if finding.certain else "likely")
     prefix = f"{finding.node}: " if finding.node and finding.node not in finding.what else ""
     first, *others = mark(finding.severity).wrap(prefix + finding.what, context.width - certainty.width - 2)
@@ -52,8 +52,8 @@ def render_cause(finding: Finding, context: RenderContext) -> list[Row]:
 
 
 def remedy_title(remedy: Remedy) -> str:
-    """Returns what a remedy does, as a heading."""
-    return remedy.title[:1].upper() + remedy.title[1:] or "Fix it"
+    """Return the title of a fix as a heading."""
+    return remedy.title[:1].upper() + remedy.title[1:] or "Apply the fix"
 
 
 def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
@@ -66,9 +66,9 @@ def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
 
 
 def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
-    """Returns the first commands of a remedy, or what the operator has to do themselves."""
+    """Return the first commands of a fix, or its manual instructions."""
     if remedy.manual and not remedy.commands:
-        return context.text(remedy.manual, first=StyledLine(("   to do by hand: ", "needs")), indent=3)
+        return context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     rows: list[Row] = []
     for command in remedy.commands[:_MAX_COMMANDS]:
         lines = context.note(command, first=faint("   $ "))
@@ -83,21 +83,21 @@ def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
 
 
 def summarize_findings(findings: Sequence[Finding]) -> str:
-    """Counts findings: "2 to fix, 1 to know, 14 fine"."""
+    """Return the counts of findings, such as "2 to fix, 1 info, 14 passed"."""
     severities = [finding.severity for finding in findings]
     to_fix = severities.count(Severity.ERROR) + severities.count(Severity.WARNING)
-    counts = ((to_fix, "to fix"), (severities.count(Severity.INFO), "to know"), (severities.count(Severity.OK), "fine"))
+    counts = ((to_fix, "to fix"), (severities.count(Severity.INFO), "info"), (severities.count(Severity.OK), "passed"))
     return ", ".join(f"{count} {label}" for count, label in counts if count)
 
 
-_DETAILS = re.compile(r"\s*\(.*\)|GNU/Linux ")  # in the name of a system: "Debian GNU/Linux 12 (bookworm)"
+_DETAILS = re.compile(r"\s*\(.*\)|GNU/Linux ")  # removed from names such as "Debian GNU/Linux 12 (bookworm)"
 
 
 def system_summary(facts: NodeFacts) -> str:
-    """Returns "Debian 12, corosync 3.1.7 runs", or "Amazon Linux 2023, no corosync"."""
+    """Return a summary such as "Debian 12, corosync 3.1.7 running" or "Amazon Linux 2023, no corosync"."""
     os = facts.os
     corosync = facts.corosync
     version = "no corosync"
     if corosync.version:
-        version = f"corosync {corosync.version} runs" if corosync.running else f"corosync {corosync.version}"
+        version = f"corosync {corosync.version} running" if corosync.running else f"corosync {corosync.version}"
     return f"{_DETAILS.sub('', os.name or 'unknown system')}, {version}"

@@ -1,6 +1,6 @@
-"""Lines of styled text, and how they are wrapped and put into columns. Everything on the screen is made of them.
+"""Styled lines, with wrapping and column layout. Everything on the screen is built from them.
 
-Nothing here needs a terminal: `Row.line.plain` is the text that a verb prints.
+This module needs no terminal. Commands print `Row.line.plain`.
 """
 
 from __future__ import annotations
@@ -16,24 +16,24 @@ from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import cut_to_width, display_width, outgoing_line
 
 StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule"]
-"""Styles by meaning; the theme says what each looks like. "broken" is red, "needs" (attention) is yellow."""
+"""Semantic style names. The theme defines their appearance: "broken" is red, and "needs" (attention) is yellow."""
 Piece = tuple[str, StyleName]
 
-WIDE = 110  # cells of a page from which on two things stand beside each other
-STALE_AFTER = 10.0  # seconds without an answer after which something that is watched counts as stale
+WIDE = 110  # minimum page width, in cells, for a two-column layout
+STALE_AFTER = 10.0  # seconds without a response after which monitored data counts as stale
 
 
-@lru_cache(maxsize=4096)  # a frame has the same few hundred texts as the last one
+@lru_cache(maxsize=4096)  # consecutive frames share most of their few hundred texts
 def _visible(text: str) -> tuple[str, int]:
-    """A text as the screen shows it, and the cells that it takes."""
+    """Return the text with control characters escaped, and its width in cells."""
     text = outgoing_line(text)
     return text, display_width(text)
 
 
 class StyledLine:
-    """Pieces of text, each with a style: `StyledLine("plain", ("red", "broken"), other_line)`. Immutable.
+    """An immutable line of styled pieces: `StyledLine("plain", ("red", "broken"), other_line)`.
 
-    All text is made visible here, wherever it comes from: control and invisible characters as code points.
+    Control and invisible characters are replaced by their code points here, whatever the source of the text.
     """
 
     __slots__ = ("pieces", "width")
@@ -58,7 +58,7 @@ class StyledLine:
 
     @classmethod
     def _of_pieces(cls, pieces: Iterable[Piece]) -> StyledLine:
-        """A line of pieces that are visible already. Made visible again, half of a cut word could look otherwise."""
+        """Build a line from pieces that are already escaped. Escaping truncated text again could change it."""
         line = cls.__new__(cls)
         line.pieces = tuple([piece for piece in pieces if piece[0]])
         line.width = sum([display_width(text) for text, _ in line.pieces])
@@ -73,7 +73,7 @@ class StyledLine:
         return isinstance(other, StyledLine) and self.pieces == other.pieces
 
     def truncate(self, width: int) -> StyledLine:
-        """Returns at most `width` cells of the line, with "…" at the end if it was longer."""
+        """Return at most `width` cells of the line, ending in "…" if it was truncated."""
         if self.width <= width:
             return self
         if width <= 0:
@@ -90,37 +90,37 @@ class StyledLine:
         return self._of_pieces(kept)
 
     def pad(self, width: int, align: Literal["left", "right"] = "left") -> StyledLine:
-        """Returns the line cut or filled to exactly `width` cells."""
+        """Return the line truncated or padded to exactly `width` cells."""
         line = self.truncate(width)
         blanks = " " * (width - line.width)
         return StyledLine(line, blanks) if align == "left" else StyledLine(blanks, line)
 
     def styled(self, style: StyleName) -> StyledLine:
-        """Returns the whole line in one style."""
+        """Return the whole line in one style."""
         return self._of_pieces([(self.plain, style)] if self.pieces else [])
 
     def wrap(self, text: str, width: int, *, style: StyleName = "", indent: int | None = None) -> list[StyledLine]:
-        """Returns this line with a text behind it, broken at blanks into lines of at most `width` cells.
+        """Return this line followed by `text`, wrapped at spaces into lines of at most `width` cells.
 
-        The other lines begin with `indent` blanks; without it below the text. A word that is too long for a line is cut
-        into pieces, not truncated: it may be a path that the operator needs.
+        Continuation lines are indented by `indent` spaces, or else aligned with the text. An overlong word is split
+        rather than truncated, because it may be a path that the operator needs.
         """
-        most = max(width - 8, width // 2)  # cells before the text
+        most = max(width - 8, width // 2)  # maximum width of the prefix
         first = self.truncate(most)
         text, cells = _visible(text)
         lines = textwrap.wrap(
             text,
-            max(1, width if cells == len(text) else width // 2),  # it counts characters, which may take two cells
+            max(1, width if cells == len(text) else width // 2),  # textwrap ignores double-width characters
             initial_indent=" " * first.width,
             subsequent_indent=" " * min(first.width if indent is None else indent, most),
             break_on_hyphens=False,
         ) or [""]
-        whole = [self._of_pieces([*first.pieces, (lines[0][first.width :], style)])]
-        return whole + [self._of_pieces([(line, style)]) for line in lines[1:]]
+        head = [self._of_pieces([*first.pieces, (lines[0][first.width :], style)])]
+        return head + [self._of_pieces([(line, style)]) for line in lines[1:]]
 
 
 def faint(text: str) -> StyledLine:
-    """Returns a text that only gives context."""
+    """Return text in the dim style for secondary information."""
     return StyledLine((text, "context"))
 
 
@@ -128,7 +128,7 @@ EMPTY_LINE = StyledLine()
 BLANK: Piece = (" ", "")
 Cell = StyledLine | str
 Value = Cell | float | None
-"""What a table can show; None is an empty cell."""
+"""The value of a table cell. None is an empty cell."""
 
 
 @dataclass(slots=True)
@@ -137,17 +137,20 @@ class Row:
 
     line: StyledLine
     about: object = None
-    """What it tells of: a node's name, a link, an event. Neighbouring rows about the same are one item, which the
-    cursor selects as a whole, and on which it stays when the page is rendered again. It skips rows about nothing."""
+    """The subject of the row, such as a node name, link or event.
+
+    Adjacent rows with the same subject form one selectable item, which stays selected when the page is rendered again.
+    The cursor skips rows without a subject.
+    """
     item_width: int | None = None
-    """Cells of the line that are the item's, None for all. What stands beside them is not marked with it."""
+    """The number of cells that are highlighted when the item is selected, or None for the whole line."""
 
 
 BLANK_ROW = Row(EMPTY_LINE)
 
 
 class LazyRow(Row):
-    """A row that is rendered when it is seen first: a log has two thousand of them."""
+    """A row that is rendered only when it becomes visible, because a log has thousands of rows."""
 
     _render: Callable[[], StyledLine]
 
@@ -156,7 +159,7 @@ class LazyRow(Row):
         self.about = about
         self.item_width = None
 
-    __eq__ = object.__eq__  # to compare what they show would render all
+    __eq__ = object.__eq__  # comparing the contents would render every row
 
     @cached_property
     def line(self) -> StyledLine:  # type: ignore[override]
@@ -164,7 +167,7 @@ class LazyRow(Row):
 
 
 def spread(left: Cell, right: Cell, width: int) -> StyledLine:
-    """Returns `left` and `right` at the two ends of `width` cells. If both do not fit, `left` is cut."""
+    """Return `left` and `right` aligned to the two ends of `width` cells. `left` is truncated if they do not fit."""
     left = StyledLine(left)
     right = StyledLine(right)
     available = width - right.width
@@ -174,10 +177,7 @@ def spread(left: Cell, right: Cell, width: int) -> StyledLine:
 
 
 def table_row(cells: Sequence[Cell], widths: Sequence[int], *, right_aligned: Container[int] = ()) -> StyledLine:
-    """Returns cells side by side, two blanks between them.
-
-    `right_aligned`: numbers of the columns, from 0, that are aligned to the right.
-    """
+    """Return cells separated by two spaces. `right_aligned` holds the indexes of right-aligned columns."""
     parts: list[Cell] = []
     for number, (cell, width) in enumerate(zip(cells, widths, strict=True)):
         parts += ["  ", StyledLine(cell).pad(width, "right" if number in right_aligned else "left")]
@@ -185,9 +185,9 @@ def table_row(cells: Sequence[Cell], widths: Sequence[int], *, right_aligned: Co
 
 
 def fit_widths(preferred: Sequence[int], total: int) -> list[int]:
-    """Returns widths of columns, two blanks between them, that fit into `total` cells: the widest columns shrink first.
+    """Return column widths that fit into `total` cells, including two spaces between columns.
 
-    `preferred`: the cells each column wants. None gets narrower than 4, even if they do not fit then.
+    The widest columns shrink first. No column shrinks below 4 cells, even if the table then does not fit.
     """
     widths = list(preferred)
     spare = total - sum(widths) - 2 * (len(widths) - 1)
@@ -217,21 +217,21 @@ GLYPHS: Mapping[str, Piece] = {
     "old": ("~", "needs"),
     "none": ("—", "context"),
 }
-"""State of a step, of work on a node, of a link, or severity -> its glyph, which takes one cell."""
+"""Severity, or state of a step, task or link -> its one-cell glyph."""
 SPARKS = "▁▂▃▄▅▆▇█"
-"""Eight heights for figures over time, the lowest first."""
+"""The eight bar heights of a sparkline, lowest first."""
 
 
 _ASCII = str.maketrans("✓▸·✗●○◐─│▌—↓…→←–“”‘’×±µ▁▂▃▄▅▆▇█", "+>.x*o%-||-v.><-\"\"''x~u__..--==")
 
 
 def to_ascii(text: str) -> str:
-    """Replaces what is not ASCII, one for one. Names and texts of nodes may hold any character: "?"."""
+    """Replace each non-ASCII character with one ASCII character, or with "?" if it has no equivalent."""
     return text.translate(_ASCII).encode("ascii", "replace").decode()
 
 
 def mark(state: str) -> StyledLine:
-    """Returns a glyph with a blank behind it, for a text to begin with."""
+    """Return the glyph of a state, followed by a space."""
     return StyledLine(GLYPHS[state], " ")
 
 
@@ -243,33 +243,33 @@ def _to_line(cell: Value) -> StyledLine:
 
 @dataclass(frozen=True, slots=True)
 class RenderContext:
-    """Size and time for one rendering."""
+    """The width and time for one rendering pass."""
 
     width: int
-    """Cells that a line may take."""
+    """The maximum width of a line, in cells."""
     now: float
-    """Unix seconds of the operator's clock."""
+    """The current Unix time on the operator's machine."""
 
     @property
     def measure(self) -> int:
-        """Cells at whose two ends texts are still read as one line."""
+        """The maximum width at which a left-aligned and a right-aligned text still read as one line."""
         return min(self.width, 100)
 
     def ago(self, timestamp: float) -> str:
-        """Returns how long ago a time is, in Unix seconds of the same clock: "4 s ago".
+        """Return the age of a Unix timestamp, such as "4 s ago".
 
-        From 10 s on it changes each 10 s, so that an idle screen writes nothing meanwhile.
+        Ages over 10 s are rounded down to a multiple of 10 s, so that an idle screen is rarely redrawn.
         """
         age = self.now - timestamp
         return f"{format_age(age if age < 10 else age // 10 * 10)} ago"
 
     def text(self, *texts: str, style: StyleName = "", first: Cell = "", indent: int | None = None) -> list[Row]:
-        """Returns each text on as many lines as it needs. `first` stands before it; `indent`: see `StyledLine.wrap`."""
+        """Return each text as wrapped rows, prefixed with `first`. See `StyledLine.wrap` for `indent`."""
         start = StyledLine(first)
         return [Row(line) for text in texts for line in start.wrap(text, self.width, style=style, indent=indent)]
 
     def note(self, *texts: str, first: Cell = "") -> list[Row]:
-        """Returns texts that explain what stands beside them."""
+        """Return explanatory texts as wrapped rows in the dim style."""
         return self.text(*texts, style="context", first=first)
 
     def table(
@@ -280,8 +280,10 @@ class RenderContext:
         *,
         right_aligned: Container[int] = (),
     ) -> list[Row]:
-        """Returns a heading, and a row for each line of cells. Columns are as wide as what they hold, and shrink where
-        that is too much for the page. `about`: what each line tells of."""
+        """Return a heading row and a row for each line of cells. `about` holds the subject of each line.
+
+        Columns are as wide as their contents, and shrink if the table is wider than the page.
+        """
         table = [[_to_line(cell) for cell in cells] for cells in (heads, *lines)]
         widths = fit_widths([max(cell.width for cell in column) for column in zip(*table, strict=True)], self.width)
         head, *shown = (table_row(cells, widths, right_aligned=right_aligned).truncate(self.width) for cells in table)
@@ -290,8 +292,10 @@ class RenderContext:
     def side_by_side(
         self, left: Callable[[RenderContext], Sequence[Row]], right: Callable[[RenderContext], Sequence[Row]]
     ) -> list[Row]:
-        """Returns two pages: beside each other where the width allows it, else one below the other. Items are those of
-        the left one then."""
+        """Return two pages side by side if the width allows it, otherwise one below the other.
+
+        When they are side by side, only the items of the left page are selectable.
+        """
         if self.width < WIDE:
             return sections(left(self), right(self))
         width = (self.width - 3) // 2
@@ -306,21 +310,21 @@ class RenderContext:
         ]
 
     def rule(self, title: str = "") -> StyledLine:
-        """Returns a rule over the whole width, with a title in it."""
+        """Return a full-width rule with an optional title."""
         text = f" {title} " if title else ""
         return StyledLine(("──", "rule"), (text, "strong"), ("─" * (self.width - len(text) - 2), "rule"))
 
 
 def item(about: object, *parts: Sequence[Row]) -> list[Row]:
-    """Returns rows as one item: they all tell of the same."""
+    """Return the rows as one selectable item with the subject `about`."""
     return [replace(row, about=about) for part in parts for row in part]
 
 
 def sections(*parts: Sequence[Row]) -> list[Row]:
-    """Returns the parts of a page with an empty row between them. Those without rows are left out."""
+    """Return the non-empty parts of a page, separated by blank rows."""
     return [row for part in parts if part for row in (BLANK_ROW, *part)][1:]
 
 
 def plain_text(rows: Iterable[Row]) -> str:
-    """Returns rows as text."""
+    """Return rows as text."""
     return "\n".join(row.line.plain.rstrip() for row in rows)

@@ -1,4 +1,4 @@
-"""The page of the Network step: subnets that could be links, their ends, and what a probe saw on them."""
+"""Renders the Network step: candidate links, their endpoints, and probe results."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from corotui.network.verdict import Cell as Pair
 from corotui.network.verdict import pairs_by_path
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 
-_FEW_NODES = 5  # nodes whose matrix has room beside the links of a wide screen
+_FEW_NODES = 5  # maximum number of nodes whose matrix fits beside the links on a wide screen
 _WIDE_CELL = 9
 _MAX_ROWS = 32
-"""Senders with a row of their own; the worst ones are among them."""
-_LOSS = 0.005  # share of lost packets that is shown
+"""The maximum number of senders shown. The worst come first."""
+_LOSS = 0.005  # smallest fraction of lost packets that is shown
 
 
 def render_network(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Returns the links in use, what a probe found, other subnets, and the ends of each node."""
+    """Return the selected links, the probe results, the other subnets, and the endpoints of each node."""
     probe = state.probe
     progress = state.progress
     if probe is not None and context.width >= WIDE and len(state.cluster.nodes) <= _FEW_NODES:
@@ -60,9 +60,9 @@ def render_network(state: WorkflowState, context: RenderContext) -> list[Row]:
 
 
 def _render_link(link: LinkProposal, number: int | None, state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Returns the item of a link. `number`: its number in the ring; None if the link is not used."""
+    """Return the item for a link. `number` is its link number, or None if the link is not used."""
     is_used = number is not None
-    has = f"{len(link.endpoints)} of {len(state.cluster.nodes)} nodes" if link.missing else "every node has it"
+    has = f"{len(link.endpoints)} of {len(state.cluster.nodes)} nodes" if link.missing else "on all nodes"
     head = f"Link {number}  " if is_used else ""
     left = StyledLine((f"{head}{link.network}", "strong" if is_used else ""), (f"  {has}", "context"))
     status = faint("usable" if link.usable else "not usable")
@@ -81,26 +81,26 @@ def _render_link(link: LinkProposal, number: int | None, state: WorkflowState, c
 
 
 def _interfaces(ends: Sequence[Endpoint]) -> str:
-    """The interfaces of a link that is not used: "eth1 of node1 and node2"."""
+    """Return the interfaces of an unused link, such as "eth1 on node1 and node2"."""
     nodes: dict[str, list[str]] = {}
     for end in ends:
         nodes.setdefault(f"{end.interface}{f' ({end.state})' if end.fault else ''}", []).append(end.node)
     return "; ".join(
-        f"{name} of {format_list(names) if len(names) < 5 else f'{len(names)} nodes'}" for name, names in nodes.items()
+        f"{name} on {format_list(names) if len(names) < 5 else f'{len(names)} nodes'}" for name, names in nodes.items()
     )
 
 
 def _render_ends(links: Mapping[int, LinkProposal], context: RenderContext) -> list[Row]:
-    """Returns a row for each node with a column for each link: interface, address, and what is not as on the others."""
+    """Return a table of each node's interface and address on each link, noting differences between nodes."""
     columns = [{end.node: _render_end(end, link) for end in link.endpoints} for link in links.values()]
     nodes = dict.fromkeys(node for column in columns for node in column)
     heads = ["node", *(f"link {number}{_common(link)}" for number, link in links.items())]
     none = StyledLine(GLYPHS["none"])
-    return context.table(heads, [(node, *(each.get(node, none) for each in columns)) for node in nodes], nodes)
+    return context.table(heads, [(node, *(column.get(node, none) for column in columns)) for node in nodes], nodes)
 
 
 def _common(link: LinkProposal) -> str:
-    """What all ends have in common: ", MTU 1500, 10 Gbit/s"."""
+    """Return the properties that all endpoints share, such as ", MTU 1500, 10 Gbit/s"."""
     speeds = {end.speed for end in link.endpoints}
     speed = next(iter(speeds)) if len(speeds) == 1 else None
     mtu = f", MTU {next(iter(link.mtus))}" if len(link.mtus) == 1 else ""
@@ -108,7 +108,7 @@ def _common(link: LinkProposal) -> str:
 
 
 def _render_end(end: Endpoint, link: LinkProposal) -> StyledLine:
-    speeds = {each.speed for each in link.endpoints}
+    speeds = {other.speed for other in link.endpoints}
     return StyledLine(
         f"{end.interface} {end.address}",
         (f"  {end.state}" if end.fault else "", "broken"),
@@ -118,12 +118,11 @@ def _render_end(end: Endpoint, link: LinkProposal) -> StyledLine:
     )
 
 
-# What a probe saw
+# Probe results
 
 
 def render_probe(observations: Observations, context: RenderContext) -> list[Row]:
-    """Returns a row for each sender with a column for each receiver. A cell has the worst of all links; nodes with
-    nothing wrong come last."""
+    """Return a matrix of senders and receivers. Each cell shows the worst link, and healthy nodes come last."""
     seen: dict[Pair, list[tuple[bool | None, PairObservation]]] = {}
     for path in pairs_by_path(observations):
         for cell, pair in path.pairs.items():
@@ -134,9 +133,9 @@ def render_probe(observations: Observations, context: RenderContext) -> list[Row
     senders = dict.fromkeys(names, 0.0)
     receivers = dict.fromkeys(names, 0.0)
     for (sender, receiver), pairs in seen.items():
-        badness = max(_badness(*each) for each in pairs)
-        senders[sender] += badness
-        receivers[receiver] += badness
+        score = max(_problem_score(*result) for result in pairs)
+        senders[sender] += score
+        receivers[receiver] += score
     room = context.width - max([9, *map(len, names)])
     width = _WIDE_CELL if room >= len(names) * (_WIDE_CELL + 2) else 3
     rows = sorted(names, key=lambda name: -senders[name])[:_MAX_ROWS]
@@ -149,12 +148,12 @@ def render_probe(observations: Observations, context: RenderContext) -> list[Row
     table = context.table(heads, lines, [("from", row) for row in rows])
     hidden = len(names) - min(len(rows), len(columns))
     if hidden:
-        table += context.note(f"{format_count(hidden, 'more node')} not shown; nothing there is worse.")
+        table += context.note(f"{format_count(hidden, 'more node')} not shown. The worst results are listed first.")
     return table
 
 
-def _badness(passed: bool | None, pair: PairObservation) -> float:
-    """0 for a pair with nothing wrong, 1 for one where nothing passes."""
+def _problem_score(passed: bool | None, pair: PairObservation) -> float:
+    """Return a score from 0 (no problem) to 1 (no packet arrives)."""
     if passed is None:
         return 0.001
     if not passed:
@@ -164,18 +163,19 @@ def _badness(passed: bool | None, pair: PairObservation) -> float:
 
 
 def _render_pairs(pairs: Sequence[tuple[bool | None, PairObservation]], *, wide: bool) -> StyledLine:
-    """What passed from one node to another, on the worst link."""
+    """Return the probe result from one node to another on the worst link."""
     if not pairs:
         return StyledLine(GLYPHS["none"])
-    passed, pair = max(pairs, key=lambda each: _badness(*each))
-    open_links = sum(bool(each) for each, _ in pairs)
+    passed, pair = max(pairs, key=lambda result: _problem_score(*result))
+    open_links = sum(bool(is_open) for is_open, _ in pairs)
     loss = pair.loss
     if passed is None:
         state = "stale"
         text = "unknown"
     elif not passed:
-        state, text = ("partly", f"{open_links} of {len(pairs)}") if open_links else ("down", "nothing")
-    elif _badness(passed, pair) == 0:
+        state = "partly" if open_links else "down"
+        text = f"{open_links} of {len(pairs)}" if open_links else "blocked"
+    elif _problem_score(passed, pair) == 0:
         state = "up"
         text = "" if pair.milliseconds is None else format_latency(pair.milliseconds.minimum)
     else:

@@ -1,4 +1,4 @@
-"""Work on many nodes: a table of its steps by node, and what each node waits for."""
+"""Renders the progress of an operation as a table of steps and nodes."""
 
 from __future__ import annotations
 
@@ -7,23 +7,23 @@ from corotui.cluster.phrasing import format_age, format_duration
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections, table_row
 from corotui.workflow.state import Progress, ProgressCell
 
-_AT_WORK = (ProgressState.RUNNING, ProgressState.WAITING)
+_ACTIVE_STATES = (ProgressState.RUNNING, ProgressState.WAITING)
 _MIN_COLUMN = 8
 
 
 def format_wait(since: float | None, limit: float | None, now: float) -> str:
-    """ "4 s, at most 38 s": how long something has been waited for and how long that may take, as far as known.
+    """Return the elapsed time and the timeout, if known, such as "4 s, timeout 38 s".
 
-    `since` and `now` in Unix seconds, `limit` in seconds.
+    `since` and `now` are Unix times, and `limit` is in seconds.
     """
     parts = [] if since is None else [format_age(now - since)]
-    return ", ".join(parts if limit is None else [*parts, f"at most {format_age(limit)}"])
+    return ", ".join(parts if limit is None else [*parts, f"timeout {format_age(limit)}"])
 
 
 def render_progress(progress: Progress, context: RenderContext) -> list[Row]:
-    """Returns a row for each step with a cell for each node. A step without nodes is one sentence."""
+    """Return a row for each step, with a cell for each node. A cluster-wide step has a single wide cell."""
     first = max([12, *map(len, progress.steps)])
-    together = max(1, (context.width - first) // (_MIN_COLUMN + 2))  # nodes that have room beside each other
+    together = max(1, (context.width - first) // (_MIN_COLUMN + 2))  # number of nodes that fit side by side
     groups = [progress.nodes[start : start + together] for start in range(0, max(1, len(progress.nodes)), together)]
     tables = [_render_table(progress, nodes, first, context) for nodes in groups]
     return sections(*tables, _render_details(progress, context))
@@ -36,9 +36,10 @@ def _render_table(progress: Progress, nodes: tuple[str, ...], first: int, contex
     for step in progress.steps:
         cells = progress.cells.get(step, {})
         limit = progress.limits.get(step)
-        whole = cells.get("")
-        if whole is not None and whole.state is not ProgressState.TODO and not any(node in cells for node in nodes):
-            text = _render_cell(whole, progress, context, limit=limit, detail=whole.detail)
+        cluster_wide = cells.get("")
+        has_node_cells = any(node in cells for node in nodes)
+        if cluster_wide is not None and cluster_wide.state is not ProgressState.TODO and not has_node_cells:
+            text = _render_cell(cluster_wide, progress, context, limit=limit, detail=cluster_wide.detail)
             rows.append(Row(table_row([step, text], [first, room - 2])))
         else:
             own = [_render_cell(cells.get(node, ProgressCell()), progress, context) for node in nodes]
@@ -49,9 +50,9 @@ def _render_table(progress: Progress, nodes: tuple[str, ...], first: int, contex
 def _render_cell(
     cell: ProgressCell, progress: Progress, context: RenderContext, *, limit: float | None = None, detail: str = ""
 ) -> StyledLine:
-    if cell.state in _AT_WORK and not progress.running:
-        return StyledLine(mark("todo"), "ended here")
-    if cell.state in _AT_WORK:
+    if cell.state in _ACTIVE_STATES and not progress.running:
+        return StyledLine(mark("todo"), "aborted")
+    if cell.state in _ACTIVE_STATES:
         text = format_wait(cell.since, limit, context.now)
     elif cell.state is ProgressState.SKIPPED:
         text = "as is"
@@ -63,12 +64,12 @@ def _render_cell(
 
 
 def _render_details(progress: Progress, context: RenderContext) -> list[Row]:
-    """Returns what each node waits for and what failed there, for which the cells are too narrow."""
+    """Return the details of running and failed steps, which do not fit into the cells."""
     rows: list[Row] = []
-    told = (ProgressState.FAILED, *(_AT_WORK if progress.running else ()))
+    shown_states = (ProgressState.FAILED, *(_ACTIVE_STATES if progress.running else ()))
     for step in progress.steps:
         for node, cell in progress.cells.get(step, {}).items():
-            if node and cell.detail and cell.state in told:
+            if node and cell.detail and cell.state in shown_states:
                 is_failed = cell.state is ProgressState.FAILED
                 wait = "" if is_failed else format_wait(cell.since, progress.limits.get(step), context.now)
                 rows += context.text(f"{node}: {cell.detail}  {wait}".rstrip(), first=mark(cell.state))

@@ -1,4 +1,4 @@
-"""A ring in rows: which nodes see each other as each of them reports it, its links, quorum device and events."""
+"""Renders the Ring screen: each node's view of the membership, and the links, quorum device and events."""
 
 from __future__ import annotations
 
@@ -36,35 +36,35 @@ from corotui.ring.ready import ring_need
 _WIDE_CELL = 9
 _NARROW_CELL = 3
 _MAX_COLUMNS = 12
-"""Nodes of the largest ring in which each node has a column."""
+"""The maximum number of nodes for which each node gets its own column."""
 _MAX_ROWS = 32
-"""Nodes with a row of their own. Few rings have more than 32."""
+"""The maximum number of node rows. Few clusters have more than 32 nodes."""
 _FIXED_WIDTH = 16
-"""Cells that the age and the votes take, with the gaps between the columns."""
+"""Cells used by the age and votes columns, including gaps."""
 _FOLDED_WIDTH = 50
 """Cells reserved for the summary of a node's links."""
 _GAP = 2
 """Cells between two columns."""
 _MAX_EVENTS = 100
-"""Events that are shown, the newest."""
+"""The number of most recent events that are shown."""
 
 
 _MAX_SAMPLES = 120
-"""Latencies kept of each link."""
+"""The number of latency samples kept for each link."""
 
 Latencies = dict[int, deque[int]]
-"""Latencies in microseconds, the oldest first: the means of each link over all nodes, by its number."""
+"""Link number -> mean latencies over all nodes in microseconds, oldest first."""
 
 
 def add_latencies(latencies: Latencies, ring: Ring) -> None:
-    """Adds the latencies that a ring reports."""
+    """Append the current latency of each link."""
     for link in ring.links:
         if link.latency is not None:
             latencies.setdefault(link.link, deque(maxlen=_MAX_SAMPLES)).append(link.latency)
 
 
 def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, context: RenderContext) -> list[Row]:
-    """Returns the matrix of nodes, links, findings, and the rows of its history."""
+    """Return the node matrix, links and findings, followed by the `history` rows."""
     findings = [finding for finding in ring.findings if finding.severity is not Severity.OK]
     return [
         *sections(
@@ -72,7 +72,7 @@ def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, contex
                 *render_matrix(ring, context),
                 *_render_links(ring, latencies, context),
                 *_render_device(ring),
-                *_render_above(ring, context),
+                *_render_pacemaker_summary(ring, context),
                 *_render_need(ring),
             ],
             [row for finding in findings for row in render_finding(replace(finding, remedies=()), context)],
@@ -83,7 +83,7 @@ def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, contex
 
 
 def as_planned(line: StyledLine) -> StyledLine:
-    """Returns a line about nodes on which work is under way: what is broken there for now is not shown in red."""
+    """Return the line without red or failure marks, for outages that a running operation is expected to cause."""
     pieces = ((text.replace("✗", "◐"), "" if style == "broken" else style) for text, style in line.pieces)
     return StyledLine(*pieces)
 
@@ -99,7 +99,7 @@ def _daemon_column(heading: str, read: Callable[[NodeView], Value]) -> Column[No
 _OPTIONAL_COLUMNS = (
     _daemon_column("members", lambda node: len(node.members)),
     _daemon_column("     ring", lambda node: node.ring_id),
-    _daemon_column("sent again", lambda node: node.retransmits),
+    _daemon_column("retransmits", lambda node: node.retransmits),
     _daemon_column("lost tokens", lambda node: node.token_losses),
     _daemon_column("corosync", lambda node: node.corosync_version),
 )
@@ -130,7 +130,7 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
     nodes: Sequence[NodeView] = ring.nodes
     if len(names) > _MAX_COLUMNS or peer_width < _NARROW_CELL:
         nodes = sorted(ring.nodes, key=lambda node: _health(node, ring))[:_MAX_ROWS]
-        link_columns = [Column("its links", partial(_render_folded, ring=ring))]
+        link_columns = [Column("links", partial(_render_folded, ring=ring))]
         room -= _FOLDED_WIDTH
     else:
         link_columns = [_peer_column(name, peer_width) for name in names]
@@ -149,12 +149,12 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
         shown += item(node.name, [row], _render_problem(node, ring, context))
     if len(nodes) < len(names):
         rest = format_count(len(names) - len(nodes), "more node")
-        shown += context.note(f"{rest} reported, and not shown here. `corotui status --json` lists all.")
+        shown += context.note(f"{rest} not shown. Run `corotui status --json` to list all nodes.")
     return shown
 
 
 def _links_in_ring(node: NodeView, ring: Ring) -> Sequence[LinkView]:
-    """Returns the links of a member to the other members; all links of a node that is none."""
+    """Return a member's links to the other members, or all links of a non-member."""
     if node.name not in ring.members:
         return node.links
     members = frozenset(ring.members)
@@ -162,20 +162,20 @@ def _links_in_ring(node: NodeView, ring: Ring) -> Sequence[LinkView]:
 
 
 def _health(node: NodeView, ring: Ring) -> int:
-    """0 for a node that says nothing or has no part in the ring, 1 for one with a link that is down, 2 for others."""
+    """Return a sort key: 0 if the node is not a working member, 1 if it has a link down, otherwise 2."""
     if not (node.reachable and node.running and node.quorate and not node.hung and node.name in ring.members):
         return 0
     return 2 if all(link.connected for link in _links_in_ring(node, ring)) else 1
 
 
 def _render_folded(node: NodeView, ring: Ring) -> StyledLine:
-    """Returns all links of a node in one phrase: how many are up and how fast, or which are not."""
+    """Summarize a node's links: their count and latency range, or the links that are down."""
     links = _links_in_ring(node, ring)
     if not node.running or not node.reachable or not links:
         return StyledLine(GLYPHS["stale" if links else "none"])
     down = [f"{link.peer} link {link.link}" for link in links if not link.connected]
     if down:
-        count = f" {len(links) - len(down)} of {len(links)} up, not "
+        count = f" {len(links) - len(down)} of {len(links)} up; down: "
         return StyledLine(GLYPHS["partly"], count, (joined(down, most=8), "broken"))
     times = [link.latency for link in links if link.latency is not None]
     speed = f", {format_latency(min(times) / 1000)} to {format_latency(max(times) / 1000)}" if times else ""
@@ -183,7 +183,7 @@ def _render_folded(node: NodeView, ring: Ring) -> StyledLine:
 
 
 def _render_peer(node: NodeView, peer: str, *, wide: bool) -> StyledLine:
-    """Returns what a node sees of another one."""
+    """Return the state of a node's links to one peer."""
     links = [link for link in node.links if link.peer == peer]
     up = [link for link in links if link.connected]
     best = min((link.latency for link in up if link.latency is not None), default=None)
@@ -216,19 +216,19 @@ def _render_age(node: NodeView, context: RenderContext) -> StyledLine:
 def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[Row]:
     state = "failed"
     if not node.reachable:
-        text = node.error or "does not answer over ssh"
+        text = node.error or "unreachable over ssh"
     elif node.hung:
-        text = "corosync runs but does not answer"
+        text = "corosync is running but not responding"
     elif not node.running:
         state = "down"
-        text = node.error or "corosync does not run"
+        text = node.error or "corosync is not running"
     elif node.refuses:
         text = node.error
     elif not node.quorate:
-        text = f"has no quorum; its members are {joined(node.members) or 'none'}"
+        text = f"no quorum; members: {joined(node.members) or 'none'}"
     elif ring.members and set(node.members) != set(ring.members):
         state = "needs"
-        text = f"its members are {joined(node.members)}"
+        text = f"reports different members: {joined(node.members)}"
     else:
         return []
     return context.text(text, first=StyledLine("  ", mark(state)))
@@ -238,7 +238,7 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
 
 
 def _render_links(ring: Ring, latencies: Latencies, context: RenderContext) -> list[Row]:
-    """Returns each link as a whole, what went wrong on them, and where there is room each pair of nodes on it."""
+    """Return a summary row for each link, followed by the error counters."""
     rows: list[Row] = []
     for link in ring.links:
         sparkline = render_sparkline(latencies.get(link.link, ()), 13)
@@ -251,20 +251,20 @@ def _render_links(ring: Ring, latencies: Latencies, context: RenderContext) -> l
         rows.append(Row(line))
     downs = [link.down_count for link in ring.links if link.down_count is not None]
     retransmits = [node.retransmits for node in ring.nodes if node.retransmits is not None]
-    parts = [format_count(sum(downs), "lost link")] if downs else []
-    parts += [f"{format_count(sum(retransmits), 'message')} sent again"] if retransmits else []
+    parts = [format_count(sum(downs), "link failure")] if downs else []
+    parts += [f"{format_count(sum(retransmits), 'message')} retransmitted"] if retransmits else []
     if rows and parts:
         rows += context.note(f"since corosync started: {', '.join(parts)}")
     return rows
 
 
 def latency_text(microseconds: int | None) -> str:
-    """Returns a latency in words; "" if none was measured."""
+    """Return a formatted latency, or "" if none was measured."""
     return "" if microseconds is None else format_latency(microseconds / 1000)
 
 
 def render_sparkline(values: Sequence[int], width: int) -> str:
-    """Draws the last `width` values as heights, from the lowest value up to twice that or the highest."""
+    """Return bars for the last `width` values, scaled from the minimum to the maximum or twice the minimum."""
     last = list(values)[-width:]
     if not last:
         return ""
@@ -274,7 +274,7 @@ def render_sparkline(values: Sequence[int], width: int) -> str:
 
 
 def _render_device(ring: Ring) -> list[Row]:
-    """Returns a line for the quorum device: whose it is, and which nodes count its vote."""
+    """Return a row with the quorum device's host and the number of nodes that count its vote."""
     devices = [node.device for node in ring.nodes if node.reachable and node.device is not None]
     if not devices:
         return []
@@ -289,7 +289,7 @@ def _render_device(ring: Ring) -> list[Row]:
 # Pacemaker
 
 
-def _render_above(ring: Ring, context: RenderContext) -> list[Row]:
+def _render_pacemaker_summary(ring: Ring, context: RenderContext) -> list[Row]:
     if ring.pacemaker is None:
         return []
     style: StyleName = "" if ring.above is Severity.OK else "needs"
@@ -300,24 +300,28 @@ def _render_need(ring: Ring) -> list[Row]:
     need = ring_need(ring)
     if need is None:
         return []
-    return [Row(StyledLine((f"It {need.words}", "needs")), need) if need else Row(faint(f"It is {need.words}"))]
+    line = StyledLine("Upgrade     ", (need.words, "needs" if need else "context"))
+    return [Row(line, need or None)]
 
 
 def render_pacemaker(state: Pacemaker, context: RenderContext) -> list[Row]:
-    """Returns the resources with where they run, and the nodes."""
-    resources = [(each.name, _state_of(each), joined(each.nodes) or "nowhere", each.agent) for each in state.resources]
+    """Return tables of Pacemaker's resources and nodes."""
+    resources = [
+        (resource.name, _state_of(resource), joined(resource.nodes) or "none", resource.agent)
+        for resource in state.resources
+    ]
     nodes = [(node.name, node.state, "remote" if node.is_remote else "") for node in state.nodes]
-    asked = f"{state.asked} said so {context.ago(state.taken_at)}."
+    source = f"Reported by {state.asked} {context.ago(state.taken_at)}."
     return sections(
-        context.table(["resource", "state", "on", "agent"], resources) if resources else [],
+        context.table(["resource", "state", "nodes", "agent"], resources) if resources else [],
         context.table(["node", "state", ""], nodes) if nodes else [],
-        context.note(asked if state.standing is Standing.KNOWN else state.summary),
+        context.note(source if state.standing is Standing.KNOWN else state.summary),
     )
 
 
 def _state_of(resource: Resource) -> str:
-    state = f"leads on {joined(resource.promoted)}" if resource.promoted else resource.state
-    return state if resource.managed else f"{state}, not watched"
+    state = f"promoted on {joined(resource.promoted)}" if resource.promoted else resource.state
+    return state if resource.managed else f"{state}, unmanaged"
 
 
 # Events
@@ -325,25 +329,24 @@ def _state_of(resource: Resource) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """What somebody did to the cluster, from the journal."""
+    """An operation from the journal."""
 
     title: str
-    """What was done: "Restart corosync on 3 nodes"."""
+    """A description such as "Restart corosync on 3 nodes"."""
     operator: str
-    """Who did it, as user@host; "" where nobody knows."""
+    """The operator as user@host, or "" if unknown."""
     began: float
-    """Unix seconds."""
+    """The start time, in Unix seconds."""
     until: float
-    """Unix seconds up to which changes of the ring are its own; infinite while it is in progress."""
+    """The Unix time up to which events are attributed to this operation. Infinite while it is in progress."""
 
 
 def render_history(
     events: Sequence[RingEvent], runs: Sequence[Run], opened: Container[Run], context: RenderContext
 ) -> list[Row]:
-    """Returns what was done and what happened, the newest first. What a run brought about is folded beneath it, unless
-    it is among `opened`.
+    """Return operations and events, newest first. `runs` must also be sorted newest first.
 
-    `runs`: the newest first.
+    The events of an operation are collapsed unless the operation is in `opened`.
     """
     rows: list[Row] = []
     for run in runs:
@@ -351,8 +354,8 @@ def render_history(
         own = [event for event in events if run.began <= event.at <= run.until]
         events = [event for event in events if event.at < run.began]
         rows += render_events(after, context) if after else []
-        told = (f"by {run.operator}" if run.operator else "", format_count(len(own), "change") if own else "")
-        detail = ", ".join(filter(None, told))
+        parts = (f"by {run.operator}" if run.operator else "", format_count(len(own), "event") if own else "")
+        detail = ", ".join(filter(None, parts))
         heading = RingEvent(run.began, EventKind.OPERATION, stored_wording=Wording(run.title, detail))
         rows += item(run, render_events([heading], context))
         rows += render_events(own, context) if own and run in opened else []
@@ -360,9 +363,9 @@ def render_history(
 
 
 def render_events(events: Sequence[RingEvent], context: RenderContext) -> list[Row]:
-    """Returns the events, the newest first: time, what changed, what it means."""
+    """Return the time, text and detail of each event, newest first."""
     if not events:
-        return context.note("No change is known yet.")
+        return context.note("No events yet.")
     rows: list[Row] = []
     for event in events[: -_MAX_EVENTS - 1 : -1]:
         first = StyledLine("  ") if event.severity is Severity.INFO else mark(event.severity)

@@ -1,7 +1,7 @@
-"""The console as an app of Textual, which keeps the terminal, and what runs on nodes, whole.
+"""The Textual app, which protects the terminal state and any running work.
 
-Keys act in the order in which they were typed, a frame costs what changed in it, and neither a signal, a terminal that
-is gone nor a defect of corotui ends work on nodes.
+Keys are handled in the order in which they were typed, and only changed cells are written. A signal, a lost terminal or
+an internal error never aborts work on nodes.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ from textual.widget import Widget
 from corotui.cluster.text import outgoing_line
 from corotui.console.style import PALETTES, StyleContext
 from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
-from corotui.console.terminal.frame_diff import FrameDiff, erases_in_colour
+from corotui.console.terminal.frame_diff import FrameDiff, erases_in_color
 from corotui.console.terminal.pages import ClusterList, OpenCluster, Page
 
 HANGUP_EXIT_CODE = 129
-"""128 + SIGHUP: what a shell reports of a program whose terminal went away."""
+"""128 + SIGHUP, the exit code that a shell reports for a program that lost its terminal."""
 
-_KEY_LIMIT = 2.0  # seconds that a key waits for the one before it
-_MAX_BACKLOG = 200_000  # bytes that may wait for the terminal before frames are left out
-_MAX_DEFECTS = 20  # different ones after which the console is no use any more
+_KEY_LIMIT = 2.0  # maximum seconds that a key waits for the previous key
+_MAX_BACKLOG = 200_000  # unwritten bytes above which frames are skipped
+_MAX_INTERNAL_ERRORS = 20  # distinct internal errors after which the console exits
 
 
 class _WholeCells(ScrollBarRender):
-    """Scrollbars without the glyphs for a part of a cell, which are not ASCII."""
+    """Render scrollbars without partial-cell glyphs, which are not ASCII."""
 
     VERTICAL_BARS: ClassVar[list[str]] = [" "]
 
@@ -53,43 +53,43 @@ ScrollBar.renderer = _WholeCells
 
 
 def print_line(text: str) -> None:
-    """Prints a line on stderr where no screen is open, even if the terminal may be gone."""
+    """Print a line to stderr while no screen is open. Errors from a lost terminal are ignored."""
     with contextlib.suppress(OSError, ValueError):
         print(outgoing_line(text), file=sys.stderr, flush=True)  # noqa: T201 - no screen is open
 
 
-class DefectBarrier(MessagePump):
-    """Base of widgets and screens that go on after an exception in one of their handlers.
+class ErrorBarrier(MessagePump):
+    """Base class of widgets and screens that keep working after an exception in a handler.
 
-    Textual's own widgets take no message after an exception, and its screens no key.
+    By default, Textual's widgets and screens stop processing messages and keys after an exception.
     """
 
     @property
     def console_app(self) -> ConsoleApp:
-        """The app that this is a part of."""
+        """The app that this widget belongs to."""
         return cast("ConsoleApp", self.app)
 
     async def _dispatch_message(self, message: Message) -> None:
         try:
             await super()._dispatch_message(message)
         except Exception as error:
-            if not self.console_app.handle_defect(error):
+            if not self.console_app.handle_internal_error(error):
                 raise
 
 
-class ConsolePart(DefectBarrier):
-    """Base of the console's widgets and screens. Comes before Textual's class in the list of bases."""
+class ConsolePart(ErrorBarrier):
+    """Base class of the console's widgets and screens. List it before the Textual base class."""
 
     @property
     def style_context(self) -> StyleContext:
-        """How everything looks in this terminal."""
+        """The style of this terminal."""
         return self.console_app.style_context
 
 
-class ConsoleApp(DefectBarrier, App[int]):
-    """Shows one cluster, or the list of clusters and over it the one that was chosen.
+class ConsoleApp(ErrorBarrier, App[int]):
+    """Shows one cluster, or the cluster list with the open cluster on top of it.
 
-    It restores the terminal when it ends. Work on nodes is not cancelled with it, and runs on to its safe point.
+    The app restores the terminal when it exits. Work on nodes is not canceled, and continues to a safe point.
     """
 
     ENABLE_COMMAND_PALETTE = False
@@ -107,23 +107,23 @@ class ConsoleApp(DefectBarrier, App[int]):
         self.session: OpenCluster | None = None
         """The cluster that is open."""
         self.home: ClusterList | None = None
-        """The list of clusters, None where the console is for one."""
+        """The cluster list, or None if the console was started for a single cluster."""
         self.animation_level = "none"
         for palette in PALETTES.values():
             self.register_theme(palette.theme)
         self.theme = style_context.palette.theme.name
-        self._is_behind = False  # whether a frame was left out, as the terminal had not taken the ones before
-        self.defect = ""
-        """What to tell the operator about a defect that ended the app; "" if there was none."""
-        self._survived: set[str] = set()  # places of the defects after which the app went on
+        self._is_behind = False  # True if a frame was skipped because the terminal is too slow
+        self.fatal_error = ""
+        """The message about the internal error that ended the app, or ""."""
+        self._survived: set[str] = set()  # source locations of the internal errors that the app has survived
         self._is_ready = False
-        self._frame_diff = FrameDiff(colour_erase=erases_in_colour(os.environ))
+        self._frame_diff = FrameDiff(color_erase=erases_in_color(os.environ))
         self._waiting_keys: deque[events.Key] = deque()
         self._key_task: asyncio.Task[None] | None = None
 
     @property
     def shown(self) -> Page:
-        """What messages and keys are for: the cluster that is open, else the list."""
+        """The page that receives messages and keys: the open cluster, or else the list."""
         shown = self.home if self.session is None else self.session
         assert shown is not None
         return shown
@@ -132,24 +132,23 @@ class ConsoleApp(DefectBarrier, App[int]):
         return self.shown.screen
 
     def open_dialog(self, dialog: Screen[Any], answered: Callable[[Any], object] | None = None) -> None:
-        """Opens a dialog; `answered` gets its result. Also for a task that Textual knows nothing of, and for another
-        dialog, which closes."""
+        """Open a dialog and pass its result to `answered`. Safe to call from any task or from a closing dialog."""
         self.call_later(self.push_screen, dialog, answered)
 
-    # Start and end
+    # Startup and exit
 
     async def run_in_terminal(self, *, mouse: bool) -> int:
-        """Shows the app until it ends. Returns the exit code."""
+        """Run the app until it exits. Return the exit code."""
         self.driver_class = ConsoleDriver
-        # GNU screen holds Esc back until another key comes while the mouse is asked for (4.9.0), also inside tmux.
+        # With mouse reporting on, GNU screen 4.9.0 delays Esc until the next key, even inside tmux.
         await self.run_async(mouse=mouse and "STY" not in os.environ and not is_gnu_screen(os.environ))
         self.detach()
-        if self.defect:
-            print_line(self.defect)
+        if self.fatal_error:
+            print_line(self.fatal_error)
         return self.return_code or 0 if self.return_value is None else self.return_value
 
     def on_mount(self) -> None:
-        """Handles signals before the first frame: the terminal may vanish as soon as that frame is shown."""
+        """Install signal handlers before the first frame, because the terminal can be lost right after it."""
         self.set_interval(1.0, self._tick)
         if not self.is_headless:
             loop = asyncio.get_running_loop()
@@ -162,35 +161,35 @@ class ConsoleApp(DefectBarrier, App[int]):
 
     def _tick(self) -> None:
         if not self.exit_if_terminal_gone():
-            self.shown.request_frame()  # what is shown grows old
+            self.shown.request_frame()  # update the displayed ages
             if self._is_behind:
                 self.redraw()
 
     def detach(self) -> None:
-        """Stops updating the screen and asking questions."""
-        for each in (self.session, self.home):
-            if each is not None:
-                each.detach()
+        """Stop updating the screen and prompting the operator."""
+        for page in (self.session, self.home):
+            if page is not None:
+                page.detach()
 
     def leave_cluster(self) -> None:
-        """Goes back to the list. Without a list, or while work goes on, the app ends; the terminal shows the work."""
-        if self.home is None or self.session is None or self.at_work:
+        """Return to the cluster list. Exit if there is no list or work is running; progress is then printed."""
+        if self.home is None or self.session is None or self.is_working:
             self.end(0)
         else:
-            self.home.take_back(self.session)
+            self.home.close_cluster(self.session)
 
     @property
-    def at_work(self) -> bool:
-        """Whether something runs on nodes that goes on when the screen closes."""
-        return self.session is not None and self.session.at_work
+    def is_working(self) -> bool:
+        """True if work on nodes is running that continues after the screen closes."""
+        return self.session is not None and self.session.is_working
 
     def end(self, code: int) -> None:
-        """Closes the screen. `code` becomes the exit code."""
+        """Close the screen and exit with `code`."""
         self.detach()
         self.exit(code)
 
     def exit_if_terminal_gone(self) -> bool:
-        """Ends the app and returns True if the terminal vanished without a signal."""
+        """Exit and return True if the terminal was lost without a signal."""
         if self.is_headless:
             return False
         try:
@@ -204,29 +203,28 @@ class ConsoleApp(DefectBarrier, App[int]):
         self.shown.request_quit()
 
     def action_suspend_process(self) -> None:
-        """Ctrl+Z: gives the terminal to the shell until `fg`. Not without a shell, and not while work runs: the whole
-        process stands still."""
-        if self.at_work:
-            self.shown.say(
-                "Work is running, and Ctrl+Z would halt it. q asks whether it is to go on without the screen."
+        """Suspend the console until `fg`. Refused if there is no shell, or if it would also suspend running work."""
+        if self.is_working:
+            self.shown.show_message(
+                "Cannot suspend while an operation is running. Press q to close the console and let it continue."
             )
         elif os.getpgrp() == os.getsid(0):
-            self.shown.say("There is no shell that Ctrl+Z could go back to.")
+            self.shown.show_message("Cannot suspend, because there is no shell to return to.")
         elif not self.is_headless:
             with self.suspend():
-                os.kill(0, signal.SIGSTOP)  # also what started corotui: the shell waits for that
+                os.kill(0, signal.SIGSTOP)  # stop the whole process group, because the shell waits for its leader
 
     # Frames
 
     def write_to_terminal(self, sequence: str) -> None:
-        """Sends a control sequence. Without a terminal it is dropped."""
+        """Send a control sequence to the terminal, if there is one."""
         if isinstance(self._driver, ConsoleDriver):
             self._driver.write(sequence)
 
     def frame(self, update: RenderableType | None = None) -> list[Strip]:
-        """Returns all lines of the screen as they are now, with what is seen behind a dialog.
+        """Return all current lines of the screen, including those visible behind a dialog.
 
-        `update`: what Textual has just rendered, which may be all of them.
+        `update` is Textual's latest rendering, which is reused if it covers the whole screen.
         """
         if not isinstance(update, LayoutUpdate):
             update = self.screen._compositor.render_update(full=True, screen_stack=self._background_screens)
@@ -234,10 +232,9 @@ class ConsoleApp(DefectBarrier, App[int]):
         return [Strip.join(line) for line in update.strips]
 
     def _display(self, screen: Screen[Any], renderable: RenderableType | None) -> None:  # Any: as in Textual
-        """Textual's one way to the terminal, which gets the difference to the last frame in place of whole widgets.
+        """Override Textual's only output path to write the difference from the last frame instead of whole widgets.
 
-        A frame is left out while the terminal has not taken the ones before: a stalled terminal would otherwise collect
-        megabytes.
+        Frames are skipped while the terminal is behind. A stalled terminal would otherwise accumulate megabytes.
         """
         driver = self._driver
         if not isinstance(driver, ConsoleDriver):
@@ -252,14 +249,14 @@ class ConsoleApp(DefectBarrier, App[int]):
             driver.write(changes)
 
     def redraw(self) -> None:
-        """Writes the whole screen anew, for a terminal that shows something else."""
+        """Redraw the whole screen, in case something else has written to the terminal."""
         self._frame_diff.reset()
         for screen in self.screen_stack:
             for widget in screen.walk_children(Widget, with_self=True):
                 widget.refresh()
 
     def use_theme(self, name: str) -> None:
-        """Switches to another theme."""
+        """Switch to another theme."""
         self.style_context.palette = PALETTES[name]
         self.theme = name
         self.redraw()
@@ -267,11 +264,11 @@ class ConsoleApp(DefectBarrier, App[int]):
     # Keys
 
     def post_message(self, message: Message) -> bool:
-        """As Textual's, but a key of the terminal is handled to its end before the next one.
+        """Post a message, and finish handling each key before the next one starts.
 
-        Textual gives each key to the focused widget, from where one that is bound goes up through all parents. Letters
-        that were typed after it, on a slow line or a busy machine, would act first: on text before the cursor has
-        moved, or in the field that Tab was to leave.
+        Textual sends a key to the focused widget, from which a bound key bubbles up through all parents. On a slow
+        connection or a busy machine, later letters could overtake it. They would be inserted before the cursor has
+        moved, or into the field that Tab was meant to leave.
         """
         if not isinstance(message, events.Key) or message.is_forwarded:
             return super().post_message(message)
@@ -281,7 +278,7 @@ class ConsoleApp(DefectBarrier, App[int]):
         return True
 
     async def keys_handled(self) -> None:
-        """Waits until all keys have acted that were typed. For tests, which look at the screen then."""
+        """Wait until all typed keys have been handled. Used by tests."""
         if self._key_task is not None:
             await self._key_task
 
@@ -294,35 +291,35 @@ class ConsoleApp(DefectBarrier, App[int]):
                     for pump in (self, *target.ancestors_with_self, self):
                         await _all_handled(pump)
 
-    # Defects
+    # Internal errors
 
-    def handle_defect(self, error: Exception) -> bool:
-        """Tells the operator about an exception, once for each place, and goes on.
+    def handle_internal_error(self, error: Exception) -> bool:
+        """Report an exception, once for each source location, and continue.
 
-        Ends the app with the sentence where that is not possible, at the start. Returns False without a terminal, in a
-        test, where the exception is raised.
+        During startup or after too many errors, exit with the message instead. Return False if the app is headless, so
+        that tests see the exception.
         """
         if self.is_headless:
             return False
-        if self._is_ready and len(self._survived) < _MAX_DEFECTS:
+        if self._is_ready and len(self._survived) < _MAX_INTERNAL_ERRORS:
             place = str(traceback.extract_tb(error.__traceback__)[-1:])
             if place not in self._survived:
                 self._survived.add(place)
                 sentence = self.shown.background.record_defect(error)
-                self.call_later(self.shown.say, sentence)  # a refresh is lost while a frame is drawn
-        elif not self.defect:
-            self.defect = self.shown.background.record_defect(error)
+                self.call_later(self.shown.show_message, sentence)  # a refresh is lost while a frame is drawn
+        elif not self.fatal_error:
+            self.fatal_error = self.shown.background.record_defect(error)
             self.end(1)
         return True
 
     def _handle_exception(self, error: Exception) -> None:
-        """Textual's one way out of an exception in a handler; it has no public hook for that."""
-        if not self.handle_defect(error):
+        """Override Textual's handler for uncaught exceptions, for which it has no public hook."""
+        if not self.handle_internal_error(error):
             super()._handle_exception(error)
 
 
 async def _all_handled(pump: MessagePump) -> None:
-    """Waits until a widget has handled all messages that it has now."""
+    """Wait until a widget has handled all of its queued messages."""
     done = asyncio.Event()
     if pump.post_message(events.Callback(callback=done.set)):
         await done.wait()

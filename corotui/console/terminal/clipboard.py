@@ -1,6 +1,6 @@
-"""Copying by OSC 52, the only way from a remote machine to the clipboard of the operator's terminal.
+"""Copies text with OSC 52, the only way for a remote program to reach the operator's clipboard.
 
-No terminal confirms it, so everything that is copied also goes to a file.
+Terminals do not confirm the copy, so the text is also written to a file.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from corotui.directory.files import os_error_text, replace_file
 from corotui.errors import UntrustedFileError
 
 MAX_PAYLOAD = 74_994
-"""Bytes of base64 that terminals are known to take in one sequence."""
+"""The largest base64 payload, in bytes, that terminals are known to accept in one sequence."""
 
 _SCREEN_PIECE = 200
-"""Bytes that GNU screen passes on in one go. Of more than 256, or 768 since 4.1, it shows the rest as text."""
+"""Bytes per chunk for GNU screen, which prints anything beyond 256 bytes (768 since version 4.1) as text."""
 
 
 def osc52_sequence(text: str, environ: Mapping[str, str]) -> str:
-    """The escape sequence that puts text into the terminal's clipboard, "" where the text is too long for one.
+    """Return the escape sequence that copies text to the clipboard, or "" if the text is too long.
 
-    GNU screen passes only wrapped sequences on, and long ones in pieces. tmux takes the sequence itself with
-    `set-clipboard on`, and passes a wrapped one on with `allow-passthrough on`: it gets both. Over ssh, TERM=screen is
-    either of them; tmux also takes a sequence that is wrapped for screen, but no pieces.
+    GNU screen forwards only wrapped sequences, and long ones only in chunks. tmux handles a plain sequence with
+    `set-clipboard on` and forwards a wrapped one with `allow-passthrough on`, so it gets both. Over ssh, TERM=screen
+    can mean either program; tmux accepts screen's wrapping, but not chunks.
     """
     payload = base64.b64encode(text.encode("utf-8", "replace")).decode("ascii")
     if len(payload) > MAX_PAYLOAD:
@@ -44,34 +44,36 @@ def osc52_sequence(text: str, environ: Mapping[str, str]) -> str:
 
 
 class Clipboard:
-    """Copies text and saves the log. Each method returns the sentence that tells the operator how it went."""
+    """Copies text and saves the log. Each method returns a message about the result."""
 
     def __init__(self, write: Callable[[str], None], state_dir: Path) -> None:
         self._write = write  # sends a control sequence to the terminal
         self._state_dir = state_dir
 
     def copy(self, text: str, description: str) -> str:
-        """Sends text to the terminal and writes it to a file. `description` names it: "the item".
+        """Send text to the clipboard and write it to a file. `description` is a phrase such as "the item".
 
-        The text is made visible: pasted into a shell, a control character would be obeyed there.
+        Control characters are escaped, because a shell would interpret them when the text is pasted.
         """
         text = outgoing_text(text)
         sequence = osc52_sequence(text, os.environ)
         if sequence:
             self._write(sequence)
         size = format_count(len(text.encode("utf-8", "replace")), "byte")
-        result = "Sent to the terminal" if sequence else "Too long for a clipboard"
-        return f"{result}: {description}, {size}. {self._save('yanked.txt', text, 'It is in {}, too.')}"
+        result = f"Sent {description} ({size}) to the terminal's clipboard."
+        if not sequence:
+            result = f"Could not copy {description} ({size}), because it is too long for the clipboard."
+        return f"{result} {self._save('yanked.txt', text, 'Saved a copy in {}.')}"
 
     def save_log(self, entries: Sequence[LogEntry]) -> str:
-        """Writes the log to a file: per entry the time (Unix seconds), the nodes and the whole command."""
+        """Write the log to a file, with the Unix time, nodes and full command of each entry."""
         lines = [
             f"{entry.timestamp:.3f} {','.join(entry.nodes)} {entry.full_command or entry.text}" for entry in entries
         ]
-        return self._save("log.txt", outgoing_text("\n".join(lines)), "The log is in {}.")
+        return self._save("log.txt", outgoing_text("\n".join(lines)), "Saved the log in {}.")
 
     def _save(self, name: str, text: str, done: str) -> str:
-        """Writes a file that only its owner can read. `done`: what to say then, with {} for the file."""
+        """Write a file that only its owner can read. `done` is the success message, with {} for the file name."""
         file = f"{self._state_dir.name}/{name}"
         data = (text if text.endswith("\n") else text + "\n").encode("utf-8", "replace")
         try:

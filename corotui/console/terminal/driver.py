@@ -1,7 +1,7 @@
-"""The terminal, driven so that it can stall, break or vanish without holding up the work on the nodes.
+"""A terminal driver that never blocks work on nodes, even if the terminal stalls or disappears.
 
-Textual's own writer thread takes 30 pieces of output; the next one blocks the event loop until the terminal reads
-again (Textual 8.2.8).
+Textual's own writer thread queues 30 writes. The next write blocks the event loop until the terminal reads again
+(Textual 8.2.8).
 """
 
 from __future__ import annotations
@@ -16,30 +16,34 @@ from queue import SimpleQueue
 from textual.drivers.linux_driver import LinuxDriver
 
 _POINTER_SHAPE = "\x1b]22;"
-"""Begins what Textual sends for each new screen to give the mouse its usual shape. An old Linux console prints it."""
-_JOIN_TIMEOUT = 1.0  # seconds that the end waits for a terminal that takes nothing
+"""The start of the sequence that resets the mouse pointer shape for each screen. Old Linux consoles print it."""
+_JOIN_TIMEOUT = 1.0  # seconds to wait for a stalled terminal on exit
 
 
 def is_gnu_screen(environ: Mapping[str, str]) -> bool:
-    """Whether the terminal is surely GNU screen, also one at the other end of ssh, which passes on only TERM. tmux may
-    call itself `screen` or `screen-256color`, too."""
+    """True if the terminal is certainly GNU screen, even across ssh, which forwards only TERM.
+
+    `screen` and `screen-256color` are not conclusive, because tmux uses them too.
+    """
     return "TMUX" not in environ and ("STY" in environ or environ.get("TERM", "").startswith("screen."))
 
 
 class Writer(threading.Thread):
-    """Writes to the terminal. Takes any amount of text without waiting."""
+    """A thread that writes to the terminal and accepts any amount of text without blocking."""
 
     def __init__(self, descriptor: int) -> None:
         super().__init__(name="terminal-output", daemon=True)
         self._descriptor = descriptor
         self._pending: SimpleQueue[bytes | None] = SimpleQueue()
-        self.given = self.taken = 0
-        """Bytes that were handed to the thread, and those that the terminal has taken. One thread writes each."""
+        self.queued = 0
+        """The number of bytes passed to `write`. Only the event loop updates it."""
+        self.written = 0
+        """The number of bytes that the terminal has accepted. Only the writer thread updates it."""
 
     def write(self, text: str) -> None:
-        """Hands text to the thread."""
+        """Queue text for the thread."""
         data = text.encode("utf-8", "replace")
-        self.given += len(data)
+        self.queued += len(data)
         self._pending.put(data)
 
     def run(self) -> None:
@@ -48,26 +52,26 @@ class Writer(threading.Thread):
                 while data:
                     written = os.write(self._descriptor, data)
                     data = data[written:]
-                    self.taken += written
+                    self.written += written
 
     def stop(self) -> None:
-        """Ends the thread once everything is written, at the latest after a second."""
+        """Stop the thread after everything is written, waiting at most one second."""
         self._pending.put(None)
         self.join(_JOIN_TIMEOUT)
 
 
 class ConsoleDriver(LinuxDriver):
-    """Textual's driver for Linux with its own writer. Textual still starts its own; nothing is handed to that."""
+    """Textual's Linux driver with a non-blocking writer. Textual's own writer still starts, but stays unused."""
 
     _writer: Writer | None = None
 
     @property
     def backlog(self) -> int:
-        """Bytes that the terminal has not taken yet."""
-        return self._writer.given - self._writer.taken if self._writer is not None else 0
+        """The number of bytes that the terminal has not accepted yet."""
+        return self._writer.queued - self._writer.written if self._writer is not None else 0
 
     def start_application_mode(self) -> None:
-        if self._writer is None and sys.__stderr__ is not None:  # the stream that Textual's driver writes to, too
+        if self._writer is None and sys.__stderr__ is not None:  # the same stream that Textual's driver uses
             self._writer = Writer(sys.__stderr__.fileno())
             self._writer.start()
         super().start_application_mode()  # type: ignore[no-untyped-call]
@@ -83,7 +87,7 @@ class ConsoleDriver(LinuxDriver):
         super().close()
 
     def run_input_thread(self) -> None:
-        with suppress(OSError):  # the terminal is gone: the app finds that out within a second
+        with suppress(OSError):  # the terminal is gone, which the app detects within a second
             while True:
                 try:
                     super().run_input_thread()

@@ -1,8 +1,7 @@
-"""Writes to the terminal only the cells that differ from those that it shows.
+"""Writes only the cells that have changed since the last frame.
 
-Textual writes whole widgets, whether their cells changed or not: a dialog costs 42 kB at 80x24, which takes four
-seconds on a line of 100 kbit/s (Textual 8.2.8). As every cell passes here, this is also where a character that the
-terminal would obey is replaced, whichever widget has drawn it.
+Textual 8.2.8 writes whole widgets even if their cells are unchanged, which takes seconds per dialog on a slow
+connection. Every cell passes through this module, so it also replaces control characters, whichever widget drew them.
 """
 
 from __future__ import annotations
@@ -21,86 +20,85 @@ from textual.strip import Strip
 
 from corotui.cluster.text import is_plain
 
-_GAP = 5  # unchanged cells that are written again: a sequence that jumps over them would be as long
-_ERASED = 4  # so many blanks at the end of a line are erased by a sequence, fewer are written
+_GAP = 5  # rewriting this many unchanged cells costs no more than a sequence that skips them
+_ERASED = 4  # minimum number of trailing spaces that are erased with a sequence instead of being written
 
 
 Cell = tuple[str, str]
-"""A character, and the sequence that tells the terminal how it looks. The character is "" in the second cell of one
-that is two cells wide."""
+"""A character and the escape sequence of its style. The second cell of a double-width character holds ""."""
 
 
-def erases_in_colour(environ: Mapping[str, str]) -> bool:
-    """Whether the terminal erases with the background that is set. GNU screen takes its own."""
+def erases_in_color(environ: Mapping[str, str]) -> bool:
+    """True if the terminal erases with the current background color. GNU screen uses its default background."""
     return not environ.get("TERM", "").startswith("screen") or "TMUX" in environ
 
 
 class FrameDiff:
-    """Remembers what the terminal shows."""
+    """Tracks the terminal's contents and computes the output that updates them."""
 
-    def __init__(self, *, colour_erase: bool) -> None:
-        """`colour_erase`: whether the terminal erases with the background that is set."""
-        self._colour_erase = colour_erase
+    def __init__(self, *, color_erase: bool) -> None:
+        """`color_erase` is true if the terminal erases with the current background color."""
+        self._color_erase = color_erase
         self._shown: Sequence[Strip] = ()
-        self._look = ""  # the last sequence that set colours and style
+        self._style_sequence = ""  # the last style sequence that was written
 
     def reset(self) -> None:
-        """Forgets the last frame: the terminal may show anything, so the next frame is written as a whole."""
+        """Forget the last frame, so that the next one is written in full."""
         self._shown = ()
-        self._look = ""
+        self._style_sequence = ""
 
     def changes(self, lines: Sequence[Strip], console: Console, cursor: Offset) -> str:
-        """Returns the sequence that makes the terminal show these lines; "" if it shows them already.
+        """Return the output that makes the terminal show these lines, or "" if it already shows them.
 
-        `cursor`: where the terminal's cursor goes. It is hidden, but an input method opens its window there.
+        `cursor` is the final cursor position. The cursor is hidden, but input methods open their window there.
         """
         parts: list[str] = []
         shown = self._shown
         if [line.cell_length for line in shown] != [line.cell_length for line in lines]:
-            style = next(iter(lines[-1])).style if lines and self._colour_erase else None
-            parts += self._set(_look(style, console)), "\x1b[2J"
+            style = next(iter(lines[-1])).style if lines and self._color_erase else None
+            parts += self._set(_style_sequence(style, console)), "\x1b[2J"
             shown = [Strip([Segment(" " * line.cell_length, style)]) for line in lines]
         for y, (before, now) in enumerate(zip(shown, lines, strict=True)):
             if now is before or now == before:
                 continue
             cells = _cells(now, console)
-            text_end = _text_end(cells) if self._colour_erase else len(cells)
+            text_end = _text_end(cells) if self._color_erase else len(cells)
             for start, end in _differing(_cells(before, console), cells):
                 parts.append(f"\x1b[{y + 1};{start + 1}H")
-                for look, run in groupby(cells[start : min(end, text_end)], itemgetter(1)):
-                    parts += self._set(look), "".join(character for character, _ in run)
+                for sequence, run in groupby(cells[start : min(end, text_end)], itemgetter(1)):
+                    parts += self._set(sequence), "".join(character for character, _ in run)
                 if end > text_end:
                     parts += self._set(cells[-1][1]), "\x1b[K"
                     break
         self._shown = lines
         return "".join([*parts, f"\x1b[{cursor.y + 1};{cursor.x + 1}H"]) if parts else ""
 
-    def _set(self, look: str) -> str:
-        known = self._look
-        self._look = look
-        return "" if look == known else look
+    def _set(self, sequence: str) -> str:
+        known = self._style_sequence
+        self._style_sequence = sequence
+        return "" if sequence == known else sequence
 
 
 def _cells(line: Strip, console: Console) -> list[Cell]:
-    return [cell for text, style, _ in line for cell in _split(text, _look(style, console))]
+    return [cell for text, style, _ in line for cell in _split(text, _style_sequence(style, console))]
 
 
 @lru_cache(maxsize=8192)
-def _split(text: str, look: str) -> tuple[Cell, ...]:
-    """Splits text into cells. U+FFFD replaces each character that a terminal would obey or hide."""
+def _split(text: str, sequence: str) -> tuple[Cell, ...]:
+    """Split text into cells. U+FFFD replaces control and invisible characters."""
     cells: list[Cell] = []
     for character in text:
         width = cell_len(character)
         if is_plain(character):
-            cells += [(part, look) for part in (character, "")[:width]]
+            cells += [(part, sequence) for part in (character, "")[:width]]
         else:
-            cells += [("\ufffd", look)] * width
+            cells += [("\ufffd", sequence)] * width
     return tuple(cells)
 
 
 @lru_cache(maxsize=1024)
-def _look(style: Style | None, console: Console) -> str:
-    """The sequence that sets a style: what rich writes before a character of that style."""
+def _style_sequence(style: Style | None, console: Console) -> str:
+    """Return the escape sequence that rich writes to select a style."""
     if style is None:
         return "\x1b[0m"
     codes = Strip([Segment("x", style.clear_meta_and_links())]).render(console).partition("x")[0][2:-1]
@@ -108,8 +106,10 @@ def _look(style: Style | None, console: Console) -> str:
 
 
 def _text_end(cells: Sequence[Cell]) -> int:
-    """The column from which on the line can be erased: there are only blanks of one look. A single one may be a cursor,
-    whose look no erased cell has."""
+    """Return the column from which the line has only spaces of one style and can be erased.
+
+    Short runs are not erased. A single space may be a cursor, whose style an erased cell cannot have.
+    """
     end = len(cells)
     last = cells[-1]
     while end and cells[end - 1] == last:
@@ -118,9 +118,9 @@ def _text_end(cells: Sequence[Cell]) -> int:
 
 
 def _differing(before: Sequence[Cell], now: Sequence[Cell]) -> Iterator[tuple[int, int]]:
-    """Where a line differs: the first column, and the column after the last."""
+    """Yield the (start, end) column ranges in which two lines differ. `end` is exclusive."""
     start = end = -1
-    for x, (old, new) in enumerate(zip(before, now, strict=False)):  # a sign of several code points may count otherwise
+    for x, (old, new) in enumerate(zip(before, now, strict=False)):  # lengths can differ for multi-code-point glyphs
         if old != new:
             if end >= 0 and x > end + _GAP:
                 yield start, end

@@ -1,4 +1,4 @@
-"""What the app needs from the two pages that it can show: an open cluster, and the list of clusters."""
+"""The interfaces of the app's two pages: an open cluster, and the cluster list."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Page(Protocol):
     def background(self) -> BackgroundTasks:
         """The work that this page has started."""
 
-    def say(self, text: str) -> None:
+    def show_message(self, text: str) -> None:
         """Show a message."""
 
     def request_frame(self) -> None:
@@ -42,7 +42,7 @@ class OpenCluster(Page, Protocol):
         """The engine that works on the cluster."""
 
     @property
-    def at_work(self) -> bool:
+    def is_working(self) -> bool:
         """True if work is running that continues after the screen closes."""
 
     async def close(self) -> None:
@@ -52,5 +52,5 @@ class OpenCluster(Page, Protocol):
 class ClusterList(Page, Protocol):
     """The page that lists all clusters."""
 
-    def take_back(self, session: OpenCluster) -> None:
+    def close_cluster(self, session: OpenCluster) -> None:
         """Close a cluster and show the list again."""

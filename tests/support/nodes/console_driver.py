@@ -1,38 +1,48 @@
-"""Drives a console from step to step by its keys."""
+"""Drives a console through its steps with key presses."""
 
 from __future__ import annotations
 
 from tests.support.terminal import Terminal
 
 MOST_KEYS = 20
-ASKS = "[n not now]"
-LONG = 300.0  # seconds: packages are fetched and installed, or a ring forms on a busy machine
+PROMPT = "[n "
+"""The selected default button of a prompt. It appears once the prompt accepts keys."""
+_YES_BUTTON = " y yes"
+LONG = 300.0  # seconds; allows for package downloads, or for a cluster forming on a busy machine
 
 
-def wait_until_idle(it: Terminal) -> None:
-    """Returns when nothing has been under way for longer than the moment between two operations."""
+def wait_for_first_screen(ui: Terminal) -> None:
+    """Wait until the footer offers Enter."""
+    assert ui.read(lambda: "↵" in ui.screen.lines[-1]), ui.screen.text
+
+
+def wait_until_idle(ui: Terminal) -> None:
+    """Wait until no operation has been running for longer than the gap between two operations."""
     quiet = 0
     while quiet < 3:
-        assert it.read(lambda: "◐" not in it.screen.lines[2], LONG), it.screen.text
-        quiet = 0 if it.read(lambda: "◐" in it.screen.lines[2], 0.2) else quiet + 1
+        assert ui.read(lambda: "◐" not in ui.screen.lines[2], LONG), ui.screen.text
+        quiet = 0 if ui.read(lambda: "◐" in ui.screen.lines[2], 0.2) else quiet + 1
 
 
-def press_enter(it: Terminal) -> None:
-    """Presses Enter, and `y` where a confirmation is asked for; returns when the operation has ended."""
-    it.read(lambda: "↵" in it.screen.lines[-1])
-    before = it.screen.text
-    it.press("Enter")
-    assert it.read(lambda: it.screen.text != before), it.screen.text
-    if it.read(lambda: ASKS in it.screen.text, 1):
-        it.press("y")
-        assert it.read(lambda: ASKS not in it.screen.text), it.screen.text
-    wait_until_idle(it)
+def press_enter(ui: Terminal) -> None:
+    """Press Enter, confirm the prompt if one opens, and wait for the operation to end."""
+    ui.read(lambda: "↵" in ui.screen.lines[-1] or _YES_BUTTON in ui.screen.text)
+    if _YES_BUTTON not in ui.screen.text:  # on a busy machine, the previous step's prompt can open late
+        before = ui.screen.text
+        ui.press("Enter")
+        assert ui.read(lambda: ui.screen.text != before), ui.screen.text
+        wait_until_idle(ui)  # a change is planned in the background before its prompt opens
+    if _YES_BUTTON in ui.screen.text:
+        ui.wait_for(PROMPT)
+        ui.press("y")
+        assert ui.read(lambda: PROMPT not in ui.screen.text), ui.screen.text
+        wait_until_idle(ui)
 
 
-def press_enter_until_ring(it: Terminal) -> None:
-    """Presses Enter, and `y`, until the ring has quorum."""
-    it.wait_for("connect to 3 nodes")
-    while "▸ Ring" not in it.screen.text:
-        assert it.presses < MOST_KEYS, it.screen.text
-        press_enter(it)
-    it.wait_for("quorate, 3 of 3 members", LONG)
+def press_enter_until_ring(ui: Terminal) -> None:
+    """Press Enter and confirm each prompt until the cluster is quorate."""
+    wait_for_first_screen(ui)
+    while "▸ Ring" not in ui.screen.text:
+        assert ui.presses < MOST_KEYS, ui.screen.text
+        press_enter(ui)
+    ui.wait_for("quorate, 3 of 3 members", LONG)

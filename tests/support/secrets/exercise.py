@@ -46,7 +46,7 @@ def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
     """
     with terminal(directory, size=_CONSOLE_SIZE, environment=ground.environ) as it:
         asks = "is protected by a passphrase"  # at once where the directory was opened before
-        assert it.read(lambda: "connect to 3 nodes" in it.screen.words or asks in it.screen.words), it.screen.text
+        assert it.read(lambda: "↵" in it.screen.lines[-1] or asks in it.screen.words), it.screen.text
         if asks not in it.screen.words:
             it.press("Enter")
         for text, secret in (

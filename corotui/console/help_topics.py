@@ -1,0 +1,95 @@
+"""The explanation of each screen, as shown by `?` and by the tour. guide/screens.md has the long form."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class HelpTopic:
+    """The explanation of one screen."""
+
+    title: str
+    about: str
+    """What the screen shows."""
+    why: str
+    """Why the step is needed, or why it is safe."""
+    commands: tuple[str, ...]
+    """The equivalent corotui commands."""
+    node_commands: tuple[str, ...]
+    """The commands that do the same by hand on a node."""
+
+
+TOPICS = (
+    HelpTopic(
+        "Clusters",
+        about="Lists the clusters that you have opened and those in the current directory, with their status.",
+        why="The list shows which clusters need attention. Checking a cluster changes nothing on its nodes.",
+        commands=("corotui status --all", "corotui new DIR NODE", "corotui adopt DIR HOST"),
+        node_commands=("corosync-quorumtool",),
+    ),
+    HelpTopic(
+        "Nodes",
+        about="Lists the machines of the cluster and their ssh settings. In a running cluster, adding, removing or "
+        "renaming a node proposes a rollout.",
+        why="Nodes need only sshd. corotui prompts you to verify a new host key, and rejects a key that has changed.",
+        commands=("corotui facts", "corotui member list"),
+        node_commands=("cat /etc/os-release", "hostname", "corosync -v"),
+    ),
+    HelpTopic(
+        "Software",
+        about="Checks name resolution, clock, firewall and disk space on each node, and shows how to fix each problem. "
+        "It then installs corosync from the distribution's package or from source.",
+        why="Missing prerequisites often keep a cluster from forming, and corosync rarely logs the reason. "
+        "All nodes should run the same corosync version.",
+        commands=("corotui check", "corotui apply", "corotui build --list"),
+        node_commands=("getent ahosts node2", "timedatectl", "nft list ruleset", "df /var/lib/corosync"),
+    ),
+    HelpTopic(
+        "Network",
+        about="Lists the subnets that can be used as links. A link needs an address on every node. The probe sends UDP "
+        "between all pairs of nodes on corosync's ports, and reports where packets are lost.",
+        why="Two links on separate physical networks keep the cluster connected if one of them fails.",
+        commands=("corotui network", "corotui network --use NETWORK", "corotui network --prove"),
+        node_commands=("ip -br address", "ping -M do -s 1472 10.0.0.12"),
+    ),
+    HelpTopic(
+        "Configuration",
+        about="Shows corosync.conf exactly as it will be on the nodes, with the resulting timeouts and votes. "
+        '"token" includes the time that corosync adds for each node after the second. '
+        '"dead node" is how long a silent node remains a member.',
+        why="corosync stops at the first error and silently accepts many others. The editor reports them as you type.",
+        commands=("corotui conf check corosync.conf", "corotui conf explain token"),
+        node_commands=("man corosync.conf", "corosync -t"),
+    ),
+    HelpTopic(
+        "Rollout",
+        about="Shows the plan with its impact and diff, and then its progress and result. Each node tests the new "
+        "files first. If a start, reload or membership check fails, all nodes are rolled back.",
+        why="The new files go to all nodes or to none. The rollout succeeds only when the nodes report one quorate "
+        "cluster.",
+        commands=("corotui plan", "corotui apply", "corotui pull", "corotui restore", "corotui recover"),
+        node_commands=("corosync-keygen", "corosync -t", "systemctl enable --now corosync", "corosync-cfgtool -R"),
+    ),
+    HelpTopic(
+        "Ring",
+        about="Shows each node's own view of the membership and links, with the age of its report. Operations and "
+        "events are listed below. Type :at 03:12 to see the state at that time.",
+        why="Nodes can disagree about the membership. Only the reports of all nodes together reveal that.",
+        commands=("corotui status", "corotui watch --logs", "corotui history --at 03:12"),
+        node_commands=("corosync-quorumtool", "corosync-cfgtool -n", "journalctl -u corosync"),
+    ),
+    HelpTopic(
+        "Doctor",
+        about="Examines all nodes and reports each cause with its evidence, the alternatives that were ruled out, and "
+        "the commands that fix it.",
+        why="The diagnosis changes nothing. A fix runs only after you have confirmed its commands.",
+        commands=("corotui doctor", "corotui doctor --fix CODE"),
+        node_commands=("journalctl -u corosync", "corosync-cfgtool -n", "corosync-cmapctl -m stats"),
+    ),
+)
+
+
+def help_topic(title: str) -> HelpTopic:
+    """Return the topic of a screen. Raises KeyError for an unknown title."""
+    return {topic.title: topic for topic in TOPICS}[title]

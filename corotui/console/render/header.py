@@ -1,0 +1,91 @@
+"""Renders the header line: the cluster name, quorum, members and resources."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import format_age, format_count, format_list
+from corotui.console.render.layout import STALE_AFTER, RenderContext, StyledLine, faint, mark, spread
+from corotui.console.render.ring import as_planned
+from corotui.ring.model import Ring
+from corotui.ring.pacemaker import Resource
+from corotui.workflow.state import ProgressKind, WorkflowState
+
+_MAX_NAMES = 3
+
+
+def render_header(state: WorkflowState, context: RenderContext, *, readonly: bool = False) -> StyledLine:
+    """Return the header in the most detailed form that fits. Problems come first and are never left out."""
+    name = StyledLine(" ", ("corotui", "accent"), "  ", (state.cluster.name, "strong"))
+    left = StyledLine(name, ("  read-only" if readonly else "", "context"))
+    candidates = [_join(parts) for parts in _status_variants(state, context)]
+    right = next((line for line in candidates if left.width + line.width < context.width), candidates[-1])
+    progress = state.progress
+    if progress is not None and progress.running and progress.kind is ProgressKind.ROLLOUT:
+        right = as_planned(right)
+    return spread(left, right, context.width)
+
+
+def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[StyledLine]]:
+    """Return the possible contents of the right side, longest first."""
+    ring = state.ring
+    nodes = StyledLine(format_count(len(state.cluster.nodes), "node"))
+    membership = _render_membership(state, context)
+    lacks_quorum = ring is not None and not ring.quorate and ring.is_heard
+    services = ring.pacemaker.services if ring and ring.pacemaker else ()
+    down = [resource for resource in services if resource.failed or resource.blocked or resource.is_missing]
+    if down:
+        problems = [StyledLine(mark("failed"), (text, "broken")) for text in _describe_problems(down)]
+        return [[membership, problem] if lacks_quorum else [problem, membership] for problem in problems]
+    basic = [membership, nodes] if lacks_quorum else [nodes, membership]
+    running = [resource.name for resource in services if resource.nodes]
+    if not running:
+        return [basic]
+    named = StyledLine(f"{format_list(running, most=_MAX_NAMES)} running")
+    counted = StyledLine(f"{format_count(len(running), 'resource')} running")
+    return [[*basic, named], [membership, named], [membership, counted], basic]
+
+
+def _describe_problems(resources: Sequence[Resource]) -> tuple[str, str]:
+    """Return a long and a short description of resources that are stopped, failed or blocked."""
+    names_by_state: dict[str, list[str]] = {}
+    for resource in resources:
+        names_by_state.setdefault(resource.state, []).append(resource.name)
+    groups = names_by_state.items()
+    named = ", ".join(f"{format_list(names, most=_MAX_NAMES)} {state}" for state, names in groups)
+    counted = ", ".join(f"{format_count(len(names), 'resource')} {state}" for state, names in groups)
+    return named, counted
+
+
+def _join(parts: Sequence[StyledLine]) -> StyledLine:
+    separated = [piece for part in parts for piece in (faint(" · "), part)]
+    return StyledLine(*separated[1:], " ")
+
+
+def _render_membership(state: WorkflowState, context: RenderContext) -> StyledLine:
+    """Return the quorum and member count, with their age if they are stale."""
+    ring = state.ring
+    if ring is None:
+        may_be_running = state.conf is not None and not state.facts  # as after `adopt`
+        return StyledLine("not checked yet" if state.runs_corosync or may_be_running else "not running yet")
+    responded_at = max((node.taken_at for node in ring.nodes), default=0.0)
+    if not responded_at:
+        return StyledLine(mark("old"), "no node has responded yet")
+    quorum = _render_quorum(ring)
+    age = context.now - responded_at
+    if age < STALE_AFTER:
+        return quorum
+    return StyledLine(mark("old"), quorum.styled("context"), (f", {format_age(age)} ago", "needs"))
+
+
+def _render_quorum(ring: Ring) -> StyledLine:
+    members = f"{ring.member_count} members"
+    if ring.quorate:
+        is_healthy = ring.healthy and ring.above is Severity.OK
+        return StyledLine(mark("up" if is_healthy else "needs"), f"quorate, {members}")
+    if not ring.is_heard:
+        return StyledLine(mark("old"), "no node is responding")
+    if not any(node.running for node in ring.nodes):
+        return StyledLine(("○ ", "context"), "corosync is stopped")
+    return StyledLine(mark("failed"), (ring.quorum_words, "broken"), f", {members}")
