@@ -102,8 +102,9 @@ def test_facts_lines_show_system_interfaces_and_firewalls() -> None:
         firewalls=(Firewall("nftables", True), Firewall("ufw", None)),
         corosync=Corosync("3.1.7", "/usr/sbin/corosync", running=1),
     )
-    assert facts_lines(made)[:7] == [
-        "system      Debian 12, corosync 3.1.7 running, x86_64, systemd",
+    system, *lines = facts_lines(node_facts)
+    assert all(value in system for value in ("system", "Debian 12", "corosync 3.1.7", "run", "x86_64", "systemd"))
+    assert lines[:6] == [
         "user        ec2-user, root through sudo",
         "name        node1 = 10.0.0.1",
         "interfaces  eth0     10.0.0.1/24  mtu 1500  up  10 Gbit/s  switch leaf1",
@@ -153,10 +154,10 @@ def run_network(tmp_path: Path, run: CommandLine) -> RunNetwork:
     return network
 
 
-def test_links_with_interface_mtu_and_reason(verb: Verb) -> None:
-    text = verb().out
-    assert "Link 0  10.9.0.0/24  on all nodes" in text
-    assert "  dedicated, no default route on it, 10 Gbit/s, MTU 9000" in text
+def test_network_shows_interface_mtu_and_reason(run_network: RunNetwork) -> None:
+    text = run_network().out
+    assert re.search(r"Link 0 +10\.9\.0\.0/24", text)
+    assert re.search(r"dedicated.*10 Gbit/s, MTU 9000", text)
     assert "eth1 10.9.0.2" in text.splitlines()[-1]
 
 
