@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.released.recordings import RELEASES, document
-from tests.released.replay import emitted_codes
+from tests.support.released_recordings import RELEASES, document
+from tests.support.released_replay import emitted_codes
 
 INPUTS = {
     (release, check, code): given

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from corotui.cli.main import main
-from tests.released.recordings import RELEASES, cases, document
 from tests.support.json_keys import key_types
+from tests.support.released_recordings import RELEASES, cases, document
 
 Run = Callable[[Sequence[str], Mapping[str, str]], tuple[int, list[Any]]]
 

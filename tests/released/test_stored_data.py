@@ -25,9 +25,9 @@ from corotui.rollout.model import RolloutStatus
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.state import Step, StepState
 from corotui.workflow.workflow import Workflow
-from tests.released.recordings import HERE, RELEASES
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import recovered
+from tests.support.released_recordings import RECORDINGS, RELEASES
 from tests.support.rollout.approved import with_flags
 from tests.support.rollout.machines import Machine
 from tests.support.states import facts
@@ -109,7 +109,7 @@ def copied(tmp_path: Path) -> Callable[[str], Directory]:
     """Return a function that copies a recorded directory and opens the copy."""
 
     def copy(name: str) -> Directory:
-        shutil.copytree(HERE / name, tmp_path / "db")
+        shutil.copytree(RECORDINGS / name, tmp_path / "db")
         return Directory.open(tmp_path / "db")
 
     return copy
@@ -265,7 +265,7 @@ async def test_plan_in_unknown_format_can_only_be_forgotten(
 @pytest.mark.parametrize("file", ["report.json", "report.html"])
 @pytest.mark.parametrize("release", RELEASES)
 def test_doctor_diagnoses_released_report(release: str, file: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["doctor", "--from", str(HERE / release / file), "--json"]) == 1
+    assert main(["doctor", "--from", str(RECORDINGS / release / file), "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
     from_statistics = {item["node"] for item in finding["evidence"] if "corosync-cmapctl" in item["source"]}
@@ -293,7 +293,7 @@ def test_released_practice_record_is_readable(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path))
-    record = json.loads((HERE / release / "practice.json").read_text())
+    record = json.loads((RECORDINGS / release / "practice.json").read_text())
     name = record["name"]
     (folder := tmp_path / "instances" / name).mkdir(parents=True)
     (folder / "record.json").write_text(json.dumps(record | {"boot": "an earlier boot"}))

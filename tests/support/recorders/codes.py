@@ -7,7 +7,7 @@
 
 Whenever the release creates a finding or a refusal, the plugin keeps the arguments of the checks on the call stack.
 At the end it runs the release's checks on them again, and writes the most specific input of each check and code to
-codes.json.xz. tests/released/replay.py runs today's checks on these inputs.
+codes.json.xz. tests/support/released_replay.py runs today's checks on these inputs.
 """
 
 from __future__ import annotations

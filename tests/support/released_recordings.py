@@ -7,13 +7,13 @@ import lzma
 from pathlib import Path
 from typing import Any
 
-HERE = Path(__file__).parent
-RELEASES = sorted(path.parent.name for path in HERE.glob("*/interface.json"))
+RECORDINGS = Path(__file__).parents[1] / "released"
+RELEASES = sorted(path.parent.name for path in RECORDINGS.glob("*/interface.json"))
 
 
 def document(release: str, name: str) -> Any:
     """Return the content of a JSON file, which may be compressed."""
-    data = (HERE / release / name).read_bytes()
+    data = (RECORDINGS / release / name).read_bytes()
     return json.loads(lzma.decompress(data) if name.endswith(".xz") else data)
 
 
@@ -21,7 +21,7 @@ def cases(name: str, key: str) -> dict[str, Any]:
     """Return the lines of a JSON Lines file of every release, by "RELEASE/value of `key`"."""
     found = {}
     for release in RELEASES:
-        for line in (HERE / release / name).read_text().splitlines():
+        for line in (RECORDINGS / release / name).read_text().splitlines():
             case = json.loads(line)
             found[f"{release}/{case[key]}"] = case
     return found
