@@ -1,22 +1,22 @@
-"""The one tree of errors. Every layer raises from it; the console and the command line print it.
+"""The exception hierarchy. Every layer raises these errors; the console and the CLI print them.
 
-    CorotuiError                      1   what happened, where, what was changed, what to do next
-    ├── WorkError                     1   work on a node started and failed
-    │   ├── CommandError              1   a command did not return 0
-    │   └── CommandStoppedError       1   a command was ended from this side
-    │       ├── CommandTimeoutError   1   it did not end in time
-    │       └── OutputLimitError      1   it printed without end
-    ├── UsageError                    2   wrong arguments
-    │   └── FileError                 2   a file of the operator cannot be used; has file, line and key
+    CorotuiError                      1   what failed, where, what was changed and what to do next
+    ├── WorkError                     1   an operation started and failed
+    │   ├── CommandError              1   a command exited with a nonzero status
+    │   └── CommandStoppedError       1   corotui terminated a command
+    │       ├── CommandTimeoutError   1   the command timed out
+    │       └── OutputLimitError      1   the command exceeded the output limit
+    ├── UsageError                    2   invalid arguments
+    │   └── FileError                 2   an input file cannot be used; has the file, line and key
     ├── NodeUnreachableError          3   no usable connection; has the stage that failed
-    │   └── AuthenticationError       3   the node answered and refused the login, or sudo did
-    └── RefusedError                  4   deliberately refused; nothing was changed
-        ├── HostKeyError              4   the node's host key is unknown and not accepted, or it has changed
+    │   └── AuthenticationError       3   the node or sudo rejected the credentials
+    └── RefusedError                  4   corotui refused the operation; nothing was changed
+        ├── HostKeyError              4   the host key has changed, or is unknown and was not accepted
         ├── PlanChangedError          4   files or nodes changed after the plan was approved
-        ├── LockedError               4   another corotui works on this cluster directory
-        └── UntrustedFileError        4   another user can change, or has chosen, what a file of the operator holds
+        ├── LockedError               4   another corotui process holds the cluster's lock
+        └── UntrustedFileError        4   another user could control the content of a file
 
-The number is the exit code of the command line: 0 done, 1 failed, 2 usage, 3 unreachable, 4 refused.
+The number is the exit code of the CLI: 0 success, 1 failure, 2 usage error, 3 node unreachable, 4 refused.
 """
 
 from __future__ import annotations
@@ -25,17 +25,17 @@ from collections.abc import Iterable, Iterator
 from typing import ClassVar, Self, TypeVar
 
 NOTHING_CHANGED = "Nothing was changed."
-AFTER_SILENCE = "Try again. If it does not answer then, check that it has power and network, and that its sshd runs."
-"""What to do about a node that stopped answering: its connection may have broken, or the node died."""
+AFTER_SILENCE = "Try again. If the node still does not respond, check its power and network, and that sshd is running."
+"""Advice for a node that stopped responding, either because the connection broke or because the node failed."""
 
 E = TypeVar("E", bound=BaseException)
 
 
 class CorotuiError(Exception):
-    """An error that the operator is told in words.
+    """An error that is shown to the operator as a message, without a traceback.
 
-    `what` is one sentence. `node` is the node's name, None for this machine. `changed` says what was changed, usually
-    nothing. `next_step` says what to do now, or is empty. None of them ever holds a secret.
+    `what` is one sentence that describes the failure. `node` is the node name, or None for the local machine. `changed`
+    states what was changed, usually nothing. `next_step` is advice, and may be empty. No field may contain a secret.
     """
 
     exit_code: ClassVar[int] = 1
@@ -54,13 +54,13 @@ class CorotuiError(Exception):
         return " ".join(_sentence(part) for part in (where + self.what, self.changed, self.next_step) if part)
 
     def for_node(self, node: str) -> Self:
-        """The same error for another node, which the same cause concerns."""
+        """Return a copy of this error for another node that is affected by the same cause."""
         error = type(self).__new__(type(self), *self.args)
         vars(error).update(vars(self), node=node)
         return error
 
     def to_json(self) -> dict[str, object]:
-        """The error as one JSON object: error, what, node, changed, next, exit_code."""
+        """Return the error as a JSON object."""
         return {
             "error": type(self).__name__,
             "what": self.what,
@@ -72,26 +72,30 @@ class CorotuiError(Exception):
 
 
 class WorkError(CorotuiError):
-    """Work started and failed. `changed` says how far it got."""
+    """An operation started and failed. `changed` describes how far it got."""
 
 
 class CommandError(WorkError):
-    """A command on a node returned `returncode`, or None if a signal ended it. `output` is the end of its
-    output.
+    """A command failed on a node.
+
+    `returncode` is None if the command was killed by a signal. `output` is the last part of its output.
     """
 
     def __init__(self, *, node: str, command: str, returncode: int | None, output: str, next_step: str = "") -> None:
-        ended = "was ended by a signal" if returncode is None else f"returned {returncode}"
+        ended = "was killed by a signal" if returncode is None else f"exited with status {returncode}"
         last = " | ".join(line.strip() for line in output[-400:].split("\n") if line.strip())
-        words = f": {last}" if last else ""
-        super().__init__(f"`{command}` {ended}{words}", node=node, changed="", next_step=next_step)
+        detail = f": {last}" if last else ""
+        super().__init__(f"`{command}` {ended}{detail}", node=node, changed="", next_step=next_step)
         self.command = command
         self.returncode = returncode
         self.output = output
 
 
 class CommandStoppedError(WorkError):
-    """A command was ended from this side. `stdout` is what it had printed, empty for a secret; no text has it."""
+    """corotui terminated a command.
+
+    `stdout` is the output so far, or empty if the output is secret. It is never included in a message.
+    """
 
     def __init__(self, what: str, *, node: str, command: str, stdout: bytes = b"") -> None:
         super().__init__(f"`{command}` {what}", node=node, changed="")
@@ -100,30 +104,30 @@ class CommandStoppedError(WorkError):
 
 
 class CommandTimeoutError(CommandStoppedError):
-    """A command did not end within `seconds`."""
+    """A command did not finish within `seconds`."""
 
     def __init__(self, *, node: str, command: str, seconds: float, stdout: bytes = b"") -> None:
-        super().__init__(f"did not end within {seconds:g} s", node=node, command=command, stdout=stdout)
+        super().__init__(f"timed out after {seconds:g} s", node=node, command=command, stdout=stdout)
         self.seconds = seconds
 
 
 class OutputLimitError(CommandStoppedError):
-    """A command printed more than `limit` bytes, far more than anything that is asked of a node."""
+    """A command printed more than `limit` bytes, which is far more than any query should return."""
 
     def __init__(self, *, node: str, command: str, limit: int, stdout: bytes = b"") -> None:
-        what = f"printed more than {limit / (1 << 20):.1f} MiB and was ended"
+        what = f"printed more than {limit / (1 << 20):.1f} MiB and was terminated"
         super().__init__(what, node=node, command=command, stdout=stdout)
         self.limit = limit
 
 
 class UsageError(CorotuiError):
-    """Wrong arguments."""
+    """Invalid arguments."""
 
     exit_code = 2
 
 
 class FileError(UsageError):
-    """A file of the operator cannot be used. It prints as `file:line: key: what` on one line."""
+    """An input file cannot be used. The error is printed on one line as `file:line: key: what`."""
 
     def __init__(self, path: str, what: str, *, line: int | None = None, key: str | None = None) -> None:
         super().__init__(what, changed="")
@@ -142,7 +146,7 @@ class FileError(UsageError):
 class NodeUnreachableError(CorotuiError):
     """There is no usable connection to a node.
 
-    `stage` is where it failed: resolve, connect, host key, authenticate, sudo or run.
+    `stage` is the stage that failed: resolve, connect, host key, authenticate, sudo or run.
     """
 
     exit_code = 3
@@ -158,11 +162,11 @@ class NodeUnreachableError(CorotuiError):
 
 
 class AuthenticationError(NodeUnreachableError):
-    """The node answered and refused the login, or sudo refused."""
+    """The node is reachable, but sshd or sudo rejected the credentials."""
 
 
 class RefusedError(CorotuiError):
-    """Deliberately refused; nothing was changed. `codes` names the refusals of a plan, if a plan was refused."""
+    """corotui refused the operation, and nothing was changed. For a refused plan, `codes` lists the reasons."""
 
     exit_code = 4
 
@@ -180,7 +184,7 @@ class RefusedError(CorotuiError):
 
 
 class PlanChangedError(RefusedError):
-    """Files or nodes changed after a plan was approved. `parts` names what changed."""
+    """Files or nodes changed after a plan was approved. `parts` lists what changed."""
 
     def __init__(self, what: str, *, parts: tuple[str, ...], changed: str, next_step: str) -> None:
         super().__init__(what, changed=changed, next_step=next_step)
@@ -188,7 +192,7 @@ class PlanChangedError(RefusedError):
 
 
 class HostKeyError(RefusedError):
-    """The node's host key is unknown and was not accepted, or it differs from the known one."""
+    """The node's host key is unknown and was not accepted, or it differs from the known key."""
 
     def __init__(
         self, what: str, *, node: str, fingerprint: str, known_fingerprints: str | None, next_step: str = ""
@@ -199,15 +203,15 @@ class HostKeyError(RefusedError):
 
 
 class LockedError(RefusedError):
-    """Another corotui process works on this cluster directory."""
+    """Another corotui process holds the lock of this cluster."""
 
 
 class UntrustedFileError(RefusedError):
-    """Another user could change or exchange a file of the operator, so it is neither read nor written."""
+    """Another user could modify or replace a file, so corotui does not read or write it."""
 
 
 def leaves(group: BaseExceptionGroup[E]) -> Iterator[E]:
-    """Yields the errors of a group and of the groups within it, in their order."""
+    """Yield the exceptions in a group and its nested groups, in order."""
     for error in group.exceptions:
         if isinstance(error, BaseExceptionGroup):
             yield from leaves(error)
@@ -222,13 +226,13 @@ def is_known_error(error: BaseException) -> bool:
 
 
 def known_errors(error: BaseException) -> list[CorotuiError]:
-    """Returns the errors of this tree in an error: itself, or those of a group."""
+    """Return the CorotuiErrors in an exception or exception group."""
     found = leaves(error) if isinstance(error, BaseExceptionGroup) else [error]
-    return [each for each in found if isinstance(each, CorotuiError)]
+    return [leaf for leaf in found if isinstance(leaf, CorotuiError)]
 
 
 def raise_all(errors: Iterable[CorotuiError]) -> None:
-    """Raises one error as it is, several as an ExceptionGroup; returns if there is none."""
+    """Raise a single error directly, or several as an ExceptionGroup. Do nothing if there are none."""
     raised = list(errors)
     if len(raised) == 1:
         raise raised[0]
@@ -237,5 +241,5 @@ def raise_all(errors: Iterable[CorotuiError]) -> None:
 
 
 def _sentence(text: str) -> str:
-    """The text with a final period, unless it ends with other punctuation."""
+    """Append a period unless the text already ends with punctuation."""
     return text if text.endswith((".", "?", "!", ":", "…")) else f"{text}."

@@ -1,4 +1,4 @@
-"""Parses cluster.toml. A mistake in the file is a FileError with file, line and key."""
+"""The cluster.toml parser. Errors are raised as FileError with the file, line and key."""
 
 from __future__ import annotations
 
@@ -39,12 +39,13 @@ KeyPath = tuple[str | int, ...]
 TomlTable = Mapping[str, Any]  # Any: what TOML can hold
 
 _MAX_LISTED_NODES = 2_000
-"""A file with more nodes is refused. One that exceeds corosync's own limit by less still opens, so that it can be
-corrected with corotui."""
+"""Files with more nodes are rejected. The limit is above corosync's, so that corotui can still open and correct a file
+that has somewhat too many nodes.
+"""
 
 
 def _unless_empty(fault: Callable[[str], str]) -> Callable[[str], str]:
-    """Accepts empty text, which removes a default of [ssh]."""
+    """Wrap a validator so that it accepts an empty string, which unsets an option."""
     return lambda value: fault(value) if value.strip() else ""
 
 
@@ -74,19 +75,20 @@ _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
     },
     "archive": {"url": (str, path_fault), "sha256": (str, sha256_fault)},
 }
-"""Table -> key -> type of its value, and the function that says why a value is not possible."""
+"""For each table and key, the type of the value and its validator."""
 _TYPE_NAMES: Mapping[type, str] = {
-    str: "text in quotes",
+    str: "a quoted string",
     bool: "true or false",
-    int: "a whole number",
+    int: "an integer",
     float: "a number",
-    list: "a list of tables: write [[{}]] above each",
-    dict: "a table: write [{}] above it",
+    list: "an array of tables",
+    dict: "a table",
 }
+_TABLE_HEADERS: Mapping[type, str] = {list: "[[{}]]", dict: "[{}]"}
 
 
-class _Mistake(Exception):
-    """A mistake in the value at `where`."""
+class _InvalidValue(Exception):
+    """The value at the key path `where` is invalid."""
 
     def __init__(self, where: KeyPath, what: str) -> None:
         super().__init__(what)
@@ -95,9 +97,9 @@ class _Mistake(Exception):
 
 
 def parse_cluster(data: bytes, path: str) -> Cluster:
-    """Returns the cluster that the content of a cluster.toml describes; it may have no node.
+    """Parse the content of a cluster.toml. The cluster may have no nodes.
 
-    `path` is the path of the file, for messages, and a relative `key` is resolved against its folder. Raises FileError.
+    `path` is used in messages, and a relative `key` is resolved against its directory. Raises FileError.
     """
     root = parse_toml(data, path)
     nodes = root.get("node")
@@ -105,10 +107,10 @@ def parse_cluster(data: bytes, path: str) -> Cluster:
         raise FileError(path, f"lists {len(nodes):,} nodes, but corosync supports at most {MAX_NODES}", key="node")
     try:
         return _cluster(root, path)
-    except _Mistake as mistake:
-        key = one_line(".".join(part for part in mistake.where if isinstance(part, str)), limit=80)
-        line = _line_of(mistake.where, data.decode("utf-8-sig"))
-        raise FileError(path, mistake.what, line=line, key=key) from None
+    except _InvalidValue as error:
+        key = one_line(".".join(part for part in error.where if isinstance(part, str)), limit=80)
+        line = _line_of(error.where, data.decode("utf-8-sig"))
+        raise FileError(path, error.what, line=line, key=key) from None
 
 
 def _cluster(root: TomlTable, path: str) -> Cluster:
@@ -133,36 +135,37 @@ def _nodes(tables: list[TomlTable], defaults: Ssh, path: str) -> tuple[Node, ...
         node = Node(_required(where, table, "name"), host, _ssh(table, defaults, path), local)
         address = (node.host.lower(), node.ssh.port)
         if node.name in by_name:
-            raise _Mistake((*where, "name"), f"{node.name!r} is already the name of another node")
+            raise _InvalidValue((*where, "name"), f"{node.name!r} is already the name of another node")
         if other := by_address.get(address):
-            raise _Mistake((*where, "host"), f"{node.host!r} is already the host of node {other.name}")
+            raise _InvalidValue((*where, "host"), f"{node.host!r} is already the host of node {other.name}")
         by_name[node.name] = node
         by_address[address] = node
     return tuple(by_name.values())
 
 
 def _check(where: KeyPath, table: object, section: str) -> None:
-    """Raises _Mistake for a key that is not known, and for a value that cannot be."""
+    """Raise _InvalidValue for an unknown key or an invalid value."""
     if not isinstance(table, dict):
-        raise _Mistake(where, "must be a table, not one value")
+        raise _InvalidValue(where, "must be a table, not a single value")
     known = _KEYS[section]
     for key, value in table.items():
         key_path = (*where, key)
         if key not in known:
-            hint = did_you_mean(key, known) or f"; known are {', '.join(known)}"
-            raise _Mistake(key_path, f"is not a key of {section}{hint}")
+            hint = did_you_mean(key, known) or f"; valid keys are {', '.join(known)}"
+            raise _InvalidValue(key_path, f"is not a valid key in {section}{hint}")
         kind, fault = known[key]
         if type(value) is not kind:
-            name = ".".join(each for each in key_path if isinstance(each, str))
-            actual = _TYPE_NAMES.get(type(value), "a date or time").partition(":")[0]
-            raise _Mistake(key_path, f"must be {_TYPE_NAMES[kind].format(name)}, not {actual}")
+            name = ".".join(part for part in key_path if isinstance(part, str))
+            actual = _TYPE_NAMES.get(type(value), "a date or time")
+            hint = f"; use the header {_TABLE_HEADERS[kind].format(name)}" if kind in _TABLE_HEADERS else ""
+            raise _InvalidValue(key_path, f"must be {_TYPE_NAMES[kind]}, not {actual}{hint}")
         if problem := fault(value):
-            raise _Mistake(key_path, f"{one_line(repr(value), limit=80)} {problem}")
+            raise _InvalidValue(key_path, f"{one_line(repr(value), limit=80)} {problem}")
 
 
 def _required(where: KeyPath, table: TomlTable, key: str) -> str:
     if not table.get(key):
-        raise _Mistake((*where, key), "is missing")
+        raise _InvalidValue((*where, key), "is missing")
     return str(table[key])
 
 
@@ -176,17 +179,17 @@ def _ssh(table: TomlTable, defaults: Ssh, path: str) -> Ssh:
 
 
 def resolve_key(key: str, path: str) -> str | None:
-    """Returns the path that a `key` in the cluster.toml at `path` means, None for an empty one."""
+    """Resolve the `key` setting of the cluster.toml at `path` to a file path. Return None if it is empty."""
     if not key:
         return None
-    return str(PurePath(path).parent / os.path.expanduser(key))  # noqa: PTH111 - Path raises for ~nobody
+    return str(PurePath(path).parent / os.path.expanduser(key))  # noqa: PTH111 - Path raises for an unknown ~user
 
 
 def _install(table: TomlTable, names: list[str]) -> Install:
     build_node = table.get("build_node", "")
     if build_node and build_node not in names:
-        what = f"names {one_line(build_node)!r}, which is not a node of this file{did_you_mean(build_node, names)}"
-        raise _Mistake(("install", "build_node"), what)
+        what = f"{one_line(build_node)!r} is not a node in this file{did_you_mean(build_node, names)}"
+        raise _InvalidValue(("install", "build_node"), what)
     archives = []
     for number, archive in enumerate(table.get("archive", [])):
         where = ("install", "archive", number)
@@ -204,24 +207,24 @@ def _install(table: TomlTable, names: list[str]) -> Install:
 
 
 def _line_of(where: KeyPath, text: str) -> int:
-    """Returns the line of a key or table; if it is missing, the line of the table that should hold it.
+    """Return the line number of a key or table, or of its parent table if it is missing.
 
-    tomllib reports no lines. So a marker takes the place of the value, or follows the header of the table, and is
-    looked for in the text that tomlkit then writes.
+    tomllib does not report line numbers. This function replaces the value with a marker (or appends the marker to the
+    table header), serializes the document with tomlkit, and searches for the marker.
     """
     marker = "#here-it-is"
-    items: list[tuple[Any, str | int, Any]] = []  # for each key of `where`: the table that holds it, the key, its value
+    items: list[tuple[Any, str | int, Any]] = []  # parent table, key and value for each part of `where`
     with suppress(ValueError, KeyError, IndexError, TypeError):
         document: Any = tomlkit.parse(text)
-        holder = document
+        parent = document
         for key in where:
-            items.append((holder, key, holder[key]))
-            holder = holder[key]
-    for holder, key, item in reversed(items):
+            items.append((parent, key, parent[key]))
+            parent = parent[key]
+    for parent, key, item in reversed(items):
         if isinstance(item, Table):
             item.trivia.comment = marker
         else:
-            holder[key] = marker
+            parent[key] = marker
         before, found, _ = tomlkit.dumps(document).partition(marker)
         if found:
             return before.count("\n") + 1

@@ -1,4 +1,4 @@
-"""Command lines for a POSIX shell: their quoting, and those that start and stop corosync."""
+"""Shell quoting, and the commands that start and stop corosync."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ ServiceVerb = Literal["start", "stop", "restart"]
 
 
 def quote(word: str) -> str:
-    """Quotes one word. Raises ValueError for a NUL character, which no argument of a program can contain."""
+    """Quote one shell word. Raises ValueError for a NUL character, which a program argument cannot contain."""
     if "\0" in word:
         raise ValueError("a shell word cannot contain a NUL")
     return shlex.quote(word)
 
 
 def command(*words: str) -> str:
-    """Joins quoted words to a command line: `command("rm", "-f", "a b")` -> `rm -f 'a b'`."""
+    """Quote and join words into a command line: `command("rm", "-f", "a b")` returns `rm -f 'a b'`."""
     return " ".join(quote(word) for word in words)
 
 
 class ServiceManager(StrEnum):
-    """What runs services on a node. An unknown service manager gets the commands of SysV, which most systems take."""
+    """The service manager of a node. UNKNOWN uses the SysV commands, which most systems accept."""
 
     SYSTEMD = "systemd"
     SYSV = "sysv"
@@ -30,16 +30,16 @@ class ServiceManager(StrEnum):
 
     @classmethod
     def from_text(cls, text: str) -> ServiceManager:
-        """The service manager of that name, UNKNOWN for any other text."""
+        """Return the service manager with this name, or UNKNOWN."""
         return next((manager for manager in cls if manager.value == text), cls.UNKNOWN)
 
-    def command(self, verb: ServiceVerb, service: str = "corosync") -> str:
-        """The command that starts, stops or restarts corosync, or another service; as an administrator types it."""
-        return f"systemctl {verb} {service}" if self is self.SYSTEMD else f"service {service} {verb}"
+    def command(self, action: ServiceVerb, service: str = "corosync") -> str:
+        """Return the command that an administrator would type to start, stop or restart a service."""
+        return f"systemctl {action} {service}" if self is self.SYSTEMD else f"service {service} {action}"
 
     @property
     def enable_command(self) -> str:
-        """The command that makes corosync start with the machine."""
+        """The command that enables corosync at boot."""
         if self is self.SYSTEMD:
             return "systemctl enable corosync"
         return (
@@ -49,7 +49,7 @@ class ServiceManager(StrEnum):
 
     @property
     def disable_command(self) -> str:
-        """The command that keeps corosync from starting with the machine."""
+        """The command that disables corosync at boot."""
         if self is self.SYSTEMD:
             return "systemctl disable corosync"
         return (
@@ -59,8 +59,8 @@ class ServiceManager(StrEnum):
 
     @property
     def reset_failed_command(self) -> str:
-        """The command that forgets earlier failures, "" where there is nothing to forget.
+        """The command that clears the service's failed state, or "" if none is needed.
 
-        systemd does not start a unit again that failed five times in a row until it is told to.
+        After five consecutive failures, systemd refuses to start a unit until its failed state is reset.
         """
         return "systemctl reset-failed corosync" if self is self.SYSTEMD else ""

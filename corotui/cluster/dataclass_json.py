@@ -1,7 +1,8 @@
-"""Dataclasses as JSON and back, by the types of their fields. Nothing is lost: `redaction` is up to who shows the JSON.
+"""Conversion between dataclasses and JSON, driven by the field types. The caller must redact the JSON before showing
+it.
 
-Field names are keys, addresses are text, tuples are lists. The key of a mapping is text: a tuple of numbers has blanks
-between them.
+Field names become keys, addresses become strings and tuples become lists. Mapping keys become strings; a key that is a
+tuple of numbers is joined with spaces.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _T = TypeVar("_T")
 
 
 def encode(value: object) -> Any:  # Any: JSON
-    """A dataclass, or what a field of one may hold, as a JSON value."""
+    """Convert a dataclass, or the value of one of its fields, to a JSON value."""
     if value is None or isinstance(value, (bool, int, float)):
         return value
     if is_dataclass(value):
@@ -31,10 +32,10 @@ def encode(value: object) -> Any:  # Any: JSON
 
 
 def decode(kind: type[_T], document: object) -> _T:
-    """The dataclass that `encode` wrote.
+    """Rebuild a dataclass from the output of `encode`.
 
-    A field that is missing gets its default. Unknown keys are ignored. Raises ValueError if the document does not hold
-    such a dataclass.
+    Missing fields get their defaults, and unknown keys are ignored. Raises ValueError if the document does not match
+    the dataclass.
     """
     try:
         decoded: _T = _decode(kind, document)
@@ -46,20 +47,21 @@ def decode(kind: type[_T], document: object) -> _T:
 _types_of_fields = cache(get_type_hints)
 
 
-def _decode(hint: Any, value: Any) -> Any:  # Any: a type, and JSON for it
-    kind, arguments = get_origin(hint), get_args(hint)
+def _decode(hint: Any, value: Any) -> Any:  # Any: a type hint and its JSON value
+    kind = get_origin(hint)
+    arguments = get_args(hint)
     if kind is UnionType:
         if value is None and NoneType in arguments:
             return None
-        kinds = [each for each in arguments if each is not NoneType]
+        kinds = [argument for argument in arguments if argument is not NoneType]
         if len(kinds) == 1:
             return _decode(kinds[0], value)
         return ip_address(value) if IPv4Address in kinds else ip_network(value)
     if kind is tuple:
         if not isinstance(value, list):
-            raise TypeError(f"{type(value).__name__} where a list belongs")
+            raise TypeError(f"expected a list, got {type(value).__name__}")
         hints = arguments[:1] * len(value) if arguments[-1] is Ellipsis else arguments
-        return tuple(_decode(each, item) for each, item in zip(hints, value, strict=True))
+        return tuple(_decode(item_hint, item) for item_hint, item in zip(hints, value, strict=True))
     if kind is Mapping:
         return {_decode_key(arguments[0], key): _decode(arguments[1], item) for key, item in value.items()}
     if isinstance(value, dict):
@@ -68,7 +70,7 @@ def _decode(hint: Any, value: Any) -> Any:  # Any: a type, and JSON for it
     if hint is float or issubclass(hint, StrEnum):
         return hint(value)
     if not isinstance(value, hint):
-        raise TypeError(f"{type(value).__name__} where {hint.__name__} belongs")
+        raise TypeError(f"expected {hint.__name__}, got {type(value).__name__}")
     return value
 
 

@@ -1,4 +1,4 @@
-"""Events that work reports while it runs: the console shows them, `--json` prints them, a line each."""
+"""Progress events of a running operation. The console displays them, and `--json` prints one per line."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from corotui.cluster.finding import Finding
 
 
 class Purpose(StrEnum):
-    """Why a command runs on a node. It decides what of the command the operator's log shows."""
+    """Why a command runs on a node. This determines how much of the command appears in the activity log."""
 
     WORK = "work"
-    """The default: the log shows the command, and the script that `sh -s` reads."""
+    """The default. The log shows the command and the script passed to `sh -s`."""
     POLL = "poll"
-    """The same question again and again, about once a second. It stays out of the log, where it would hide the rest."""
-    SECRET = "secret"  # noqa: S105 - a kind of command
-    """Input or output is a secret: neither reaches a report, the log or an exception."""
+    """A query that is repeated about once a second. It is not logged, because it would flood the log."""
+    SECRET = "secret"  # noqa: S105 - an enum value, not a password
+    """The input or output is secret. Neither may appear in a report, the log or an exception."""
 
 
 class ProgressState(StrEnum):
-    """State of a step, of a whole run or on one node."""
+    """The state of a step, either overall or on one node."""
 
     TODO = "todo"
     RUNNING = "running"
     DONE = "done"
     SKIPPED = "skipped"  # nothing to do
-    WAITING = "waiting"  # waits for something that `detail` names
+    WAITING = "waiting"  # `detail` describes what the step is waiting for
     FAILED = "failed"
 
 
@@ -41,129 +41,118 @@ class Connection(StrEnum):
     CONNECTING = "connecting"
     CONNECTED = "connected"
     FAILED = "failed"  # could not be opened
-    LOST = "lost"  # was open and ended by itself
+    LOST = "lost"  # was open and closed unexpectedly
 
     @property
     def is_down(self) -> bool:
-        """Whether it could not be opened or was lost."""
+        """True if the connection could not be opened or was lost."""
         return self in (Connection.FAILED, Connection.LOST)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Happened:
-    """What all events have."""
+class _BaseEvent:
+    """The fields common to all events."""
 
     at: float = field(default_factory=time.time)
-    """When it happened, in Unix seconds by this machine's clock."""
+    """The time of the event as a Unix timestamp, from the local clock."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandStarted(_Happened):
-    """A command starts on a node."""
+class CommandStarted(_BaseEvent):
+    """A command started on a node."""
 
     node: str
-    """Name of the node."""
     command: str
-    """The command as the operator's log shows it."""
+    """The command as shown in the activity log."""
     run: int
-    """Number of this execution of the command; its output and its end carry the same number."""
+    """Identifies this execution of the command. Its CommandOutput and CommandEnded events have the same number."""
     script: str = ""
-    """What `sh -s` reads on the node; "" for other commands and where the script holds a secret."""
+    """The script passed to `sh -s`. Empty for other commands, and if the script contains a secret."""
     purpose: Purpose = Purpose.WORK
-    """Why it runs."""
     merge_key: str = ""
-    """Equal for the same command on several nodes, though each has a random word of its own; "" where unknown."""
+    """The same for one command on several nodes, although each copy contains its own random token. Empty if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandOutput(_Happened):
-    """A line that a streaming command printed, without control characters."""
+class CommandOutput(_BaseEvent):
+    """A line of output from a streaming command, without control characters."""
 
     node: str
-    """Name of the node."""
     run: int
-    """Number of the run, as in CommandStarted."""
+    """The `run` of the matching CommandStarted event."""
     text: str
-    """The line."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CommandEnded(_Happened):
-    """A command ended on a node, by itself or not."""
+class CommandEnded(_BaseEvent):
+    """A command finished or was interrupted."""
 
     node: str
-    """Name of the node."""
     command: str
-    """The command as the operator's log shows it."""
+    """The command as shown in the activity log."""
     run: int
-    """Number of the run, as in CommandStarted."""
+    """The `run` of the matching CommandStarted event."""
     exit_code: int | None
-    """None where it was interrupted: a time limit, a lost connection, a signal."""
+    """None if the command was interrupted by a timeout, a lost connection or a signal."""
     seconds: float
-    """How long it ran, in seconds."""
+    """How long the command ran."""
     error: str = ""
-    """Why it was interrupted, "" where it ended by itself."""
+    """Why the command was interrupted. Empty if it finished normally."""
     purpose: Purpose = Purpose.WORK
-    """Why it ran."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StepChanged(_Happened):
-    """A step of some work changed its state."""
+class StepChanged(_BaseEvent):
+    """The state of a step changed."""
 
     step: str
-    """Name of the step: "stage", "test", "commit", "start", "ring", "fix" ..."""
+    """The name of the step, such as "stage", "test", "commit", "start", "ring" or "fix"."""
     state: ProgressState
-    """The new state."""
     node: str | None = None
-    """Name of the node, None for the step as a whole."""
+    """None if the event applies to the step as a whole."""
     detail: str = ""
-    """What is waited for, or what went wrong."""
+    """What the step is waiting for, or why it failed."""
     limit: float | None = None
-    """Seconds that the step may last, None without a limit."""
+    """The step's timeout in seconds, or None if it has none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeState(_Happened):
-    """The connection to a node changed its state."""
+class NodeState(_BaseEvent):
+    """The state of the connection to a node changed."""
 
     node: str
-    """Name of the node."""
     state: Connection
-    """The new state of the connection."""
     detail: str = ""
-    """The sentence of the error, "" without one."""
+    """The error message, if any."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FindingRaised(_Happened):
-    """A check has a finding."""
+class FindingRaised(_BaseEvent):
+    """A check reported a finding."""
 
     finding: Finding
-    """The finding."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Note(_Happened):
-    """A sentence for the operator."""
+class Note(_BaseEvent):
+    """A message for the operator."""
 
     text: str
-    """The sentence."""
     node: str | None = None
-    """Name of the node concerned, None for none in particular."""
+    """None if the message is not about a specific node."""
 
 
 Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note
 EventSink = Callable[[Event], None]
-"""Takes events as they happen."""
+"""A callback that receives events as they occur."""
 
 
 def ignore_event(event: Event) -> None:
-    """An EventSink that drops all events."""
+    """Discard the event. This is the default EventSink."""
 
 
 def to_json(event: Event) -> dict[str, object]:
-    """The event as a JSON object: `{"event": "command-started", ...}`, its kind in kebab-case, then its fields."""
+    """Return the event as a JSON object with its type in kebab case and its fields: `{"event": "note", ...}`."""
     kind = re.sub("(?<!^)(?=[A-Z])", "-", type(event).__name__).lower()
     finding = {"finding": event.finding.to_json()} if isinstance(event, FindingRaised) else {}
     return {"event": kind, **encode(event), **finding}

@@ -1,7 +1,7 @@
-"""Bounds for what a node says: a hostile or broken one must not cost more than the largest real cluster would.
+"""Limits on output from nodes, so that a hostile or broken node costs no more than the largest real cluster.
 
-corosync's own limits are in `conf/constants.py`. Those here are what the tools of a node print at most about a ring of
-that size, with a margin. What exceeds them is left out, and a sentence says so.
+corosync's own limits are in `conf/constants.py`. The limits here are the most that a node's tools print for a cluster
+of that size, plus a margin. Excess output is dropped and reported.
 """
 
 from __future__ import annotations
@@ -14,14 +14,15 @@ from corotui.conf.size import find_excess
 from corotui.errors import FileError
 
 MAX_LINE: Final = 1_024
-"""Characters of one line of a tool. A cmap line is a key of 255, a type, and a value that fits a line of
-corosync.conf (510)."""
+"""Maximum characters in a line of tool output. A cmap line has a key (up to 255 characters), a type, and a value that
+fits on a corosync.conf line (510).
+"""
 MAX_LINES: Final = 20_000
-"""Lines of one answer: six statistics for each of 8 links to each of 384 nodes are 18,432."""
+"""Maximum lines in one response. Six statistics for 8 links to each of 384 nodes take 18,432 lines."""
 MAX_NAME: Final = 255
-"""Characters of a node's name: a host name has at most 255 bytes (RFC 1035)."""
+"""Maximum characters in a node name. A host name has at most 255 bytes (RFC 1035)."""
 MAX_LISTED: Final = 32
-"""Names that one sentence lists, and findings of one kind, before the rest is only counted."""
+"""Maximum names listed in one message, and maximum findings of one kind. The rest are only counted."""
 
 
 def check_size(data: bytes, limit: int, path: str) -> None:
@@ -32,9 +33,9 @@ def check_size(data: bytes, limit: int, path: str) -> None:
 
 
 def bounded_lines(text: str, most: int = MAX_LINES) -> list[str]:
-    """Returns the lines of a text: at most `most`, each cut to MAX_LINE characters. CRLF ends a line as LF does.
+    """Return the first `most` lines of a text, each truncated to MAX_LINE characters. Lines end with LF or CRLF.
 
-    It reads no further than it has to: a million lines cost no more than `most`.
+    The rest of the text is not split, so a million lines cost no more than `most` lines.
     """
     lines = text.split("\n", most)
     if len(lines) > most or not lines[-1]:
@@ -43,32 +44,30 @@ def bounded_lines(text: str, most: int = MAX_LINES) -> list[str]:
 
 
 def bounded_conf(conf: bytes) -> tuple[bytes, tuple[str, ...]]:
-    """Returns the beginning of a node's corosync.conf that no real one exceeds, and a sentence if that is not all."""
+    """Truncate a node's corosync.conf to the size limits. Return the content, and a warning if it was truncated."""
     excess = find_excess(conf)
     if excess is None:
         return conf, ()
-    return conf[: excess.offset], (f"corosync.conf is larger than {excess.limit}; the rest was left out",)
+    return conf[: excess.offset], (f"corosync.conf is larger than {excess.limit}; the rest was ignored",)
 
 
 def joined(names: Sequence[str], separator: str = ", ", most: int = MAX_LISTED) -> str:
-    """Returns names in one text; after `most` of them only how many more there are."""
+    """Join up to `most` names, followed by a count of the remaining names."""
     if len(names) <= most:
         return separator.join(names)
     return f"{separator.join(names[:most])} and {len(names) - most:,} more"
 
 
 def beyond_limits(node: str, sentences: Iterable[str]) -> list[Finding]:
-    """Returns the findings for answers that are larger than a real node's can be."""
-    why = "The rest is not judged. Few nodes say so much: a tool may be broken, or another answers for it."
+    """Return findings for output that exceeds what a real node can produce."""
+    why = "The excess was not checked. So much output is unusual, and may come from a broken or replaced tool."
     return _incomplete(BEYOND_LIMITS, node, sentences, why)
 
 
 def hung_tools(node: str, sentences: Iterable[str]) -> list[Finding]:
-    """Returns the findings for tools of a node that did not end in time."""
-    return _incomplete(
-        TOOL_HUNG, node, sentences, "What it would have said is missing from all that is concluded here."
-    )
+    """Return findings for tools that timed out on a node."""
+    return _incomplete(TOOL_HUNG, node, sentences, "The tool's output is missing, so these results may be incomplete.")
 
 
 def _incomplete(code: str, node: str, sentences: Iterable[str], why: str) -> list[Finding]:
-    return [Finding(Severity.WARNING, code, f"{node}: {each}.", node, why=why, certain=False) for each in sentences]
+    return [Finding(Severity.WARNING, code, f"{node}: {text}.", node, why=why, certain=False) for text in sentences]

@@ -1,6 +1,6 @@
-"""Characters that pass for others: `nоde1` with a Cyrillic о, fullwidth letters, a hyphen that is none. Pure.
+"""Detection of characters that look like ASCII, such as the Cyrillic о in `nоde1`, fullwidth letters or U+2010.
 
-Names of nodes and clusters are ASCII. A word (text between blanks) is suspect if it reads as ASCII and is not.
+Node and cluster names are ASCII. A word (text between whitespace) is suspicious if it looks like ASCII but is not.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ import re
 import unicodedata
 from collections.abc import Callable, Iterable
 
-# Characters whose glyph is that of an ASCII one, by what they pass for. From the shapes that Unicode's
-# confusables.txt (UTS 39) gives to ASCII; compatibility forms (fullwidth, mathematical) are known by NFKC.
-_TWINS = {
-    twin: ascii_letter
-    for ascii_letter, twins in {
+# Maps each lookalike to the ASCII character that it resembles. Based on the ASCII mappings in Unicode's confusables.txt
+# (UTS 39). Compatibility forms (fullwidth, mathematical) are handled by NFKC normalization.
+_LOOKALIKES = {
+    lookalike: ascii_letter
+    for ascii_letter, lookalikes in {
         "a": "аɑα", "b": "ЬƄ", "c": "сϲᴄ", "d": "ԁ", "e": "еҽ", "g": "ɡց", "h": "һհ", "i": "іıɩι", "j": "јϳȷ",
         "k": "κк", "l": "ӏǀⵏ", "n": "ոռη", "o": "оοօᴏσ", "p": "рρ", "q": "ԛգզ", "r": "гᴦ", "s": "ѕꜱ", "t": "т",
         "u": "υսᴜ", "v": "νѵᴠ", "w": "ԝᴡա", "x": "х", "y": "уγү", "z": "ᴢ",
@@ -22,42 +22,42 @@ _TWINS = {
         "R": "ᏒᎡꓣ", "S": "ЅՏᏚ", "T": "ТΤᎢ", "U": "ՍሀꓴԱ", "V": "ѴᏙꓦ", "W": "ԜᎳꓪ", "X": "ХΧꓫ", "Y": "УΥҮ", "Z": "ΖᏃꓜ",
         "3": "ЗӠ", "6": "б", "-": "‐‑‒⁃−", ".": "․", "/": "⁄∕", ":": "∶꞉ː",
     }.items()
-    for twin in twins
+    for lookalike in lookalikes
 }  # fmt: skip
 
 
 def show_lookalikes(text: str, show: Callable[[str], str]) -> str:
-    """The text with `show(character)` in place of each character that passes for an ASCII one in its word."""
-    return re.sub(r"[^ \n\t]+", lambda word: _shown(word[0], show), text)
+    """Replace each lookalike with `show(character)`, in words that appear to be entirely ASCII."""
+    return re.sub(r"[^ \n\t]+", lambda word: _show_word(word[0], show), text)
 
 
-def _shown(word: str, show: Callable[[str], str]) -> str:
-    if word.isascii() or not all(map(str.isascii, map(_twin, word))):
+def _show_word(word: str, show: Callable[[str], str]) -> str:
+    if word.isascii() or not all(map(str.isascii, map(_ascii_lookalike, word))):
         return word
-    return "".join(each if each.isascii() else show(each) for each in word)
+    return "".join(char if char.isascii() else show(char) for char in word)
 
 
-def _twin(character: str) -> str:
-    """The ASCII character that looks the same, such as the plain letter for a fullwidth one; else the character."""
+def _ascii_lookalike(character: str) -> str:
+    """Return the ASCII character that this character resembles, or the character itself if there is none."""
     plain = unicodedata.normalize("NFKC", character)
-    return _TWINS.get(plain, plain) if len(plain) == 1 else character
+    return _LOOKALIKES.get(plain, plain) if len(plain) == 1 else character
 
 
 def skeleton(name: str) -> str:
-    """What a name looks like: equal for two names that an operator could take for each other.
+    """Return a normalized form that is equal for names that an operator could confuse.
 
-    Ignores case, characters that are not drawn, and the differences between a letter and its twins, "1", "l" and "I",
-    "0" and "O", "rn" and "m".
+    Ignores case, invisible characters, and the differences between a letter and its lookalikes, between "1", "l" and
+    "I", between "0" and "O", and between "rn" and "m".
     """
     composed = unicodedata.normalize("NFKC", name)
-    drawn = (each for each in composed if unicodedata.category(each)[0] not in "CMZ")
-    folded = "".join(_TWINS.get(each, each) for each in drawn)
+    visible = (char for char in composed if unicodedata.category(char)[0] not in "CMZ")
+    folded = "".join(_LOOKALIKES.get(char, char) for char in visible)
     ones = folded.replace("1", "l").replace("I", "l").replace("|", "l").replace("0", "o")
     return ones.casefold().replace("rn", "m").replace("vv", "w")
 
 
 def alike(names: Iterable[str]) -> list[tuple[str, ...]]:
-    """Groups of names that differ and look the same, each in the order in which they came."""
+    """Return groups of names that look the same but differ, in input order."""
     groups: dict[str, dict[str, None]] = {}
     for name in names:
         groups.setdefault(skeleton(name), {})[name] = None
@@ -65,20 +65,22 @@ def alike(names: Iterable[str]) -> list[tuple[str, ...]]:
 
 
 def alike_sentences(names: Iterable[str], what: str) -> list[str]:
-    """Says which names look alike, with the code points in which they differ. Case alone makes no difference here, as
-    in host names. `what` they are, in the plural: "names of nodes"."""
+    """Return a message for each group of lookalike names, with the code points in which they differ.
+
+    Names that differ only in case count as equal, as host names do. `what` is a plural noun, such as "Node names".
+    """
     sentences = []
     for group in alike(names):
         distinct = tuple({name.casefold(): name for name in reversed(group)}.values())[::-1]
         if len(distinct) > 1:
             listed = ", ".join(_with_code_points(name, distinct) for name in distinct)
-            sentences.append(f"{what} look alike and are not the same: {listed}.")
+            sentences.append(f"{what} look alike but are different: {listed}.")
     return sentences
 
 
 def _with_code_points(name: str, group: tuple[str, ...]) -> str:
-    """`nodel (with U+006C)`: the characters that are not in all names of the group."""
-    own = dict.fromkeys(each for each in name if any(each not in other for other in group))
+    """Append the characters that distinguish a name from the rest of its group: `nodel (with U+006C)`."""
+    own = dict.fromkeys(char for char in name if any(char not in other for other in group))
     if not own:
         return name
     return f"{name} (with {' '.join(f'U+{ord(each):04X}' for each in own)})"

@@ -1,4 +1,4 @@
-"""Counts, lists and times in sentences: "1 node", "3 nodes", "a, b and c", "1.2 s", "07:12:03"."""
+"""Formatting of counts, lists and times for messages: "3 nodes", "a, b and c", "1.2 s", "07:12:03"."""
 
 from __future__ import annotations
 
@@ -11,18 +11,20 @@ from typing import Final
 
 from corotui.errors import UsageError
 
-TIME_FORMS: Final = "03:12 (the last time it was that late), 2h (ago; s, m, h, d, w), 2026-12-19, or '2026-12-19 03:12'"
-"""The forms that `parse_past` knows, for a help text."""
+TIME_FORMS: Final = (
+    "03:12 (most recent occurrence), 2h (2 hours ago; also s, m, d, w), 2026-12-19 or '2026-12-19 03:12'"
+)
+"""The formats that `parse_past` accepts, for use in help text."""
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
 
 
 def format_count(number: int, noun: str) -> str:
-    """ "1 node", "3 nodes": a number with its noun, which takes a plain "s" for more than one."""
+    """Format a number with its noun: "1 node", "3 nodes". The plural is always formed with "s"."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def format_list(items: Sequence[str], *, most: int | None = None) -> str:
-    """ "a", "a and b", "a, b and c"; empty for nothing. After `most` items only how many more there are."""
+    """Format a list as "a", "a and b" or "a, b and c". Items beyond the first `most` are only counted."""
     if most is not None and len(items) > most:
         items = [*items[:most], f"{len(items) - most} more"]
     if len(items) < 2:
@@ -31,7 +33,7 @@ def format_list(items: Sequence[str], *, most: int | None = None) -> str:
 
 
 def format_node_names(names: Sequence[str], node_count: int) -> str:
-    """Short text for these nodes of a cluster of `node_count`: "all", one node's name, or "3 nodes"."""
+    """Summarize a subset of a cluster's `node_count` nodes as "all", a single name, or a count such as "3 nodes"."""
     if len(names) == node_count and node_count > 1:
         return "all"
     if len(names) <= 1:
@@ -40,19 +42,19 @@ def format_node_names(names: Sequence[str], node_count: int) -> str:
 
 
 def format_age(seconds: float) -> str:
-    """ "4 s", "3 min", "2 h", "5 days": how long ago or how long already; never negative."""
-    whole = max(0, int(seconds))
-    if whole < 60:
-        return f"{whole} s"
-    if whole < 3600:
-        return f"{whole // 60} min"
-    if whole < 48 * 3600:
-        return f"{whole // 3600} h"
-    return f"{whole // 86400} days"
+    """Format elapsed time as "4 s", "3 min", "2 h" or "5 days". A negative value is shown as zero."""
+    elapsed = max(0, int(seconds))
+    if elapsed < 60:
+        return f"{elapsed} s"
+    if elapsed < 3600:
+        return f"{elapsed // 60} min"
+    if elapsed < 48 * 3600:
+        return f"{elapsed // 3600} h"
+    return f"{elapsed // 86400} days"
 
 
 def format_duration(seconds: float) -> str:
-    """ "0.04 s", "1.2 s", "38 s", "4 min": how long something lasted."""
+    """Format a duration as "0.04 s", "1.2 s", "38 s" or "4 min"."""
     if seconds < 0.1:
         return f"{seconds:.2f} s"
     if seconds < 10:
@@ -61,37 +63,37 @@ def format_duration(seconds: float) -> str:
 
 
 def format_latency(milliseconds: float) -> str:
-    """ "0.21 ms", "12 ms": a round trip, or another time that packets take."""
+    """Format a network latency as "0.21 ms" or "12 ms"."""
     return f"{milliseconds:.2f} ms" if milliseconds < 10 else f"{milliseconds:.0f} ms"
 
 
 def format_clock(timestamp: float) -> str:
-    """ "07:12:03": a time in Unix seconds, in the operator's time zone."""
+    """Format a Unix timestamp as "07:12:03", in the local time zone."""
     return time.strftime("%H:%M:%S", time.localtime(timestamp))
 
 
 def format_moment(timestamp: float) -> str:
-    """ "2026-12-19 03:12:00": a time in Unix seconds with its date, in the operator's time zone."""
+    """Format a Unix timestamp as "2026-12-19 03:12:00", in the local time zone."""
     return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(timestamp))
 
 
 def excerpt(text: str, limit: int) -> str:
-    """Text on one line of at most `limit` characters: newlines and tabs become blanks, "…" stands for what is cut."""
+    """Return the text as one line of at most `limit` characters, ending with "…" if it was truncated."""
     line = text[:limit].replace("\r\n", " ").replace("\n", " ").replace("\t", " ")
     return line if len(text) <= limit else line[: limit - 1] + "…"
 
 
 def parse_past(text: str, now: float) -> float:
-    """Returns the Unix seconds of a time before `now`. A time without a zone is one of this machine's zone.
+    """Parse a time before `now` and return its Unix timestamp. A time without a zone is local time.
 
-    Raises UsageError for another form, and for a time that is still to come.
+    Raises UsageError for an unknown format or a time in the future.
     """
     try:
         at = _parse(text.strip(), now)
     except (ValueError, OverflowError):
-        raise UsageError(f"{text!r} is no time.", changed="", next_step=f"Write it as {TIME_FORMS}.") from None
+        raise UsageError(f"{text!r} is not a valid time.", changed="", next_step=f"Use {TIME_FORMS}.") from None
     if at > now:
-        raise UsageError(f"{text!r} is still to come.", changed="")
+        raise UsageError(f"{text!r} is in the future.", changed="")
     return at
 
 

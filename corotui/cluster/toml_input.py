@@ -1,6 +1,6 @@
-"""Parses a TOML file that an operator wrote: cluster.toml, keys.toml or a hooks file.
+"""The parser for TOML files that an operator writes: cluster.toml, keys.toml and hooks files.
 
-`corotui.directory.files.read_toml` reads such a file from the disk without exceeding MAX_TOML_SIZE.
+`corotui.directory.files.read_toml` reads such a file from disk without exceeding MAX_TOML_SIZE.
 """
 
 from __future__ import annotations
@@ -15,10 +15,11 @@ from corotui.cluster.text import one_line
 from corotui.errors import FileError
 
 MAX_TOML_SIZE: Final = 1 << 20
-"""Bytes of a settings file. A cluster.toml with 384 nodes takes less than 100 KiB."""
+"""Maximum bytes in a settings file. A cluster.toml with 384 nodes takes less than 100 KiB."""
 MAX_TOML_DEPTH: Final = 32
-"""Nested arrays and inline tables, and parts of a dotted key. tomllib recurses on the former, and needs quadratic
-memory for the latter."""
+"""Maximum nesting of arrays and inline tables (which tomllib parses recursively), and maximum parts in a dotted key
+(which take quadratic memory).
+"""
 
 # Strings and comments are matched whole, so that their brackets and dots are not counted. An unterminated string also
 # matches, which keeps the scan linear.
@@ -77,9 +78,9 @@ def _syntax_error(error: ValueError, text: str, path: str) -> FileError:
     reason, _, position = str(error).partition(" (at ")
     match = re.match(r"line (\d+)", position)
     line = int(match[1]) if match else text.rstrip().count("\n") + 1
-    what = f"is not TOML: {one_line(reason, limit=160)}"
+    what = f"is not valid TOML: {one_line(reason, limit=160)}"
     if name := _unusual_character(text.split("\n")[line - 1]):
-        what += f"; the line has a {name}"
+        what += f"; the line contains a {name}"
     return FileError(path, what, line=line)
 
 

@@ -1,4 +1,4 @@
-"""state.db: what must outlive a session, such as the journal of rollouts and the step of the workflow."""
+"""state.db, which stores persistent state such as the rollout journal and the current workflow step."""
 
 from __future__ import annotations
 
@@ -32,35 +32,36 @@ from corotui.errors import FileError
 
 SCHEMA = 1
 BUSY_SECONDS = 5.0
-CHECK_UP_TO = 8 << 20  # bytes; reading every page of a larger file would delay the first screen
+CHECK_UP_TO = 8 << 20  # bytes; an integrity check of a larger file would delay the first screen
 _CANNOT_WRITE = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY)
 Tables = Mapping[str, Sequence[str]]
-"""Parts of a file, each with its SQL scripts in order. A semicolon stands only between statements."""
+"""The SQL migration scripts of each component, in order. Semicolons may appear only between statements."""
 
 
 @dataclass(frozen=True, slots=True)
 class Packed:
-    """A value that is kept as compressed JSON. `unpack` returns it."""
+    """A value to be stored as compressed JSON. Use `unpack` to read it back."""
 
     value: object
-    """An object or a list; its texts are redacted before they are compressed."""
+    """A JSON object or list. Its strings are redacted before compression."""
 
 
 def unpack(data: bytes) -> Any:  # Any: JSON
-    """Returns the value that was kept as a Packed one."""
+    """Decode a value that was stored as Packed."""
     return json.loads(zlib.decompress(data))
 
 
 class StateDatabase:
-    """A connection to state.db, through which every value enters it, without secrets.
+    """A connection to state.db that redacts every value before storing it.
 
-    Texts are redacted. An object or a list becomes JSON of redacted texts: JSON that is text already would be redacted
-    as one line, and lose its end. Bytes belong in a file, since no secret can be found in them.
-    As a context manager it commits, or rolls back on an exception. A full disk is a WorkError.
+    Pass objects and lists as they are; they are stored as JSON with each string redacted. JSON that is already
+    serialized would be redacted as one line and could lose its end. Bytes cannot be searched for secrets, so store them
+    in a file. As a context manager, the connection commits, or rolls back on an exception. A full disk raises
+    WorkError.
 
-    If the file cannot be written, or an earlier corotui wrote it, it is read from a copy in memory that has the current
-    tables. The first `with` block then opens the file itself, and migrates it after making a backup. So read-only
-    commands work on a read-only mount, and leave the file usable for the earlier corotui.
+    If the file is not writable or has an older schema, reads use a migrated copy in memory. The first `with` block then
+    opens the real file, backs it up and migrates it. As a result, read-only commands work on a read-only mount and
+    leave the file usable by the older corotui.
     """
 
     def __init__(
@@ -71,14 +72,14 @@ class StateDatabase:
         self._tables = tables
         self._durable = durable
         self._in_transaction = False
-        self._reader: sqlite3.Connection | None = None  # open while `_connection` is to the file; see `close`
+        self._reader: sqlite3.Connection | None = None  # open while `_connection` uses the file; see `close`
         self._connection = self._open_file() if read_from is None else read_from
 
     def _open_file(self) -> sqlite3.Connection:
         if not is_writable(self._path):
             raise PermissionError("the file or its folder is read-only")
         _create(self._path)
-        connection = _up_to_date(self._path, self._tables, durable=self._durable)
+        connection = _open_migrated(self._path, self._tables, durable=self._durable)
         self._reader = _open_reader(self._path)
         self._reader.execute("PRAGMA user_version").fetchall()  # takes the shared lock
         return connection
@@ -91,27 +92,28 @@ class StateDatabase:
             self._connection = copy
 
     def execute(self, sql: str, values: Sequence[object] = ()) -> sqlite3.Cursor:
-        """Runs one statement. Only within `with` the object does a change surely reach the file."""
-        with _refusals(self._path):
+        """Run one statement. A change is only guaranteed to reach the file inside a `with` block."""
+        with _translate_errors(self._path):
             self._leave_unwritable_file()
             return self._connection.execute(sql, _row(values))
 
     def executemany(self, sql: str, rows: Iterable[Sequence[object]]) -> sqlite3.Cursor:
-        """Runs one statement for each row."""
-        with _refusals(self._path):
+        """Run one statement for each row."""
+        with _translate_errors(self._path):
             self._leave_unwritable_file()
             return self._connection.executemany(sql, map(_row, rows))
 
     @contextmanager
     def lazily(self) -> Iterator[None]:
-        """A transaction that does not wait for the disk: a loss of power may undo it, the end of the process does not.
+        """Run a transaction without waiting for the disk. It survives a process crash, but may not survive a power
+        loss.
 
-        The next ordinary transaction brings it to the disk, too. It is lost if the database is a copy in memory.
+        The next normal transaction makes it durable. It is lost if the database is a copy in memory.
         """
         self.execute("PRAGMA synchronous=NORMAL")
         self._in_transaction = True
         try:
-            with _refusals(self._path), self._connection:
+            with _translate_errors(self._path), self._connection:
                 yield
         finally:
             self._in_transaction = False
@@ -120,8 +122,8 @@ class StateDatabase:
     def close(self) -> None:
         """Close the database.
 
-        The last connection to close moves the log into the file, unless it is read-only. So the reader closes last if
-        the file must not be touched.
+        The last connection to close checkpoints the write-ahead log, unless that connection is read-only. The reader is
+        therefore closed last if the file must not be written.
         """
         reader = self._reader
         self._reader = None
@@ -132,7 +134,7 @@ class StateDatabase:
             reader.close()
 
     def __enter__(self) -> StateDatabase:
-        with _refusals(self._path):
+        with _translate_errors(self._path):
             self._leave_unwritable_file()
             if self._reader is None:
                 copy = self._connection
@@ -146,22 +148,22 @@ class StateDatabase:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._in_transaction = False
-        with _refusals(self._path):
+        with _translate_errors(self._path):
             self._connection.__exit__(kind, error, trace)
 
 
 @contextmanager
-def _refusals(path: Path) -> Iterator[None]:
-    """Raises WorkError for what the disk or another process keeps sqlite from doing."""
+def _translate_errors(path: Path) -> Iterator[None]:
+    """Convert disk and locking errors to WorkError."""
     try:
         yield
     except sqlite3.OperationalError as error:
-        raise _failed(path, error) from None
+        raise _database_error(path, error) from None
     except OSError as error:
         raise write_error(path, error) from None
 
 
-def _row(values: Sequence[object]) -> list[Any]:  # Any: what sqlite3 takes
+def _row(values: Sequence[object]) -> list[Any]:  # Any: a type that sqlite3 accepts
     return [_without_secrets(value) for value in values]
 
 
@@ -173,39 +175,41 @@ def _without_secrets(value: object) -> object:
 
 
 def connect(path: Path, tables: Tables, *, durable: bool = True, report: EventSink = ignore_event) -> StateDatabase:
-    """Opens the database in WAL mode with file mode 0600. It waits up to 5 s for another process's lock.
+    """Open the database in WAL mode with file mode 0600, waiting up to 5 s for another process's lock.
 
-    The scripts of `tables` that have not run in this file yet run in one transaction. The table `room` holds the number
-    of scripts that have run for each part.
+    Pending migration scripts from `tables` run in one transaction. The `room` table records how many scripts have run
+    for each component.
 
-    With `durable` a power failure loses nothing that was committed; that takes an fsync for each commit. Without it the
-    last seconds may be lost, and the file of an earlier corotui is brought up to date at once, without a copy. A killed
-    process loses nothing in either case.
+    With `durable`, every commit is synced to disk and survives a power failure. Without it, a power failure may lose
+    the last few seconds, and a file with an older schema is migrated immediately, without a backup. In both modes,
+    killing the process loses nothing that was committed.
 
-    A damaged file is kept as state.db.damaged-<time>, a Note says so, and a new file is started.
-    A file that cannot be written is opened for reading; the first change then raises WorkError.
-    Raises WorkError (unreadable, locked), FileError (written by a newer corotui) or UntrustedFileError.
+    A corrupt file is renamed to state.db.damaged-<time>, reported in a Note, and replaced with a new file. A file that
+    is not writable is opened for reading, and the first change raises WorkError.
+
+    Raises WorkError (unreadable or locked), FileError (written by a newer corotui) or UntrustedFileError.
     """
     try:
         try:
             return _open(path, tables, durable=durable)
         except sqlite3.DatabaseError as error:
-            if type(error) is not sqlite3.DatabaseError:  # its subclasses are for all else than damage
+            if type(error) is not sqlite3.DatabaseError:  # the subclasses indicate errors other than corruption
                 raise
-        aside = _copy_name(path, "damaged")
-        for end in ("-wal", "-shm", ""):  # the file itself last: whoever opens the new one has its own beside it
+        renamed = _copy_name(path, "damaged")
+        for suffix in ("-wal", "-shm", ""):  # main file last, so that a new database never finds the old log
             with suppress(FileNotFoundError):
-                path.with_name(path.name + end).replace(aside.with_name(aside.name + end))
-        report(Note(text=f"{path} was damaged. It is kept as {aside.name}; a new one starts without its history."))
+                path.with_name(path.name + suffix).replace(renamed.with_name(renamed.name + suffix))
+        text = f"{path} was corrupt and has been renamed to {renamed.name}. The new database has no history."
+        report(Note(text=text))
         return _open(path, tables, durable=durable)
     except sqlite3.DatabaseError as error:
-        raise _failed(path, error) from None
+        raise _database_error(path, error) from None
     except OSError as error:
         raise write_error(path, error) from None
 
 
 def connect_read_only(path: Path, tables: Tables) -> StateDatabase:
-    """Open an existing database as it is: it is not migrated, and not replaced if it is damaged.
+    """Open an existing database without migrating it, and without replacing it if it is corrupt.
 
     Raises WorkError, FileError (written by a newer corotui) or UntrustedFileError.
     """
@@ -221,7 +225,7 @@ def connect_read_only(path: Path, tables: Tables) -> StateDatabase:
             _scripts_done(connection, path, tables)
             on_failure.pop_all()
     except sqlite3.DatabaseError as error:
-        raise _failed(path, error) from None
+        raise _database_error(path, error) from None
     except OSError as error:
         raise FileError(str(path), f"cannot be read: {os_error_text(error)}") from None
     return StateDatabase(path, tables, durable=True, read_from=connection)
@@ -254,7 +258,7 @@ def _open_writable(path: Path, tables: Tables, *, durable: bool) -> StateDatabas
 
 
 def _open_reader(path: Path) -> sqlite3.Connection:
-    """Open a read-only connection. Unlike a writable one, closing it never moves the log into the file."""
+    """Open a read-only connection. Unlike a writable connection, it never checkpoints the log when it is closed."""
     uri = f"{path.absolute().as_uri()}?mode=ro"
     return sqlite3.connect(uri, uri=True, timeout=BUSY_SECONDS, check_same_thread=False)
 
@@ -268,8 +272,8 @@ def _create(path: Path) -> None:
 
 def _check_files(path: Path) -> bool:
     """Return whether the database exists. Raises UntrustedFileError if another user could change one of its files."""
-    for end in ("-wal", "-shm", "-journal"):
-        check_file(path.with_name(path.name + end))
+    for suffix in ("-wal", "-shm", "-journal"):
+        check_file(path.with_name(path.name + suffix))
     return check_file(path) is not None
 
 
@@ -289,21 +293,21 @@ def _migrate_copy(copy: sqlite3.Connection, path: Path, tables: Tables) -> None:
         _run_scripts(copy, _scripts_done(copy, path, tables), tables, lambda name, data: None)
 
 
-def _up_to_date(path: Path, tables: Tables, *, durable: bool) -> sqlite3.Connection:
-    """Returns a connection to the file after the scripts ran that had not. The file of an earlier corotui is copied."""
+def _open_migrated(path: Path, tables: Tables, *, durable: bool) -> sqlite3.Connection:
+    """Open the file and run its pending migrations. If `durable`, a file with an older schema is backed up first."""
     database = sqlite3.connect(path, timeout=BUSY_SECONDS, check_same_thread=False)
     try:
         database.execute("PRAGMA journal_mode=WAL")
         database.execute(f"PRAGMA synchronous={'FULL' if durable else 'NORMAL'}")
         database.execute("PRAGMA foreign_keys=ON")
-        database.execute("PRAGMA secure_delete=ON")  # what is deleted does not stay in free pages
+        database.execute("PRAGMA secure_delete=ON")  # overwrite deleted data in free pages
         if _is_old(_scripts_done(database, path, tables), tables):
             database.execute("BEGIN IMMEDIATE")
             with database:  # commits, or rolls back on an exception
-                # Two processes may get here at once. The second one waits, and then finds it done.
+                # If two processes get here simultaneously, the second waits and then finds nothing to migrate.
                 done = _scripts_done(database, path, tables)
                 if done and durable and _is_old(done, tables):
-                    _copy(path)
+                    _back_up(path)
                 _run_scripts(database, done, tables, partial(_keep_file, path.parent))
     except BaseException:
         database.close()
@@ -312,29 +316,33 @@ def _up_to_date(path: Path, tables: Tables, *, durable: bool) -> sqlite3.Connect
 
 
 def _scripts_done(database: sqlite3.Connection, path: Path, tables: Tables) -> dict[str, int]:
-    """Returns how many scripts have run for each part of the file; nothing for a new file."""
+    """Return the number of migration scripts that have run for each component. The result is empty for a new file."""
     version = int(database.execute("PRAGMA user_version").fetchone()[0])
     done = dict(database.execute("SELECT name, version FROM room").fetchall()) if version else {}
-    if version > SCHEMA or any(done.get(part, 0) > len(scripts) for part, scripts in tables.items()):
-        raise FileError(str(path), "was written by a newer corotui; use that one, or another directory")
+    if version > SCHEMA or any(done.get(component, 0) > len(scripts) for component, scripts in tables.items()):
+        raise FileError(
+            str(path), "was written by a newer version of corotui; upgrade corotui or use another directory"
+        )
     return done
 
 
 def _is_old(done: Mapping[str, int], tables: Tables) -> bool:
-    return any(done.get(part, 0) < len(scripts) for part, scripts in tables.items())
+    return any(done.get(component, 0) < len(scripts) for component, scripts in tables.items())
 
 
 def _run_scripts(
     database: sqlite3.Connection, done: Mapping[str, int], tables: Tables, keep_file: Callable[[str, bytes], None]
 ) -> None:
-    """Runs the scripts that are not done. They call `keep_file` with a path beside the database, and its content."""
+    """Run the pending migration scripts. A script can call `keep_file(name, content)` to save a file beside the
+    database.
+    """
     database.create_function("keep_file", 2, keep_file)
     database.execute("CREATE TABLE IF NOT EXISTS room (name TEXT PRIMARY KEY, version INTEGER NOT NULL) STRICT")
     database.execute(f"PRAGMA user_version={SCHEMA}")
-    for part, scripts in tables.items():
-        for statement in ";".join(scripts[done.get(part, 0) :]).split(";"):
+    for component, scripts in tables.items():
+        for statement in ";".join(scripts[done.get(component, 0) :]).split(";"):
             database.execute(statement).fetchall()  # `executescript` would commit the transaction
-        database.execute("INSERT OR REPLACE INTO room VALUES (?, ?)", (part, len(scripts)))
+        database.execute("INSERT OR REPLACE INTO room VALUES (?, ?)", (component, len(scripts)))
 
 
 def _keep_file(folder: Path, name: str, data: bytes) -> None:
@@ -342,11 +350,11 @@ def _keep_file(folder: Path, name: str, data: bytes) -> None:
     write_atomic(folder / name, data, mode=0o600)
 
 
-def _copy(path: Path) -> None:
-    """Copies the file with its log."""
-    to = _copy_name(path, "earlier")
-    os.close(open_file(to, os.O_RDWR | os.O_CREAT))
-    with closing(sqlite3.connect(path)) as reader, closing(sqlite3.connect(to)) as copy:
+def _back_up(path: Path) -> None:
+    """Back up the database, including the transactions in its write-ahead log."""
+    backup_path = _copy_name(path, "earlier")
+    os.close(open_file(backup_path, os.O_RDWR | os.O_CREAT))
+    with closing(sqlite3.connect(path)) as reader, closing(sqlite3.connect(backup_path)) as copy:
         reader.backup(copy)
 
 
@@ -355,27 +363,27 @@ def _copy_name(path: Path, kind: str) -> Path:
 
 
 def newest_set_aside(state_dir: Path) -> Path | None:
-    """Returns the damaged state.db that was replaced last, None if there is none."""
+    """Return the most recently renamed corrupt state.db, or None if there is none."""
     return max(state_dir.glob("state.db.damaged-*[0-9]"), default=None)
 
 
-def _failed(path: Path, error: sqlite3.Error) -> LocalWriteError:
+def _database_error(path: Path, error: sqlite3.Error) -> LocalWriteError:
     return LocalWriteError(
         f"{path} cannot be used: {error}",
-        changed="",  # it may be in the middle of a change
-        next_step="Make room there, give write permission, or end the other corotui, then do the same again.",
+        changed="",  # a change may be in progress
+        next_step="Free disk space, grant write permission or stop the other corotui process, then try again.",
     )
 
 
 STATE_TABLES: Final[Mapping[str, Sequence[str]]] = {
-    # What a workflow keeps between sessions: the operator's step and links, facts of nodes, and confs for undo.
+    # Workflow state: the current step, the chosen links, node facts, and previous configurations for undo.
     "walk": (
         """
         CREATE TABLE standing (key TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT;
         CREATE TABLE facts (node TEXT PRIMARY KEY, taken_at REAL NOT NULL, facts TEXT NOT NULL) STRICT;
         CREATE TABLE conf_before (id INTEGER PRIMARY KEY, conf BLOB) STRICT;
         """,
-        # A conf may hold the key of the ring, so it is a file of mode 0600.
+        # A configuration may contain the cluster key, so it is moved to a file with mode 0600.
         """
         CREATE TABLE edit (id INTEGER PRIMARY KEY, had_conf INTEGER NOT NULL) STRICT;
         INSERT INTO edit SELECT id, conf IS NOT NULL FROM conf_before;
@@ -420,7 +428,7 @@ STATE_TABLES: Final[Mapping[str, Sequence[str]]] = {
             left_behind TEXT NOT NULL
         ) STRICT;
         """,
-        # Changes of the quorum device had tables of their own, which are there only where one was made.
+        # Move quorum device changes into the main journal. Their old tables exist only if such a change was made.
         """
         ALTER TABLE run ADD COLUMN subject TEXT NOT NULL DEFAULT 'rollout';
         CREATE TABLE IF NOT EXISTS qdevice_run (
@@ -456,7 +464,7 @@ STATE_TABLES: Final[Mapping[str, Sequence[str]]] = {
         DROP TABLE qdevice_run;
         """,
     ),
-    # Who was a member, how ssh reached it, and which change it still owes.
+    # Current and former members, their ssh settings, and their pending changes.
     "members": (
         """
         CREATE TABLE member (
@@ -475,7 +483,8 @@ STATE_TABLES: Final[Mapping[str, Sequence[str]]] = {
         """,
     ),
 }
-"""The part of the file -> its scripts, which run in order.
+"""The migration scripts of each component, in the order in which they run.
 
-A change of a table is one more script: files have the others. An earlier corotui refuses a file in which a script has
-run that it does not know."""
+To change a table, append a script. Never edit a released script, because it has already run in existing files. An older
+corotui rejects a file in which an unknown script has run.
+"""

@@ -1,4 +1,4 @@
-"""A cluster directory: cluster.toml, corosync.conf, and corotui's own folder beside them."""
+"""A cluster directory, which contains cluster.toml, corosync.conf and the .corotui state directory."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ from corotui.errors import FileError, RefusedError, UsageError
 class Directory:
     """The files of one cluster.
 
-    Every read goes to the disk, since another editor may change the files at any time. A write replaces a whole file or
-    nothing; it raises WorkError on a full disk or without permission. `path` and `state_dir` (path/.corotui, mode 0700)
-    are absolute.
+    Reads are never cached, because an external editor may change the files at any time. Writes are atomic, and raise
+    WorkError if the disk is full or permission is denied. `path` and `state_dir` (path/.corotui, mode 0700) are
+    absolute.
     """
 
     def __init__(self, path: Path) -> None:
-        """Takes the path without looking at it; `open` and `create` check it."""
+        """Store the path without checking it. Use `open` or `create` to check it."""
         self.path = path.absolute()
         self.state_dir = self.path / STATE_DIR
         self.cluster_toml = self.path / "cluster.toml"
@@ -43,33 +43,33 @@ class Directory:
 
     @classmethod
     def open(cls, path: Path | str) -> Directory:
-        """Opens a directory that holds a cluster.toml.
+        """Open a directory that contains a cluster.toml.
 
-        Raises FileError if there is none, and UntrustedFileError for a directory or folder .corotui that another user
-        could change.
+        Raises FileError if the file is missing, and UntrustedFileError if another user could modify the directory or
+        its .corotui subdirectory.
         """
         directory = cls(Path(path))
-        # Reading the file tells a folder without permission from a folder without the file.
+        # Reading the file distinguishes a permission error from a missing file.
         if read_optional(directory.cluster_toml, limit=MAX_TOML_SIZE) is None:
             hint = describe_missing(str(path))
-            raise FileError(str(directory.cluster_toml), f"there is no such file; {hint}")
+            raise FileError(str(directory.cluster_toml), f"no such file; {hint}")
         with suppress(OSError):
             check_folder(directory.state_dir)
         return directory
 
     @classmethod
     def create(cls, path: Path | str, name: str, nodes: Sequence[Node] = ()) -> Directory:
-        """Creates a cluster with these nodes, and the folders as needed.
+        """Create a cluster directory with these nodes, and any missing parent directories.
 
-        Raises RefusedError if there is a cluster.toml already, UsageError for a name or a node that cannot be used.
-        Nothing is created then.
+        Raises RefusedError if cluster.toml already exists, and UsageError for an invalid name or node. In both cases,
+        nothing is created.
         """
         if fault := name_fault(name):
             raise UsageError(f"{name!r} {fault}.")
         directory = cls(Path(path))
         if os.path.lexists(directory.cluster_toml):
             step = f"Open it with `{command('corotui', str(path))}`."
-            raise RefusedError(f"{directory.cluster_toml} exists already.", next_step=step)
+            raise RefusedError(f"{directory.cluster_toml} already exists.", next_step=step)
         data = directory.text_of(Cluster(name, tuple(nodes)), toml_edit.new_cluster_toml(name))
         make_folder(directory.path)
         write_atomic(directory.cluster_toml, data)
@@ -77,12 +77,12 @@ class Directory:
         return directory
 
     def make_state_dir(self) -> Path:
-        """The folder .corotui; created for this user only if it does not exist. Raises what `make_folder` raises."""
+        """Create .corotui with mode 0700 if it is missing, and return its path. Raises the errors of `make_folder`."""
         make_folder(self.state_dir, mode=0o700)
         return self.state_dir
 
     def read_cluster(self) -> Cluster:
-        """cluster.toml as it is now. Raises FileError with file, line and key for a mistake in it."""
+        """Read and parse cluster.toml. Raises FileError with the file, line and key if it is invalid."""
         return parse_cluster(self.read_cluster_toml(), str(self.cluster_toml))
 
     def read_cluster_toml(self) -> bytes:
@@ -112,16 +112,16 @@ class Directory:
         write_atomic(self.corosync_conf, data, mode=mode)
 
     def put_conf(self, data: bytes | None) -> None:
-        """Writes corosync.conf where it differs; None removes it."""
+        """Write corosync.conf if the content differs, or remove it if `data` is None."""
         if data is None:
             self.corosync_conf.unlink(missing_ok=True)
         elif data != self.read_conf():
             self.write_conf(data)
 
     def text_of(self, cluster: Cluster, data: bytes | None = None) -> bytes:
-        """Returns cluster.toml, or the text `data` for it, with the nodes and the installation of `cluster`.
+        """Return the text of cluster.toml (or `data`), updated with the nodes and installation settings of `cluster`.
 
-        Comments and layout stay. Raises UsageError for a cluster that cannot be.
+        Comments and layout are preserved. Raises UsageError if the result would be invalid.
         """
         path = str(self.cluster_toml)
         data = self.read_cluster_toml() if data is None else data
@@ -129,36 +129,36 @@ class Directory:
         try:
             parse_cluster(text, path)
         except FileError as error:
-            # Its line number belongs to a text that is never written to the disk.
+            # Omit the line number, because it refers to text that is never written to disk.
             raise UsageError(f"{error.key}: {error.what}." if error.key else error.what) from None
         return text
 
     def write_cluster(self, cluster: Cluster) -> None:
-        """Writes the nodes and the installation of `cluster` into cluster.toml. Raises what `text_of` raises."""
+        """Write the nodes and installation settings of `cluster` to cluster.toml. Raises the errors of `text_of`."""
         write_atomic(self.cluster_toml, self.text_of(cluster))
 
     def add_node(self, *nodes: Node) -> None:
-        """Adds a [[node]] for each after the others, all by one write or none."""
+        """Append a [[node]] table for each node, in one atomic write."""
         cluster = self.read_cluster()
         self.write_cluster(replace(cluster, nodes=(*cluster.nodes, *nodes)))
 
     def lock(self, step: str = "", report: EventSink = ignore_event) -> AbstractContextManager[HeldLock]:
-        """Keeps other corotui processes from changing this cluster. Raises LockedError, which names the holder.
+        """Prevent other corotui processes from changing this cluster. Raises LockedError, which identifies the holder.
 
-        `step` is what others are told about the work. `report` gets a Note if the holder before was killed.
+        `step` describes the operation to other processes. `report` receives a Note if the previous holder was killed.
         """
         return acquire_lock(self.make_state_dir() / "lock", step, report)
 
     @property
     def is_locked(self) -> bool:
-        """Whether a corotui changes this cluster now."""
+        """True if a corotui process is currently changing this cluster."""
         return is_locked(self.state_dir / "lock")
 
     @property
     def lock_holder(self) -> LockHolder | None:
-        """The process that the lock file names, or None. It can be a killed one unless `is_locked` is true."""
+        """The process recorded in the lock file, or None. Unless `is_locked` is true, it may have been killed."""
         return LockHolder.parse(read_optional(self.state_dir / "lock") or b"")
 
     def open_database(self, *, report: EventSink = ignore_event) -> StateDatabase:
-        """Opens state.db; see `corotui.directory.database.connect`. The caller closes it."""
+        """Open state.db; see `corotui.directory.database.connect`. The caller must close it."""
         return connect(self.state_dir / "state.db", STATE_TABLES, report=report)

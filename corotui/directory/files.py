@@ -1,19 +1,19 @@
-"""Reads and writes files of the operator: whole or not at all, and only where no other user can choose what is opened.
+"""Safe access to the operator's files: writes are atomic, and paths that another user could control are rejected.
 
-corotui often runs as root in a directory that a user made, cloned or unpacked. The rules are those of sshd for
-authorized_keys (StrictModes in sshd_config(5)), and stricter about links, because git and tar create links that belong
-to whoever unpacks them:
+corotui often runs as root in a directory that a user created, cloned or unpacked. It applies the rules that sshd uses
+for authorized_keys (StrictModes in sshd_config(5)). It is stricter about links, because links created by git or tar
+belong to the user who unpacks them.
 
-- Each directory from / to the file belongs to this user or to root. Nobody else may write to it; of those above the
-  cluster directory, one with the sticky bit (/tmp) may be written to by all.
-- The file is a regular one, has one name, belongs to this user or to root, and nobody else may write to it.
-- In the cluster directory and below it no symbolic link is followed. On the way to it links are, if their owner is
-  this user or root.
-- Under sudo the user who called it counts as this user, and what root creates in their directory is theirs.
-- Write permission of a group is harmless where the group holds nobody but the owner (the default of many
-  distributions).
+- Every directory from / to the file must belong to this user or root, and must not be writable by other users. Above
+  the cluster directory, a directory with the sticky bit (such as /tmp) may be world-writable.
+- The file must be a regular file without additional hard links. It must belong to this user or root, and must not be
+  writable by other users.
+- Symbolic links in or below the cluster directory are not followed. Links in the path to the cluster directory are
+  followed if they belong to this user or root.
+- Under sudo, the invoking user counts as this user, and becomes the owner of files created in their directories.
+- Group write permission is allowed if the owner is the only member of the group (the default on many distributions).
 
-Where that holds, no other user can exchange a file between its check and its use.
+Under these rules, no other user can replace a file between its check and its use.
 """
 
 from __future__ import annotations
@@ -32,23 +32,23 @@ from corotui.cluster.toml_input import MAX_TOML_SIZE, parse_toml
 from corotui.errors import FileError, UntrustedFileError, WorkError
 
 STATE_DIR = ".corotui"
-"""Name of corotui's own folder in a cluster directory."""
+"""The name of corotui's state directory inside a cluster directory."""
 
 
 def read_file(path: Path, *, hint: str = "", limit: int | None = None) -> bytes:
-    """The bytes of a file. `hint` says what to do about a missing file. `limit` is its maximum size.
+    """Return the content of a file of at most `limit` bytes. `hint` is the advice shown if the file is missing.
 
-    Raises FileError with the reason, and UntrustedFileError.
+    Raises FileError or UntrustedFileError.
     """
     data = read_optional(path, limit=limit)
     if data is None:
-        what = "there is no such file"
+        what = "no such file"
         raise FileError(str(path), f"{what}; {hint}" if hint else what)
     return data
 
 
 def read_optional(path: Path, *, limit: int | None = None) -> bytes | None:
-    """The bytes of a file, None if there is none. Raises FileError with the reason, and UntrustedFileError."""
+    """Return the content of a file, or None if it does not exist. Raises FileError or UntrustedFileError."""
     try:
         with os.fdopen(open_file(path, os.O_RDONLY), "rb") as file:
             return file.read() if limit is None else read_limited(file, limit, str(path))
@@ -59,7 +59,7 @@ def read_optional(path: Path, *, limit: int | None = None) -> bytes | None:
 
 
 def read_limited(file: BinaryIO, limit: int, name: str) -> bytes:
-    """Read a stream to its end. Raises FileError as soon as it exceeds `limit` bytes, so it may be endless."""
+    """Read a stream to its end. Raises FileError once it exceeds `limit` bytes, so an endless stream is safe."""
     data = file.read(limit + 1)
     check_size(data, limit, name)
     return data
@@ -89,11 +89,11 @@ def _read_unchecked(path: Path, limit: int) -> bytes | None:
 
 
 def write_atomic(path: Path, data: bytes, *, mode: int | None = None) -> None:
-    """Replaces a file as a whole, and waits for the disk.
+    """Replace a file atomically and sync it to disk.
 
-    Under sudo the file stays the caller's. `mode` None keeps the mode of the old file; a new file gets 0644. Raises
-    WorkError, and UntrustedFileError if there is something that is not the user's own file; what was there is then
-    unchanged.
+    Under sudo, the file still belongs to the invoking user afterwards. If `mode` is None, an existing file keeps its
+    mode and a new file gets 0644. Raises WorkError, or UntrustedFileError if the existing file is not trusted. After an
+    error, the existing file is unchanged.
     """
     try:
         replace_file(path, data, mode=mode)
@@ -102,9 +102,9 @@ def write_atomic(path: Path, data: bytes, *, mode: int | None = None) -> None:
 
 
 def replace_file(path: Path, data: bytes, *, mode: int | None = None, durable: bool = True) -> None:
-    """Does the work of `write_atomic` and raises OSError; the old file is then unchanged.
+    """Like `write_atomic`, but raise OSError instead of WorkError.
 
-    `durable` False does not wait for the disk, for text that is saved at each keystroke.
+    `durable=False` skips the sync to disk, for text that is saved on every keystroke.
     """
     check_folder(path.parent)
     old = check_file(path)
@@ -114,15 +114,15 @@ def replace_file(path: Path, data: bytes, *, mode: int | None = None, durable: b
     if durable:
         folder = os.open(path.parent, os.O_RDONLY)
         try:
-            os.fsync(folder)  # so that the rename survives a loss of power
+            os.fsync(folder)  # makes the rename survive a power loss
         finally:
             os.close(folder)
 
 
 def write_private(path: Path, data: bytes) -> None:
-    """Writes a new file that only the user can read, in any folder, also /tmp. A file or link of that name is replaced.
+    """Write a file with mode 0600 in any directory, including /tmp. An existing file or link is replaced.
 
-    Raises WorkError; what was there is then unchanged.
+    Raises WorkError, in which case the existing file is unchanged.
     """
     try:
         _put_in_place(path, data, 0o600, None, durable=False)
@@ -131,168 +131,171 @@ def write_private(path: Path, data: bytes) -> None:
 
 
 def _put_in_place(path: Path, data: bytes, mode: int, old: os.stat_result | None, *, durable: bool) -> None:
-    made = path.with_name(f".{path.name[:200]}.{os.urandom(8).hex()}")
+    created = path.with_name(f".{path.name[:200]}.{os.urandom(8).hex()}")
     try:
-        with os.fdopen(os.open(made, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+        with os.fdopen(os.open(created, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             file.write(data)
             file.flush()
             if old is None:
-                _give_to_caller(made)
+                _chown_to_sudo_caller(created)
             elif os.geteuid() == 0:
-                os.chown(made, old.st_uid, old.st_gid)
-            made.chmod(mode)
+                os.chown(created, old.st_uid, old.st_gid)
+            created.chmod(mode)
             if durable:
                 os.fsync(file.fileno())
-        made.replace(path)
+        created.replace(path)
     except BaseException:
-        made.unlink(missing_ok=True)
+        created.unlink(missing_ok=True)
         raise
 
 
 def append_file(path: Path, data: bytes) -> None:
-    """Adds bytes to the end of a file, which is created with mode 0600. Raises OSError, and UntrustedFileError."""
+    """Append to a file, creating it with mode 0600 if necessary. Raises OSError or UntrustedFileError."""
     with os.fdopen(open_file(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND), "ab") as file:
         file.write(data)
 
 
 def open_file(path: Path, flags: int) -> int:
-    """Opens a file as open(2) does and returns the descriptor, which the caller closes. A new file has mode 0600.
+    """Open a trusted file like open(2) and return its descriptor, which the caller must close.
 
-    Raises UntrustedFileError, and OSError as open(2) does.
+    A new file gets mode 0600. Raises OSError or UntrustedFileError.
     """
     check_folder(path.parent)
     is_new = check_file(path) is None
     handle = os.open(path, flags | os.O_NOFOLLOW, 0o600)
     if is_new:
-        _give_to_caller(path)
+        _chown_to_sudo_caller(path)
     return handle
 
 
 def make_folder(path: Path, *, mode: int = 0o755) -> None:
-    """Creates a folder and its parents. An existing folder is left as it is.
+    """Create a directory and any missing parents. An existing directory is not changed.
 
-    Raises WorkError, UntrustedFileError if another user could exchange the folder, and FileError if it belongs into a
-    cluster directory that is gone: that would come back without its files.
+    Raises WorkError, or UntrustedFileError if another user could replace the directory. Raises FileError if the
+    enclosing cluster directory no longer exists, because it would be recreated without its files.
     """
     path = path.absolute()
     missing = [folder for folder in (path, *path.parents) if not os.path.lexists(folder)]
     if missing and STATE_DIR in path.parts and STATE_DIR not in missing[-1].parts:
-        what = "its cluster directory is gone: somebody deleted it, or gave it another name"
+        what = "the cluster directory no longer exists; it was deleted or renamed"
         raise FileError(str(path), what)
     try:
         for folder in reversed(missing):
             folder.mkdir(mode, exist_ok=True)
-            _give_to_caller(folder)
+            _chown_to_sudo_caller(folder)
         check_folder(path)
     except OSError as error:
         raise write_error(path, error) from None
 
 
-def _give_to_caller(made: Path) -> None:
-    """Gives what was created just now to the user who called sudo, if the directory that holds it is theirs."""
-    parent = made.parent.stat()
+def _chown_to_sudo_caller(created: Path) -> None:
+    """Make the user who invoked sudo the owner of a new file or directory, if that user owns its parent."""
+    parent = created.parent.stat()
     if parent.st_uid != 0 and parent.st_uid == _sudo_caller():
-        with suppress(OSError):  # a file system may know no owners, or not let root choose them
-            os.chown(made, parent.st_uid, parent.st_gid, follow_symlinks=False)
+        with suppress(OSError):  # a file system may not support owners, or may not let root change them
+            os.chown(created, parent.st_uid, parent.st_gid, follow_symlinks=False)
 
 
 def os_error_text(error: OSError) -> str:
-    """The message of the operating system, such as "No space left on device"."""
+    """Return the operating system's error message, such as "No space left on device"."""
     return error.strerror or str(error)
 
 
 class LocalWriteError(WorkError):
-    """A file on this machine cannot be written: the disk is full, or permission is missing."""
+    """A local file cannot be written because the disk is full or permission is denied."""
 
     def to_json(self) -> dict[str, object]:
         return {**super().to_json(), "error": WorkError.__name__}  # programs match on this name
 
 
 def write_error(path: Path, error: OSError) -> LocalWriteError:
-    """The error for a file that cannot be written; the file itself is unchanged."""
+    """Return the error for a failed write that left the file unchanged."""
     return LocalWriteError(
         f"{path} cannot be written: {os_error_text(error)}",
-        changed="It is as it was.",
-        next_step="Make room or give write permission there, then do the same again.",
+        changed="The file was not changed.",
+        next_step="Free disk space or grant write permission, then try again.",
     )
 
 
 def check_folder(path: Path) -> None:
-    """Raises UntrustedFileError if another user could exchange what lies in a folder, and OSError if there is none."""
-    written = path.absolute()
-    for way in (written, Path(os.path.realpath(written))):  # with the links that lead there, and without them
-        cluster_depth = way.parts.index(STATE_DIR) if STATE_DIR in way.parts else len(way.parts)
-        for depth in range(1, len(way.parts) + 1):
-            folder = Path(*way.parts[:depth])
+    """Raise UntrustedFileError if another user could replace files in a directory, or OSError if it is missing."""
+    absolute_path = path.absolute()
+    for variant in (absolute_path, Path(os.path.realpath(absolute_path))):  # before and after resolving links
+        cluster_depth = variant.parts.index(STATE_DIR) if STATE_DIR in variant.parts else len(variant.parts)
+        for depth in range(1, len(variant.parts) + 1):
+            folder = Path(*variant.parts[:depth])
             status = folder.lstat()
             _check_owner(status, folder)
             is_link = stat.S_ISLNK(status.st_mode)
             if is_link and depth > cluster_depth:
-                raise _no_own_file(folder, "a symbolic link")
-            is_like_tmp = depth < cluster_depth and bool(status.st_mode & stat.S_ISVTX)
-            if not is_link and not is_like_tmp:
+                raise _file_type_error(folder, "a symbolic link")
+            is_sticky_parent = depth < cluster_depth and bool(status.st_mode & stat.S_ISVTX)
+            if not is_link and not is_sticky_parent:
                 _check_writers(status, folder)
 
 
 def check_file(path: Path) -> os.stat_result | None:
-    """Returns the status of a file in a folder that was checked, None if there is none. Raises UntrustedFileError."""
+    """Return the status of a file, or None if it is missing. Check its directory first. Raises UntrustedFileError."""
     try:
         status = path.lstat()
     except FileNotFoundError:
         return None
     if stat.S_ISLNK(status.st_mode):
-        raise _no_own_file(path, "a symbolic link")
+        raise _file_type_error(path, "a symbolic link")
     if not stat.S_ISREG(status.st_mode) and not stat.S_ISDIR(status.st_mode):
-        raise _no_own_file(path, "no regular file")
+        raise _file_type_error(path, "a special file")
     _check_owner(status, path)
     _check_writers(status, path)
     if status.st_nlink > 1 and stat.S_ISREG(status.st_mode):
-        raise _no_own_file(path, "a hard link")
+        raise _file_type_error(path, "a hard link")
     return status
 
 
-def _no_own_file(path: Path, kind: str) -> UntrustedFileError:
-    step = f"Put the file itself there, or remove it: rm {quote(str(path))}"
-    return UntrustedFileError(f"{path} is {kind}, which may lead to a file elsewhere", next_step=step)
+def _file_type_error(path: Path, kind: str) -> UntrustedFileError:
+    step = f"Replace it with a regular file or directory, or remove it with: rm {quote(str(path))}"
+    return UntrustedFileError(f"{path} is {kind}, so it could refer to data elsewhere", next_step=step)
 
 
 def _check_owner(status: os.stat_result, path: Path) -> None:
-    """Root under sudo trusts the user who called sudo, as git does."""
+    """Require the owner to be root or this user. Under sudo, the invoking user is trusted, as in git."""
     caller = _sudo_caller()
     if status.st_uid not in (0, os.geteuid() if caller is None else caller):
         raise UntrustedFileError(
-            f"{path} belongs to another user (uid {status.st_uid}), who could change at any time what corotui does",
-            next_step="Work as that user, or read the files and copy cluster.toml and corosync.conf into a directory "
-            "of your own.",
+            f"{path} belongs to another user (uid {status.st_uid}), who could use it to control what corotui does",
+            next_step="Run corotui as that user, or review cluster.toml and corosync.conf and copy them to a "
+            "directory that you own.",
         )
 
 
 def _check_writers(status: os.stat_result, path: Path) -> None:
     if status.st_mode & stat.S_IWOTH:
-        writers, change = "every user of this machine", "o-w"
+        writers = "all users"
+        change = "o-w"
     elif status.st_mode & stat.S_IWGRP and not _is_private_group(status.st_uid, status.st_gid):
-        writers, change = f"a group (gid {status.st_gid})", "g-w"
+        writers = f"a group (gid {status.st_gid})"
+        change = "g-w"
     else:
         return
-    if status.st_mode & stat.S_ISVTX:  # /tmp and its like are meant so
-        raise UntrustedFileError(f"{path} can be changed by {writers}", next_step="Use a directory of your own.")
+    if status.st_mode & stat.S_ISVTX:  # directories such as /tmp are meant to be shared, so do not suggest chmod
+        raise UntrustedFileError(f"{path} is writable by {writers}", next_step="Use a directory that you own.")
     raise UntrustedFileError(
-        f"{path} can be changed by {writers}",
-        next_step=f"See that its content is yours, then: chmod {change} {quote(str(path))} "
-        "(a team shares a cluster's files by a repository, each member with a copy).",
+        f"{path} is writable by {writers}",
+        next_step=f"Review its content, then run `chmod {change} {quote(str(path))}`. "
+        "To share a cluster's files with a team, use a repository with one copy per user.",
     )
 
 
 def _is_private_group(user: int, group: int) -> bool:
-    """Whether a group is the user's own, of the same name and without other members."""
+    """True if the group is the user's primary group, has the user's name and has no other members."""
     try:
-        account, members = pwd.getpwuid(user), grp.getgrgid(group)
+        account = pwd.getpwuid(user)
+        members = grp.getgrgid(group)
     except KeyError:
         return False
     return account.pw_gid == group and members.gr_name == account.pw_name and set(members.gr_mem) <= {account.pw_name}
 
 
 def _sudo_caller() -> int | None:
-    """Returns the number of the user who called sudo, None if this process is not root's or nobody did."""
+    """Return the uid of the user who invoked sudo, or None if this process is not running as root under sudo."""
     caller = os.environ.get("SUDO_UID", "")
     return int(caller) if os.geteuid() == 0 and caller.isdecimal() else None

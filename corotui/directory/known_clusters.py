@@ -1,7 +1,7 @@
-"""The cluster directories of this user: those that were opened, and those beside them.
+"""Discovery of the user's cluster directories: those opened before, and their siblings.
 
-Each opened one has a small file of its own in `$XDG_STATE_HOME/corotui/clusters`, so that two corotuis never overwrite
-each other's entry.
+Each opened directory is recorded in a separate file in `$XDG_STATE_HOME/corotui/clusters`, so that concurrent corotui
+processes never overwrite each other's entries.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.directory.files import make_folder, read_optional, replace_file
 from corotui.errors import CorotuiError
 
-_MAX_ENTRIES = 1000  # of a folder that is searched
+_MAX_ENTRIES = 1000  # per searched directory
 
 
 def remember_cluster(directory: Path) -> None:
-    """Keeps the path of a cluster directory. Where that fails, it is only not in the list."""
+    """Record the path of a cluster directory. Errors are ignored, since they only leave it out of the list."""
     path = str(directory.absolute())
     folder = _entries()
     entry = folder / hashlib.sha256(os.fsencode(path)).hexdigest()[:32]
@@ -35,7 +35,10 @@ def remember_cluster(directory: Path) -> None:
 
 
 def known_clusters(here: Path) -> tuple[Path, ...]:
-    """The cluster directories that exist, by name: those that were opened, `here`, and those in it and beside them."""
+    """Return the existing cluster directories, sorted by name.
+
+    The candidates are previously opened directories, their siblings, `here` and its subdirectories.
+    """
     opened = list(_opened())
     found = set(opened)
     with suppress(FileNotFoundError):  # the working directory was deleted
@@ -47,22 +50,22 @@ def known_clusters(here: Path) -> tuple[Path, ...]:
 
 
 def clusters_named(name: str) -> list[Path]:
-    """The known directories of clusters with this name."""
+    """Return the known directories of clusters with this name."""
     return [path for path in known_clusters(Path()) if _name_of(path) == name]
 
 
 def describe_missing(name: str) -> str:
-    """What to do about a cluster directory that is not there: open one whose cluster has this name, or make it."""
+    """Return advice for a missing cluster directory: open a known cluster with this name, or create one."""
     named = [f"`{command('corotui', str(path))}`" for path in clusters_named(name)]
     if not named:
-        return f"`{command('corotui', 'new', name)}` makes one"
+        return f"create a cluster with `{command('corotui', 'new', name)}`"
     if len(named) == 1:
-        return f"{named[0]} opens the cluster {name}"
-    return f"{format_list(named, most=5)} open the clusters of that name"
+        return f"open the cluster {name} with {named[0]}"
+    return f"several clusters have this name; open them with {format_list(named, most=5)}"
 
 
 def _name_of(path: Path) -> str:
-    """The name in cluster.toml; "" where that cannot be read."""
+    """Return the cluster name from cluster.toml, or "" if the file cannot be read."""
     file = path / "cluster.toml"
     with suppress(CorotuiError):
         return parse_cluster(read_optional(file, limit=MAX_TOML_SIZE) or b"", str(file)).name
@@ -78,7 +81,7 @@ def _opened() -> Iterator[Path]:
 
 
 def user_state_folder() -> Path:
-    """Where corotui keeps what belongs to this user and to no cluster."""
+    """Return the directory for per-user state that is not specific to a cluster."""
     state = os.environ.get("XDG_STATE_HOME", "")
     return (Path(state) if state.startswith("/") else Path.home() / ".local/state") / "corotui"
 
@@ -88,7 +91,7 @@ def _entries() -> Path:
 
 
 def _folders(parent: Path) -> list[Path]:
-    """What lies directly in a folder; nothing where it cannot be read."""
+    """Return the visible entries of a directory, or an empty list if it cannot be read."""
     with suppress(OSError):
         return [path for path in islice(parent.iterdir(), _MAX_ENTRIES) if not path.name.startswith(".")]
     return []

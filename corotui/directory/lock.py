@@ -1,4 +1,4 @@
-"""Lock files: while a corotui holds the one of a cluster directory, no other changes it, and all see who holds it."""
+"""Lock files, which let only one corotui process change a cluster directory and record which process that is."""
 
 from __future__ import annotations
 
@@ -21,62 +21,63 @@ from corotui.directory.files import open_file, read_file, write_error
 from corotui.errors import LockedError
 
 _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
-_INSTANT = 0.06  # seconds; `is_locked` of another process holds the lock for less
+_RETRY_SECONDS = 0.06  # seconds; longer than `is_locked` in another process holds the lock
 
 
 @dataclass(frozen=True, slots=True)
 class LockHolder:
-    """A corotui process that changes a cluster."""
+    """A corotui process that is changing a cluster."""
 
     operator: str
-    """Who started it and on which machine: user@host."""
+    """The user and machine that run the process, as user@host."""
     directory: str
-    """The cluster directory from which it works."""
+    """The cluster directory that the process uses."""
     pid: int
-    """Its process id on that machine."""
+    """The process ID on that machine."""
     since: float
-    """When it took the lock, Unix seconds of that machine."""
+    """When the lock was acquired, as a Unix timestamp from that machine's clock."""
     step: str = ""
-    """What it does now, "" if it has not said so."""
+    """The current step, or "" if the process has not reported one."""
     boot: str = ""
-    """The boot id of its machine, "" if the machine has none."""
+    """The boot ID of that machine, or "" if it has none."""
 
     @classmethod
     def this_process(cls, directory: Path, step: str = "") -> Self:
-        """Returns this process as the holder of a lock that it takes now."""
+        """Describe this process as the holder of a lock acquired now."""
         return cls(f"{_operator()}@{socket.gethostname()}", str(directory), os.getpid(), time.time(), step, boot_id())
 
     @classmethod
     def parse(cls, text: str | bytes) -> Self | None:
-        """Returns the holder that a text describes, None if it describes none."""
+        """Parse the output of `to_text`. Return None if the text is invalid."""
         try:
-            found = json.loads(text)
-            words = {
-                key: one_line(str(found.get(key, "")), limit=200) for key in ("operator", "directory", "step", "boot")
+            fields = json.loads(text)
+            strings = {
+                key: one_line(str(fields.get(key, "")), limit=200) for key in ("operator", "directory", "step", "boot")
             }
-            return cls(**words, pid=int(found["pid"]), since=float(found["since"]))
+            return cls(**strings, pid=int(fields["pid"]), since=float(fields["since"]))
         except (ValueError, KeyError, TypeError, AttributeError):
             return None
 
     def to_text(self) -> str:
-        """Returns one line of JSON, which `parse` reads."""
+        """Serialize the holder as one line of JSON."""
         return json.dumps(asdict(self))
 
     @property
     def runs_beside(self) -> bool:
-        """Whether it is known to be another process of this machine that has not ended."""
+        """True if the holder is known to be another running process on this machine."""
         return self.boot == boot_id() and self.pid != os.getpid() and process_exists(self.pid)
 
     @property
     def sentence(self) -> str:
-        """Who works from where, since when and at which step, without a full stop."""
-        step = f", at step {self.step}" if self.step else ""
+        """A sentence, without a final period, that gives the holder's user, directory, start time and step."""
+        operator = self.operator or "an unknown user"
         since = format_moment(self.since)
-        return f"{self.operator or 'somebody'} (process {self.pid}) works from {self.directory} since {since}{step}"
+        step = f" and is at step {self.step}" if self.step else ""
+        return f"{operator} (process {self.pid}) has been working in {self.directory} since {since}{step}"
 
 
 def process_exists(pid: int) -> bool:
-    """Whether this machine has a process of that id. /proc may hide that of another user (hidepid)."""
+    """True if a process with this ID exists. /proc is not used, because hidepid can hide other users' processes."""
     try:
         os.kill(pid, 0)
     except (ProcessLookupError, OverflowError):
@@ -87,7 +88,7 @@ def process_exists(pid: int) -> bool:
 
 
 def _operator() -> str:
-    """Returns the login of the operator: the one who called sudo, else the user of this process."""
+    """Return the login name of the user who invoked sudo, or else of the user who runs this process."""
     try:
         return os.environ.get("SUDO_USER") or getpass.getuser()
     except (KeyError, OSError):
@@ -95,7 +96,7 @@ def _operator() -> str:
 
 
 def boot_id() -> str:
-    """Returns what differs from boot to boot of this machine, "" if the kernel does not say."""
+    """Return the kernel's boot ID, which changes on every boot, or "" if it is unavailable."""
     try:
         return _BOOT_ID.read_text().strip()
     except OSError:
@@ -103,10 +104,11 @@ def boot_id() -> str:
 
 
 def lock_file(path: Path, *, wait: bool = False) -> int:
-    """Opens the file `path`, which is created for this user only, and locks it. The caller closes the descriptor.
+    """Open and lock `path`, creating it with mode 0600 if necessary. The caller must close the returned descriptor.
 
-    The kernel frees the lock when the process ends, even by SIGKILL. Raises BlockingIOError if another process holds
-    the lock and `wait` is False, OSError if the file cannot be opened, UntrustedFileError if it is not the user's own.
+    The kernel releases the lock when the process exits, even on SIGKILL. Raises BlockingIOError if another process
+    holds the lock and `wait` is False, OSError if the file cannot be opened, and UntrustedFileError if it is not
+    trusted.
     """
     handle = open_file(path, os.O_RDWR | os.O_CREAT)
     try:
@@ -122,11 +124,11 @@ class HeldLock:
 
     def __init__(self, handle: int, holder: LockHolder) -> None:
         self.holder = holder
-        """What the file says about this process."""
+        """The description of this process in the lock file."""
         self._handle = handle
 
     def show_step(self, step: str) -> None:
-        """Shows others at which step this process is. A full disk is ignored: the lock is held all the same."""
+        """Record the current step in the lock file. Write errors are ignored, because they do not affect the lock."""
         self.holder = replace(self.holder, step=step)
         text = self.holder.to_text().encode()
         with suppress(OSError):
@@ -136,10 +138,10 @@ class HeldLock:
 
 @contextmanager
 def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -> Iterator[HeldLock]:
-    """Holds the lock file `path`, which tells others who holds it and at which `step`.
+    """Hold the lock file `path`, and record this process and `step` in it.
 
-    A Note says so if the holder before was killed and left its text behind. Raises LockedError, which names the process
-    that holds it and since when. Raises WorkError if the file cannot be written.
+    Reports a Note if the previous holder was killed without clearing the file. Raises LockedError with the holder and
+    its start time, or WorkError if the file cannot be written.
     """
     try:
         handle = lock_patiently(path)
@@ -147,15 +149,15 @@ def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -
         holder = LockHolder.parse(read_file(path))
         who = f": {holder.sentence}" if holder else ""
         raise LockedError(
-            f"Another corotui works on {path.parent.parent}{who}", next_step="Wait until it ends, or end it there."
+            f"{path.parent.parent} is locked by another corotui process{who}",
+            next_step="Wait for that process to finish, or stop it.",
         ) from None
     except OSError as error:
         raise write_error(path, error) from None
     try:
-        left_behind = LockHolder.parse(read_file(path))
-        if left_behind is not None:
-            text = f"An earlier corotui was killed at work ({left_behind.sentence}). Its lock is taken over."
-            report(Note(text=text))
+        previous = LockHolder.parse(read_file(path))
+        if previous is not None:
+            report(Note(text=_stale_lock_message(previous)))
         held = HeldLock(handle, LockHolder.this_process(path.parent.parent))
         held.show_step(step)
         try:
@@ -167,10 +169,19 @@ def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -
         os.close(handle)
 
 
-def lock_patiently(path: Path, seconds: float = _INSTANT) -> int:
-    """Does what `lock_file` does, and tries once more after `seconds`: a lock may be held for an instant only.
+def _stale_lock_message(holder: LockHolder) -> str:
+    operator = holder.operator or "an unknown user"
+    step = f" at step {holder.step}" if holder.step else ""
+    return (
+        f"Replaced a stale lock that {operator} acquired at {format_moment(holder.since)} in {holder.directory}. "
+        f"That corotui process ({holder.pid}) was killed{step}."
+    )
 
-    `is_locked` of another process holds it so. So does the child of a killed holder, until it becomes its program.
+
+def lock_patiently(path: Path, seconds: float = _RETRY_SECONDS) -> int:
+    """Like `lock_file`, but retry once after `seconds`, because the lock may be held only briefly.
+
+    `is_locked` in another process holds it briefly. So does the child of a killed holder, until the child calls exec.
     """
     with suppress(BlockingIOError):
         return lock_file(path)
@@ -179,7 +190,7 @@ def lock_patiently(path: Path, seconds: float = _INSTANT) -> int:
 
 
 def is_locked(path: Path) -> bool:
-    """Whether another process holds the lock file `path`. The text of the file stays as it is."""
+    """True if another process holds the lock file `path`. The file's content is not changed."""
     try:
         handle = open_file(path, os.O_RDONLY)
     except OSError:

@@ -1,4 +1,4 @@
-"""Reads an SQLite database in WAL mode without writing to its files or its folder.
+"""Read an SQLite database in WAL mode without writing to its files or its directory.
 
 An ordinary connection writes even when it only reads: it creates the -wal and -shm files, and updates the -shm file
 through a memory mapping (https://www.sqlite.org/wal.html#read_only_databases). If that file becomes immutable while it

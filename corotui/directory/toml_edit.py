@@ -1,4 +1,4 @@
-"""Changes to the text of a cluster.toml that leave its comments and layout as they are."""
+"""Edits to cluster.toml that preserve its comments and layout."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from tomlkit.toml_document import TOMLDocument
 
 from corotui.cluster.model import Cluster, Install, Node, Ssh
 
-TomlTable = MutableMapping[str, Any]  # tomlkit's items are typed no closer than this
+TomlTable = MutableMapping[str, Any]  # tomlkit has no more precise type for its items
 
 _TEMPLATE = """\
 [cluster]
 name = {name}
 
-# How ssh reaches the nodes; ~/.ssh/config holds too. A [[node]] may have any of these keys for itself.
+# Default ssh settings for all nodes. A [[node]] can override each of them. ~/.ssh/config also applies.
 [ssh]
 # user = "ec2-user"
 # sudo = true
@@ -28,35 +28,37 @@ name = {name}
 
 [install]
 method = "package"         # package | source | present
-# pacemaker = true         # Pacemaker, too; it starts with the ring
+# pacemaker = true         # also install Pacemaker and start it with the cluster
 """
 
 
 def new_cluster_toml(name: str) -> bytes:
-    """A cluster.toml without nodes."""
+    """Return the text of a cluster.toml without nodes."""
     return _TEMPLATE.format(name=tomlkit.string(name).as_string()).encode()
 
 
 def describe(data: bytes, before: Cluster, now: Cluster) -> bytes:
-    """Returns the text `data`, which describes the cluster `before`, with the nodes and the installation of `now`.
+    """Update `data`, the text that describes `before`, with the nodes and installation settings of `now`.
 
-    A node that replaces another one takes over its table. What both clusters have stays as it is written.
+    A node that replaces another node reuses its table. Unchanged settings keep their formatting.
     """
     document = tomlkit.parse(data.decode("utf-8-sig"))
     _apply(document, "install", _install_keys(before.install), _install_keys(now.install))
-    tables, kept = document.get("node", []), list(before.nodes)
+    tables = document.get("node", [])
+    kept = list(before.nodes)
     if len(kept) > len(now.nodes):
         names = {node.name for node in now.nodes}
         for number in reversed(range(len(kept))):
             if kept[number].name not in names:
-                del tables[number], kept[number]
+                del tables[number]
+                del kept[number]
         if not kept:
             del document["node"]
     for number, (old, new) in enumerate(zip(kept, now.nodes, strict=False)):
         _apply(tables, number, _node_keys(old, now.ssh), _node_keys(new, now.ssh))
     for node in now.nodes[len(kept) :]:
         _add_node(document, _node_keys(node, now.ssh))
-        document = tomlkit.parse(tomlkit.dumps(document))  # tomlkit lays out a list differently that it has made itself
+        document = tomlkit.parse(tomlkit.dumps(document))  # tomlkit formats new and parsed arrays differently
     return tomlkit.dumps(document).encode()
 
 
@@ -71,9 +73,9 @@ def _install_keys(install: Install) -> dict[str, object]:
 
 
 def _node_keys(node: Node, defaults: Ssh) -> dict[str, object]:
-    """What a [[node]] says: of its ssh only what differs from [ssh].
+    """Return the keys of a [[node]] table, omitting ssh settings that equal the [ssh] defaults.
 
-    An empty text takes back a default of jump and key. A user or port cannot be taken back.
+    An empty string cancels the default `jump` or `key`. The default `user` and `port` cannot be cancelled.
     """
     keys: dict[str, object] = {"name": node.name, "host": node.host} | ({"local": True} if node.local else {})
     for key, value in asdict(node.ssh).items():
@@ -82,17 +84,18 @@ def _node_keys(node: Node, defaults: Ssh) -> dict[str, object]:
     return keys
 
 
-def _apply(holder: Any, name: str | int, before: Mapping[str, object], now: Mapping[str, object]) -> None:
-    """Changes what differs in a table, which is made if it is missing."""
+def _apply(parent: Any, name: str | int, before: Mapping[str, object], now: Mapping[str, object]) -> None:
+    """Update the keys of a table that differ between `before` and `now`. A missing table is created."""
     changed = {key: now.get(key) for key in (*before, *now) if before.get(key) != now.get(key)}
     if not changed:
         return
-    if isinstance(name, str) and name not in holder:
-        _blank_line_at_end(holder)
-        holder[name] = tomlkit.table()
-    table = holder[name]
-    # Comments at the end usually belong to the next table: new keys go before them.
-    body, trailing = table.value.body, []
+    if isinstance(name, str) and name not in parent:
+        _blank_line_at_end(parent)
+        parent[name] = tomlkit.table()
+    table = parent[name]
+    # Trailing comments usually belong to the next table, so insert new keys before them.
+    body = table.value.body
+    trailing = []
     while body and body[-1][0] is None:
         trailing.append(body.pop())
     for key, value in changed.items():

@@ -1,1 +1,1 @@
-"""Connects to nodes and runs commands there."""
+"""Connections to nodes, and command execution on them."""

@@ -1,12 +1,12 @@
-"""Runs commands on a node or on this machine: how they start, what they may cost, how they end, and who is told.
+"""Command execution on a node or the local machine: startup, limits, termination and reporting.
 
-What reaches the machine is one line for the user's login shell:
+The user's login shell receives a single line:
 
     env LC_ALL=C [sudo -S -k -p PROMPT --] sh -c 'PREAMBLE; exec [timeout -s KILL N] sh -c COMMAND'
 
-The preamble prints a sentinel to stdout, and with its process id and process group to stderr. Output before the
-sentinel comes from the login shell's start-up files or from sudo, never from the command. sudo prints PROMPT when it
-waits for the password, so a password is sent only when sudo reads one; the input of the command comes later.
+The preamble prints a sentinel to stdout, and the sentinel with its process ID and process group to stderr. Any output
+before the sentinel comes from the login shell's startup files or from sudo, not from the command. sudo prints PROMPT
+when it needs a password, so a password is sent only when sudo is reading one. The command's input is sent afterwards.
 """
 
 from __future__ import annotations
@@ -44,130 +44,130 @@ from corotui.ssh.remote_script import new_sentinel, without_sentinels
 from corotui.ssh.shell import CommandResult
 
 MAX_OUTPUT = 16 << 20
-"""Bytes that a command may print before it is ended. A build of corosync prints about 1 MiB."""
+"""A command is terminated after printing this many bytes. A corosync build prints about 1 MiB."""
 START_TIMEOUT = 20.0
-"""Seconds until a command has begun, without the time in which the operator types a password. After that the command's
-own time limit begins."""
+"""Seconds allowed for a command to start, excluding password prompts. The command's own timeout begins afterwards."""
 CHANNELS = 8
-"""Commands at once on one node. Fewer than sshd's MaxSessions (10): an idle shell and a kill need a channel each."""
+"""Maximum concurrent commands per node. Below sshd's MaxSessions (10), to leave channels for an idle shell and a kill.
+"""
 SPARE = 10
-"""Seconds by which the node's own limit ends later than ours. It matters only if the connection is lost."""
+"""Extra seconds added to the timeout on the node, which only takes effect if the connection is lost."""
 CHUNK = 1 << 16
-"""Bytes that are read or written at once."""
-_SLOW_NETWORK = 100_000  # bytes per second, for the time that a file has
-_LINGER = 1.0  # seconds of silence after which a stream is left that a daemon keeps open after the command's end
-_KILL_WAIT = 1.5  # seconds for which the caller waits until a command is killed
-_KILL_TIMEOUT = 20.0  # seconds; a command's own time limit on the node ends what this does not
-_SESSION_END = 3.0  # seconds for the end of a session's command after its stdin was closed
-_LAST_LINES = 20  # lines that the error of a failed command quotes
+"""Bytes per read or write."""
+_SLOW_NETWORK = 100_000  # bytes per second; used to compute the timeout of an upload
+_LINGER = 1.0  # seconds without output before abandoning a stream that a daemon keeps open after the command exits
+_KILL_WAIT = 1.5  # seconds that the caller waits for a command to be killed
+_KILL_TIMEOUT = 20.0  # seconds; if the kill fails, the timeout on the node terminates the command
+_SESSION_END = 3.0  # seconds for a session's command to exit after its stdin is closed
+_LAST_LINES = 20  # lines of output included in a CommandError
 _MAX_LINE = 8192  # bytes
-_LINE_PRICE = 32  # bytes for which each line counts, so that millions of empty ones end, too
+_LINE_OVERHEAD = 32  # extra bytes counted per line, so that a flood of empty lines also reaches the limit
 
 
 class Process(ABC):
-    """A started process, on this machine or on a node. The streams of asyncio and of asyncssh are used alike."""
+    """A started process, either local or on a node. Gives asyncio and asyncssh streams a common interface."""
 
     lost: tuple[type[Exception], ...] = (OSError,)
-    """What its streams raise once it no longer reads, or the connection is lost. `wait` says why."""
+    """The exceptions that the streams raise if the process stops reading or the connection is lost. See `wait`."""
 
     def __init__(self, stdin: Any, stdout: Any, stderr: Any) -> None:  # Any: the two libraries have no type in common
-        self.stdin, self.stdout, self.stderr = stdin, stdout, stderr
+        self.stdin = stdin
+        self.stdout = stdout
+        self.stderr = stderr
 
     async def write(self, data: bytes | bytearray) -> None:
-        """Writes to its stdin as fast as it reads. A password is not copied on the way to asyncio or asyncssh."""
+        """Write to stdin as fast as the process reads. Short data, such as a password, is passed on without a copy."""
         with suppress(*self.lost):
             for start in range(0, len(data), CHUNK):
                 self.stdin.write(data[start : start + CHUNK] if len(data) > CHUNK else data)
                 await self.stdin.drain()
 
     async def write_eof(self) -> None:
-        """Closes its stdin."""
+        """Close stdin."""
         with suppress(*self.lost):
             self.stdin.write_eof()
 
     async def read(self, stream: Any) -> bytes:
-        """Returns the next piece of its `stdout` or `stderr`, empty at the end."""
+        """Return the next chunk from `stdout` or `stderr`, or b"" at end of file."""
         with suppress(*self.lost):
             return bytes(await stream.read(CHUNK))
         return b""
 
     @abstractmethod
     async def wait(self) -> int | None:
-        """Waits for its end. Returns the exit code, None after a signal.
+        """Wait for the process to exit. Return its exit code, or None if it was killed by a signal.
 
-        Raises ConnectionError if the connection ended first.
+        Raises ConnectionError if the connection is lost first.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """Releases its streams. A process on a node is not ended by this."""
+        """Release the streams. This does not terminate a process on a node."""
 
 
 @dataclass(slots=True, eq=False)
 class Command:
-    """One run of a command."""
+    """The state of one execution of a command."""
 
     line: str
-    """The command line, without what is put around it."""
+    """The command line without the wrapper."""
     privileged: bool
-    """Whether it runs as root."""
+    """True if the command runs as root."""
     seconds: float | None = None
-    """Its time limit in seconds, None for no limit."""
+    """The timeout, or None for no timeout."""
     merge_stderr: bool = False
-    """Whether its stderr goes to its stdout."""
+    """True if stderr is redirected to stdout."""
     may_prompt: bool = True
-    """Whether the operator may be asked for a password; else only known passwords are used."""
+    """If False, only cached passwords are used and the operator is never prompted."""
     limit: int = 0
-    """Bytes that are kept of each of its streams."""
+    """Maximum bytes kept from each output stream."""
     purpose: Purpose = Purpose.WORK
-    """Why it runs."""
     reused_shell_input: bytes | None = None
-    """Its stdin if it may run in a reused root shell; None if it needs its own session."""
+    """The command's stdin if it may run in a reused root shell, or None if it needs its own session."""
     text: str = ""
-    """The command as the operator sees it; "" before it was reported."""
+    """The command as shown to the operator. Empty until the command is reported."""
     token: str = field(default_factory=new_sentinel)
-    """A random word in its sentinel and in sudo's prompt: no output holds it by chance."""
+    """A random word in the sentinel and the sudo prompt, so that neither can appear in output by chance."""
     clock: asyncio.Timeout = field(default_factory=lambda: asyncio.timeout(None))
-    """Its time limit, first for the start, then for the command. It stands still while the operator is asked."""
+    """The timeout, first for startup and then for the command. It is paused during prompts."""
     process: Process | None = None
-    """The process that runs it."""
     exited: asyncio.Future[int | None] = field(default_factory=lambda: asyncio.get_running_loop().create_future())
-    """The exit code of the process, None after a signal; ConnectionError if the connection ended first."""
+    """The exit code, or None after a signal. Raises ConnectionError if the connection was lost first."""
     groups: set[int] = field(default_factory=set)
-    """Its process id and group; empty until it has begun."""
-    said: bytearray = field(default_factory=bytearray)
-    """What the login shell and sudo printed before the command began."""
+    """The process ID and process group ID. Empty until the command has started."""
+    startup_output: bytearray = field(default_factory=bytearray)
+    """What the login shell and sudo printed before the command started."""
     out: bytearray = field(default_factory=bytearray)
-    """What is kept of its stdout."""
+    """The retained part of stdout."""
     err: bytearray = field(default_factory=bytearray)
-    """What is kept of its stderr."""
+    """The retained part of stderr."""
     truncated: bool = False
-    """Whether it printed more than `limit`."""
+    """True if an output stream exceeded `limit`."""
 
     @property
-    def begun(self) -> bytes:
-        """The sentinel: printed when the command begins."""
+    def sentinel(self) -> bytes:
+        """The marker that is printed when the command starts."""
         return f"{self.token}-begun".encode()
 
     @property
     def prompt(self) -> bytes:
-        """Printed by sudo when it waits for a password."""
+        """The prompt that sudo prints when it needs a password."""
         return f"{self.token}-password".encode()
 
     @property
-    def shown(self) -> bytes:
-        """What an error may have of its stdout."""
+    def public_stdout(self) -> bytes:
+        """The stdout that may be attached to an error. Empty for a secret command."""
         return b"" if self.purpose is Purpose.SECRET else bytes(self.out)
 
-    def keep(self, buffer: bytearray, piece: bytes) -> None:
-        """Adds output to `out` or `err`, up to the limit."""
-        room = self.limit - len(buffer)
-        buffer += piece[: max(0, room)]
-        self.truncated = self.truncated or len(piece) > room
+    def keep(self, buffer: bytearray, chunk: bytes) -> None:
+        """Append output to `out` or `err`, up to the limit."""
+        remaining = self.limit - len(buffer)
+        buffer += chunk[: max(0, remaining)]
+        self.truncated = self.truncated or len(chunk) > remaining
 
 
 class CommandReporter:
-    """Reports one command to the operator's log. The constructor reports the start. `end` must be called once."""
+    """Reports one command to the activity log. The constructor reports the start; call `end` exactly once."""
 
     _runs = itertools.count(1)
 
@@ -180,11 +180,11 @@ class CommandReporter:
         self._start = time.monotonic()
         self._run = next(self._runs)
         self.command = command
-        """The command as the operator sees it."""
+        """The command as shown to the operator."""
         self.exit_code: int | None = None
-        """None until it has ended by itself, and after a signal."""
-        self.error = "stopped here"
-        """Why it did not end by itself, "" if it did."""
+        """None until the command exits, and if it was killed by a signal."""
+        self.error = "stopped by corotui"
+        """Why the command was interrupted. Empty if it exited normally."""
         text = without_sentinels(f"{command}\n{script}").encode("utf-8", "replace")
         report(
             CommandStarted(
@@ -203,16 +203,16 @@ class CommandReporter:
         return time.monotonic() - self._start
 
     def line(self, text: str) -> None:
-        """Reports a line of output."""
+        """Report a line of output."""
         self._report(CommandOutput(node=self._node, run=self._run, text=text))
 
     def exited(self, exit_code: int | None) -> None:
-        """Records that the command ended by itself. `exit_code` None: a signal ended it."""
+        """Record that the command exited. `exit_code` is None if it was killed by a signal."""
         self.exit_code = exit_code
-        self.error = "" if exit_code is not None else "ended by a signal"
+        self.error = "" if exit_code is not None else "killed by a signal"
 
     def end(self) -> None:
-        """Reports the end."""
+        """Report the end of the command."""
         self._report(
             CommandEnded(
                 node=self._node,
@@ -227,10 +227,10 @@ class CommandReporter:
 
 
 class CommandShell(ABC):
-    """A Shell on top of `_spawn`."""
+    """Base class for shells. A subclass only has to implement `_spawn`."""
 
     def __init__(self, node: str, user: str, *, sudo: bool, prompts: CachedPrompts, report: EventSink) -> None:
-        """`user` is the login. `sudo`: whether privileged commands go through sudo; root never needs it."""
+        """`user` is the login name. If `sudo` is true and the user is not root, privileged commands use sudo."""
         self.node = node
         self._user = user
         self._sudo = sudo and user != "root"
@@ -241,7 +241,7 @@ class CommandShell(ABC):
 
     @abstractmethod
     async def _spawn(self, line: str) -> Process:
-        """Starts a command line of the login shell. Raises NodeUnreachableError."""
+        """Start a command line in the login shell. Raises NodeUnreachableError."""
 
     async def run(
         self,
@@ -261,7 +261,7 @@ class CommandShell(ABC):
         return await self._run(run, stdin)
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
-        """See Shell.put. The report names file, size, mode and owner, never the content."""
+        """See Shell.put. The log shows the path, size, mode and owner, but never the content."""
         seconds = 30.0 + len(data) / _SLOW_NETWORK
         text = f"write {one_line(path)} ({len(data)} bytes, {mode & 0o7777:04o} {owner}:{group})"
         command = Command(put_command(path, len(data), mode, owner, group), True, seconds, limit=CHUNK, text=text)
@@ -272,7 +272,7 @@ class CommandShell(ABC):
                 command=text,
                 returncode=result.exit_code,
                 output=result.error_text,
-                next_step=f"{self._user} is not root there: write `sudo = true` for this node in cluster.toml.",
+                next_step=f"The user {self._user} is not root. Set `sudo = true` for this node in cluster.toml.",
             )
         result.expect()
 
@@ -305,15 +305,15 @@ class CommandShell(ABC):
                 await asyncio.wait({run.exited}, timeout=_SESSION_END)
 
     async def _run(self, command: Command, stdin: bytes | None) -> CommandResult:
-        """Starts a command, feeds and reads it to its end, and reports it as its purpose asks for."""
+        """Start a command, send its input, collect its output, and report it according to its purpose."""
 
         async def feed(process: Process) -> None:
             await process.write(stdin or b"")
             await process.write_eof()
 
-        async def collect(pieces: AsyncIterator[bytes], buffer: bytearray) -> None:
-            async for piece in pieces:
-                command.keep(buffer, piece)
+        async def collect(chunks: AsyncIterator[bytes], buffer: bytearray) -> None:
+            async for chunk in chunks:
+                command.keep(buffer, chunk)
 
         is_secret = command.purpose is Purpose.SECRET
         script = "" if is_secret or stdin is None else stdin_script(command.line, stdin)
@@ -325,7 +325,7 @@ class CommandShell(ABC):
             feeding = group.create_task(feed(process))
             reading = (
                 group.create_task(collect(self._stdout(command), command.out)),
-                group.create_task(collect(self._pieces(command, partial(process.read, process.stderr)), command.err)),
+                group.create_task(collect(self._chunks(command, partial(process.read, process.stderr)), command.err)),
             )
             await asyncio.wait(reading)
             reporter.exited(await self._exit_code(command))
@@ -343,22 +343,22 @@ class CommandShell(ABC):
 
     @asynccontextmanager
     async def _reported(self, command: Command, script: str = "") -> AsyncIterator[CommandReporter]:
-        """Reports a command from its start to its end, and turns the end of its time into an error."""
+        """Report the start and end of a command, and convert its timeout to a CorotuiError."""
         command.text = command.text or display_text(command.line, privileged=command.privileged and self._sudo)
         reporter = CommandReporter(self.node, command.text, self._report, script=script, purpose=command.purpose)
         try:
             yield reporter
         except TimeoutError:
             if not command.clock.expired():
-                raise  # a TimeoutError of the caller, from inside the context
+                raise  # the caller's own TimeoutError, raised inside the context
             if not command.groups:
                 error = self._start_error(command)
                 reporter.error = error.what
                 raise error from None
             seconds = command.seconds or 0.0
-            reporter.error = f"stopped after {seconds:g} s"
+            reporter.error = f"timed out after {seconds:g} s"
             raise CommandTimeoutError(
-                node=self.node, command=command.text, seconds=seconds, stdout=command.shown
+                node=self.node, command=command.text, seconds=seconds, stdout=command.public_stdout
             ) from None
         except CorotuiError as error:
             if not isinstance(error, CommandError):
@@ -369,7 +369,7 @@ class CommandShell(ABC):
 
     @asynccontextmanager
     async def _running(self, command: Command) -> AsyncIterator[Process]:
-        """Starts a command. Leaving the context kills it unless it has ended."""
+        """Start a command, and kill it if it is still running when the context exits."""
         async with self._channels, command.clock:
             process = await self._start(command)
             try:
@@ -378,9 +378,9 @@ class CommandShell(ABC):
                 await self._end(command)
 
     async def _end(self, command: Command) -> None:
-        """Kills a command unless it has ended, and releases its streams.
+        """Kill a command if it is still running, and release its streams.
 
-        After _KILL_WAIT the killing goes on in the background: a build keeps a node busy.
+        After _KILL_WAIT the kill continues in the background, because a node that is busy with a build can be slow.
         """
         assert command.process
         if not command.exited.done():
@@ -392,7 +392,7 @@ class CommandShell(ABC):
         command.process.close()
 
     async def _kill(self, command: Command) -> None:
-        """Kills a command and waits for that. Never raises for a node that does not answer."""
+        """Kill a command and wait for the kill to finish. Does not raise if the node is unresponsive."""
         killing = Command(kill_command(command.groups), command.privileged, may_prompt=False)
         with suppress(TimeoutError, CorotuiError):
             async with asyncio.timeout(_KILL_TIMEOUT), killing.clock:
@@ -403,18 +403,19 @@ class CommandShell(ABC):
                     process.close()
 
     async def _exit_code(self, command: Command) -> int | None:
-        """Waits for the exit. Returns the exit code, None after a signal; raises NodeUnreachableError."""
+        """Wait for the command and return its exit code, or None after a signal. Raises NodeUnreachableError."""
         try:
             return await asyncio.shield(command.exited)
         except ConnectionError as error:
             raise connection_lost(self.node, error) from None
 
-    async def _pieces(
-        self, command: Command, read: Callable[[], Awaitable[bytes]], most: float = MAX_OUTPUT
+    async def _chunks(
+        self, command: Command, read: Callable[[], Awaitable[bytes]], max_bytes: float = MAX_OUTPUT
     ) -> AsyncGenerator[bytes, None]:
-        """Yields the output of a command until its end. Raises OutputLimitError after `most` bytes.
+        """Yield the output of a command in chunks. Raises OutputLimitError after `max_bytes` bytes.
 
-        A daemon that the command leaves behind may keep the stream open. Then silence is taken for the end.
+        A daemon started by the command may keep the stream open. Once the command has exited, a pause in the output
+        therefore counts as end of file.
         """
         total = 0
         reading = asyncio.ensure_future(read())
@@ -425,27 +426,30 @@ class CommandShell(ABC):
                 await asyncio.wait({reading}, timeout=_LINGER)
                 if not reading.done() or not reading.result():
                     return
-                piece = reading.result()
-                total += len(piece) + _LINE_PRICE * piece.count(b"\n")
-                if total > most:
-                    raise OutputLimitError(node=self.node, command=command.text, limit=MAX_OUTPUT, stdout=command.shown)
-                yield piece
+                chunk = reading.result()
+                total += len(chunk) + _LINE_OVERHEAD * chunk.count(b"\n")
+                if total > max_bytes:
+                    raise OutputLimitError(
+                        node=self.node, command=command.text, limit=MAX_OUTPUT, stdout=command.public_stdout
+                    )
+                yield chunk
                 reading = asyncio.ensure_future(read())
         finally:
             reading.cancel()
 
-    async def _stdout(self, command: Command, most: float = MAX_OUTPUT) -> AsyncGenerator[bytes, None]:
-        """Yields what a command prints to stdout: all that follows the sentinel."""
+    async def _stdout(self, command: Command, max_bytes: float = MAX_OUTPUT) -> AsyncGenerator[bytes, None]:
+        """Yield the command's stdout, which is everything after the sentinel."""
         assert command.process
-        mark, early = command.begun + b"\n", b""
+        mark = command.sentinel + b"\n"
+        early = b""
         async with aclosing(
-            self._pieces(command, partial(command.process.read, command.process.stdout), most)
-        ) as pieces:
-            async for piece in pieces:
+            self._chunks(command, partial(command.process.read, command.process.stdout), max_bytes)
+        ) as chunks:
+            async for chunk in chunks:
                 if not mark:
-                    yield piece
+                    yield chunk
                     continue
-                early += piece
+                early += chunk
                 before, found, rest = early.partition(mark)
                 if found:
                     mark = b""
@@ -456,13 +460,13 @@ class CommandShell(ABC):
     async def _lines(
         self, command: Command, reporter: CommandReporter, *, is_endless: bool = False
     ) -> AsyncGenerator[str, None]:
-        """Yields the lines of a command, of bounded length. Raises CommandError at the end if it failed.
+        """Yield the command's output as lines of limited length. Raises CommandError at the end if the command failed.
 
-        `is_endless`: it is a session, whose output has no limit and is not reported, and whose end is a failure.
+        `is_endless` is for sessions. Their output is not limited or logged, and any exit is a failure.
         """
         last: deque[str] = deque(maxlen=_LAST_LINES)
-        async with aclosing(self._stdout(command, inf if is_endless else MAX_OUTPUT)) as pieces:
-            async for line in split_lines(pieces):
+        async with aclosing(self._stdout(command, inf if is_endless else MAX_OUTPUT)) as chunks:
+            async for line in split_lines(chunks):
                 last.append(one_line(line))
                 if not is_endless:
                     reporter.line(last[-1])
@@ -473,7 +477,7 @@ class CommandShell(ABC):
             raise CommandError(node=self.node, command=command.text, returncode=exit_code, output="\n".join(last))
 
     async def _start(self, command: Command) -> Process:
-        """Starts a command and waits until it has begun.
+        """Send a command and wait until it has started.
 
         Raises NodeUnreachableError (stage run) if the login shell does not run it or the connection is lost, and
         AuthenticationError (stage sudo) if sudo does not run it.
@@ -482,7 +486,7 @@ class CommandShell(ABC):
         restart_clock(command)
         command.process = process = await self._send(command)
         try:
-            await self._wait_for_begin(command, process)
+            await self._wait_for_start(command, process)
         except BaseException:
             process.close()
             raise
@@ -492,51 +496,51 @@ class CommandShell(ABC):
         return process
 
     async def _send(self, command: Command) -> Process:
-        """Sends a command to the machine and returns its process, which may not have begun yet."""
+        """Send a command to the machine and return its process. The command may not have started yet."""
         return await self._spawn(wrap(command, sudo=command.privileged and self._sudo))
 
-    async def _wait_for_begin(self, command: Command, process: Process) -> None:
-        """Reads stderr up to the sentinel, and answers sudo's prompts meanwhile."""
-        answers: list[Secret] = []  # emptied at the end: an error that is kept must not keep a password
-        begun = re.compile(re.escape(command.begun) + rb" (\d{1,10}) (\d{1,10})\n")
+    async def _wait_for_start(self, command: Command, process: Process) -> None:
+        """Read stderr up to the sentinel, answering any sudo prompts."""
+        answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
+        begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
         total = 0
         try:
-            while not (match := begun.search(command.said)):
-                while command.prompt in command.said:
-                    del command.said[: command.said.index(command.prompt) + len(command.prompt)]
+            while not (match := begun.search(command.startup_output)):
+                while command.prompt in command.startup_output:
+                    del command.startup_output[: command.startup_output.index(command.prompt) + len(command.prompt)]
                     await self._answer_sudo(command, process, answers)
-                piece = await process.read(process.stderr)
-                total += len(piece)
-                if not piece or total > MAX_OUTPUT:
-                    raise await self._refusal(command, process, answers)
-                command.said += piece
-                del command.said[:-CHUNK]
+                chunk = await process.read(process.stderr)
+                total += len(chunk)
+                if not chunk or total > MAX_OUTPUT:
+                    raise await self._rejection_error(command, process, answers)
+                command.startup_output += chunk
+                del command.startup_output[:-CHUNK]
             command.groups = {int(match[1]), int(match[2])}
-            command.keep(command.err, bytes(command.said[match.end() :]))
+            command.keep(command.err, bytes(command.startup_output[match.end() :]))
             if answers:
                 self._prompts.sudo_accepted(self.node, self._user, answers[-1])
         finally:
             answers.clear()
 
     async def _answer_sudo(self, command: Command, process: Process, answers: list[Secret]) -> None:
-        """Gives sudo the next password. Raises AuthenticationError if there is none."""
+        """Send the next password to sudo. Raises AuthenticationError if there is none."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
                 self.node, self._user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
             )
         if answer is None:
             raise AuthenticationError(
-                f"sudo asks for the password of {self._user}, and none was given",
+                f"sudo requires the password of {self._user}, but no password was given",
                 node=self.node,
                 stage="sudo",
-                next_step=f"Try again with the right password, or allow {self._user} to use sudo without one.",
+                next_step=f"Try again with the correct password, or allow passwordless sudo for {self._user}.",
             )
         answers.append(answer)
         with answer.line() as line:
             await process.write(line)
 
-    async def _refusal(self, command: Command, process: Process, answers: list[Secret]) -> CorotuiError:
-        """Returns the error for a command that the login shell or sudo did not run."""
+    async def _rejection_error(self, command: Command, process: Process, answers: list[Secret]) -> CorotuiError:
+        """Wait briefly for the login shell or sudo to exit, and return the error for the command that did not run."""
         await process.write_eof()
         try:
             await asyncio.wait_for(process.wait(), _LINGER)
@@ -549,29 +553,33 @@ class CommandShell(ABC):
         return self._start_error(command)
 
     def _start_error(self, command: Command) -> CorotuiError:
-        """Returns the error for a command that did not begin, in the words of the login shell or of sudo."""
+        """Return the error for a command that did not start, including the output of the login shell or sudo."""
         is_sudo = command.privileged and self._sudo and command.process is not None
-        # sudo may quote all that it was to run, after its reason. What start-up files print comes before the reason.
-        said = one_line(bytes(command.said[:300] if is_sudo else command.said[-300:]), limit=300).strip() or "nothing"
+        # sudo prints its reason first and may then quote the entire command. A login shell prints its reason last.
+        relevant = command.startup_output[:300] if is_sudo else command.startup_output[-300:]
+        output = one_line(bytes(relevant), limit=300).strip() or "no output"
         if is_sudo:
             return AuthenticationError(
-                f"sudo did not run `sh` for {self._user}, and said: {said}",
+                f"sudo refused to run `sh` for {self._user}: {output}",
                 node=self.node,
                 stage="sudo",
-                next_step=f"corotui runs `sh` through sudo, without a terminal. Allow {self._user} that in sudoers "
-                "there, give the right password, or log in as root.",
+                next_step=f"corotui runs `sh` through sudo without a terminal. Allow this for {self._user} in the "
+                "node's sudoers file, enter the correct password, or log in as root.",
             )
-        what = f"the login shell of {self._user} ran no command" if command.process else "the node opens no session"
+        if command.process:
+            what = f"the login shell of {self._user} did not run the command"
+        else:
+            what = "the node did not open an ssh session"
         return NodeUnreachableError(
-            f"{what}, and said: {said}",
+            f"{what}: {output}",
             node=self.node,
             stage="run",
-            next_step="Log in there by ssh and see, or choose another user.",
+            next_step="Check that you can run commands on the node with ssh, or use another user.",
         )
 
 
 class CommandSession:
-    """The two ends of a running command: its stdin, and its stdout and stderr together."""
+    """The stdin and the combined stdout and stderr of a running command."""
 
     def __init__(self, node: str, process: Process, lines: AsyncIterator[str]) -> None:
         self._node = node
@@ -586,40 +594,41 @@ class CommandSession:
         """See LineSession.read_line."""
         line = await anext(self._lines, None)
         if line is None:
-            raise WorkError("its session has ended", node=self._node)
+            raise WorkError("the session has ended", node=self._node)
         return line
 
 
-async def split_lines(pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-    """Yields the lines of an output, each of at most _MAX_LINE bytes; the rest of a longer line is dropped.
+async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+    """Split output into lines, truncating each to _MAX_LINE bytes.
 
-    A line ends with LF or CRLF. Text that a lone CR overwrites is left out, as on a terminal: apt's "Reading database"
-    alone would be twenty lines.
+    Lines end with LF or CRLF. As on a terminal, text that is overwritten after a lone CR is dropped. Otherwise apt's
+    "Reading database" progress alone would fill twenty lines.
     """
 
-    def shown(line: bytes) -> bytes:
+    def displayed(line: bytes) -> bytes:
         return next((part[:_MAX_LINE] for part in reversed(line.split(b"\r")) if part), b"")
 
     rest = b""
-    async for piece in pieces:
-        *lines, rest = (rest + piece).split(b"\n")
+    async for chunk in chunks:
+        *lines, rest = (rest + chunk).split(b"\n")
         for line in lines:
-            yield shown(line)
+            yield displayed(line)
         if len(rest) > _MAX_LINE:
-            rest = shown(rest)
+            rest = displayed(rest)
     if rest:
-        yield shown(rest)
+        yield displayed(rest)
 
 
 def restart_clock(command: Command) -> None:
-    """Gives a command START_TIMEOUT from now on to begin."""
+    """Give a command START_TIMEOUT seconds from now to start."""
     command.clock.reschedule(asyncio.get_running_loop().time() + START_TIMEOUT)
 
 
 @contextmanager
 def paused(clock: asyncio.Timeout) -> Iterator[None]:
-    """Stops a time limit. Afterwards as much time remains as before."""
-    loop, when = asyncio.get_running_loop(), clock.when()
+    """Pause a timeout, and resume it afterwards with the same time remaining."""
+    loop = asyncio.get_running_loop()
+    when = clock.when()
     remaining = None if when is None else when - loop.time()
     clock.reschedule(None)
     try:
@@ -629,36 +638,36 @@ def paused(clock: asyncio.Timeout) -> Iterator[None]:
 
 
 def connection_lost(node: str, error: ConnectionError) -> NodeUnreachableError:
-    """Returns the error for a connection that ended while a command ran."""
+    """Return the error for a connection that was lost while a command was running."""
     return NodeUnreachableError(
         f"the connection was lost: {one_line(str(error)) or 'closed'}",
         node=node,
         stage="run",
-        changed="Whether the command ended there is not known.",
+        changed="The command may or may not have finished on the node.",
         next_step=AFTER_SILENCE,
     )
 
 
-# For a PATH without sbin: that of a Debian user who is not root.
+# Appended to PATH, because on Debian the PATH of a non-root user has no sbin directories.
 _PATHS = "/usr/local/sbin:/usr/sbin:/sbin"
 _QUOTED = re.compile(r"""'[^']*'|"[^"$`\\]*"|\\.""").sub
 _SHELL_SYNTAX = re.compile(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
-"""Finds, outside of quotes, what makes a line more than one command with its arguments."""
+"""Finds shell syntax that makes a line more than one simple command. Remove quoted text before using it."""
 
 
 def wrap(command: Command, *, sudo: bool) -> str:
-    """Returns the line to send for a command."""
+    """Return the complete line to send to the login shell."""
     prefix = ["sudo", "-S", "-k", "-p", command.prompt.decode(), "--"] if sudo else []
     return command_line("env", "LC_ALL=C", *prefix, "sh", "-c", wrapper_script(command))
 
 
 def wrapper_script(command: Command) -> str:
-    """Returns the sh script that prints the sentinels and then runs the command under its time limit."""
-    begun = command.begun.decode()
+    """Return the sh script that prints the sentinels and then runs the command with its timeout."""
+    begun = command.sentinel.decode()
     limit = "if command -v timeout >/dev/null; then exec timeout -s KILL"
     parts = [
         f"LC_ALL=C PATH=${{PATH:-/usr/bin:/bin}}:{_PATHS}; export LC_ALL PATH",
-        # Field 5 of stat is the process group: $3 without the first two fields, of which the name may hold blanks.
+        # Field 5 of stat is the process group. It is $3 after removing the PID and the name, which may contain spaces.
         "s=; read -r s </proc/$$/stat; s=${s##*) }; set -- $s",
         f'echo {begun}; echo "{begun} $$ ${{3:-0}}" >&2',
         *(["exec 2>&1"] if command.merge_stderr else []),
@@ -670,14 +679,15 @@ def wrapper_script(command: Command) -> str:
 
 
 def stdin_script(command: str, stdin: bytes) -> str:
-    """Returns the script that a command reads from its stdin, "" if its stdin is no script."""
+    """Return the script that a command reads from stdin, or "" if its input is not a script."""
     return stdin.decode("utf-8", "replace") if "sh -s" in command else ""
 
 
 def display_text(command: str, *, privileged: bool) -> str:
-    """Returns the command as the operator sees it and can run it, without the wrapping.
+    """Return the command without the wrapper, in a form that the operator can read and run.
 
-    A script is not shown among its arguments. sudo takes one command: of several it would run only the first as root.
+    A script passed as an argument is omitted. A compound command is wrapped in `sh -c`, because sudo would otherwise
+    run only its first part as root.
     """
     script, end, words = command.rpartition("\n' sh ")
     if end and script.startswith("sh -c "):
@@ -688,16 +698,17 @@ def display_text(command: str, *, privileged: bool) -> str:
 
 
 def kill_command(processes: Iterable[int]) -> str:
-    """Returns the command that kills processes and the groups that they lead.
+    """Return the command that kills these processes and the process groups that they lead.
 
-    Process 1 and groups 0 and 1 are never named: -1 would mean every process of the node.
+    IDs 0 and 1 are always skipped, because `kill -1` would target every process on the node.
     """
     numbers = [number for number in processes if number > 1]
     return f"kill -s KILL -- {' '.join(f'-{number} {number}' for number in numbers)} 2>/dev/null" if numbers else "true"
 
 
-# $1 target, $2 bytes, $3 mode, $4 owner:group. The old file stays until the new one is whole and on the disk.
-# What a SIGKILL leaves has the name of the target in front: of a staged file, the next staging removes it.
+# $1 target, $2 size, $3 mode, $4 owner:group. The old file remains until the new one is complete and synced. A
+# temporary file left by a SIGKILL starts with the target's name, so the next staging removes it if the target is a
+# staged file.
 _PUT = """
 umask 077
 set -u
@@ -710,7 +721,7 @@ trap 'rm -f -- "$temp"' 0
 trap 'exit 1' 1 2 13 15
 cat >"$temp" || exit 1
 have=$(wc -c <"$temp") || exit 1
-if [ "$have" -ne "$2" ]; then echo "$have of $2 bytes arrived" >&2; exit 1; fi
+if [ "$have" -ne "$2" ]; then echo "received only $have of $2 bytes" >&2; exit 1; fi
 chown -- "$4" "$temp" || exit 1
 chmod "$3" "$temp" || exit 1
 sync "$temp" 2>/dev/null || sync
@@ -723,5 +734,5 @@ exit 0
 
 
 def put_command(path: str, size: int, mode: int, owner: str, group: str) -> str:
-    """Returns the command that writes `size` bytes of its stdin to a file."""
+    """Return the command that writes `size` bytes from stdin to a file."""
     return command_line("sh", "-c", _PUT, "put", path, str(size), f"{mode & 0o7777:04o}", f"{owner}:{group}")

@@ -1,5 +1,7 @@
-"""Connects to nodes, directly or through jump hosts: resolve, connect, host key, log in. All nodes behind a jump host
-share its connection. Each error names its stage and the reason.
+"""Opens ssh connections to nodes, directly or through jump hosts.
+
+The stages are resolve, connect, host key and authenticate, and each error reports its stage. All nodes behind a jump
+host share one connection to it.
 """
 
 from __future__ import annotations
@@ -31,9 +33,9 @@ from corotui.ssh.prompts import CachedPrompts
 from corotui.ssh.remote import RemoteShell
 
 HANDSHAKE_TRIES = 3
-"""sshd drops unauthenticated connections beyond MaxStartups (10:30:100). A later handshake gets through."""
+"""sshd drops unauthenticated connections beyond MaxStartups (10:30:100), so a failed handshake is retried."""
 KEEPALIVE = 7.0
-"""Seconds between two keepalives. After two without an answer the connection counts as lost."""
+"""Seconds between keepalives. The connection is considered lost after two unanswered keepalives."""
 HOST_KEY_ALGORITHMS = (
     "ssh-ed25519",
     "ecdsa-sha2-nistp256",
@@ -41,39 +43,40 @@ HOST_KEY_ALGORITHMS = (
     "ecdsa-sha2-nistp521",
     "rsa-sha2-512",
     "rsa-sha2-256",
-    "ssh-rsa",  # the only one of an sshd as old as corosync 1.4
+    "ssh-rsa",  # the only algorithm of an sshd from the time of corosync 1.4
 )
 """Host key algorithms, best first."""
 _FAST_CIPHERS = ("aes256-gcm@openssh.com", "aes128-gcm@openssh.com")
-"""Ciphers that are offered first if the ssh configuration allows them. For OpenSSH's first choice, chacha20-poly1305,
-asyncssh sets up three cipher contexts for each packet (asyncssh/crypto/chacha.py), and for these only one."""
+"""Ciphers that are offered first if the ssh configuration allows them. asyncssh sets up one cipher context per packet
+for these, but three for OpenSSH's first choice, chacha20-poly1305 (asyncssh/crypto/chacha.py).
+"""
 _METHODS = {
     "public_key_auth": "pubkeyauthentication",
     "kbdint_auth": "kbdinteractiveauthentication",
     "password_auth": "passwordauthentication",
 }
-_ALONE: dict[str, object] = {
-    "config": [],  # ssh has read it
+_NO_LOCAL_DEFAULTS: dict[str, object] = {
+    "config": [],  # already applied through `ssh -G`
     "client_keys": None,  # LoginClient offers them
     "gss_host": None,
     "gss_kex": False,
     "gss_auth": False,
     "x509_trusted_certs": None,
 }
-"""Arguments with which asyncssh uses nothing of this machine by itself. Without configuration it lends nothing."""
+"""Arguments that stop asyncssh from using local configuration and credentials. With no configuration, it forwards nothing."""
 PORT_TIMEOUT = 5.0
-"""Seconds for a node's port. TCP asks again for it after 1 and 3 s."""
-_CLOSE_TIMEOUT = 2.0  # seconds for an orderly end
-_MAX_FIRST_CONTACTS = 3  # host keys that the operator is asked about in one connect
+"""Seconds allowed for the TCP connection. TCP retransmits the SYN after 1 and 3 s."""
+_CLOSE_TIMEOUT = 2.0  # seconds allowed for a clean disconnect
+_MAX_FIRST_CONTACTS = 3  # maximum host key prompts per connection attempt
 _NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
-"""What a machine without IPv6 says of an IPv6 address, for instance. It tells nothing about the node."""
+"""Errors that may have a local cause, such as an IPv6 address on a machine without IPv6."""
 
 
 class ShellConnector:
-    """Connects shells, and keeps the connections to jump hosts."""
+    """Connects shells, and owns the shared connections to jump hosts."""
 
     def __init__(self, known_hosts: Path, ssh_config: str | None, prompts: CachedPrompts) -> None:
-        """`known_hosts`: the cluster directory's file. `ssh_config`: see `resolve_target`."""
+        """`known_hosts` is the file in the cluster directory. For `ssh_config`, see `resolve_target`."""
         self._known_hosts = known_hosts
         self._config = ssh_config
         self._prompts = prompts
@@ -83,10 +86,10 @@ class ShellConnector:
     async def connect(
         self, node: Node, old: RemoteShell | None, report: EventSink, on_lost: Callable[[str], None]
     ) -> RemoteShell:
-        """Connects to a node and returns its shell. An `old` shell gets the new connection and is returned.
+        """Connect to a node and return its shell. If `old` is given, that shell is reused with the new connection.
 
-        `on_lost` gets the reason when the connection ends later. Raises as Connector.connect does, and FileError for a
-        mistake in the ssh configuration.
+        `on_lost` is called with the reason if the connection is lost later. Raises the errors of Connector.connect, and
+        FileError if the ssh configuration is invalid.
         """
         try:
             target = await resolve_target(node.host, node.ssh, self._config)
@@ -94,28 +97,29 @@ class ShellConnector:
                 self._prompts.register_sudo(node.name, target.user)
             tunnel = await self._jump_connection(node.name, target.jumps) if target.jumps else None
         except (NodeUnreachableError, HostKeyError) as error:
-            raise error.for_node(node.name) from None  # the attempt may have been that of another node
+            raise error.for_node(node.name) from None  # the failed attempt may have been shared with another node
         connection = await Connector(node.name, target, tunnel, self._known_hosts, self._prompts, on_lost).connect()
         shell = old or RemoteShell(node.name, target.user, sudo=node.ssh.sudo, prompts=self._prompts, report=report)
         shell.connection = connection
         return shell
 
     async def close(self, shells: Sequence[RemoteShell]) -> None:
-        """Closes the connections of the shells, then those to jump hosts."""
+        """Close the connections of these shells, and then the connections to jump hosts."""
         await self.close_shells(shells)
-        jumps, self._jumps = list(self._jumps.values()), {}
+        jumps = list(self._jumps.values())
+        self._jumps = {}
         await asyncio.gather(*map(_close, jumps))
 
     async def close_shells(self, shells: Sequence[RemoteShell]) -> None:
-        """Closes the connections of the shells. Those to jump hosts stay: other nodes may use them."""
+        """Close the connections of these shells. Jump host connections stay open for other nodes."""
         connections = [shell.connection for shell in shells if shell.connection is not None]
         for shell in shells:
             shell.connection = None
         await asyncio.gather(*map(_close, connections))
 
     async def _jump_connection(self, node: str, jumps: tuple[SshTarget, ...]) -> asyncssh.SSHClientConnection:
-        """Returns the connection to the last of the jump hosts. Nodes that wait for an attempt share its error."""
-        # two targets that differ only in their host key rules or in the way there have a connection each
+        """Return the connection to the last jump host. Nodes that wait for the same attempt share its error."""
+        # Targets that differ only in their host key settings or their route get separate connections.
         async with self._attempts.turn(jumps):
             known = self._jumps.get(jumps)
             if known is not None and not known.is_closed():
@@ -126,13 +130,13 @@ class ShellConnector:
                     node, jumps[-1], tunnel, self._known_hosts, self._prompts
                 ).connect()
             except (NodeUnreachableError, HostKeyError) as error:
-                error.what = f"the jump host {jumps[-1].destination}: {error.what}"
+                error.what = f"cannot connect to the jump host {jumps[-1].destination}: {error.what}"
                 raise
             return self._jumps[jumps]
 
 
 async def _close(connection: asyncssh.SSHClientConnection) -> None:
-    """Closes a connection, and aborts it if it has not ended after _CLOSE_TIMEOUT."""
+    """Close a connection, and abort it if it is still open after _CLOSE_TIMEOUT."""
     connection.close()
     try:
         await asyncio.wait_for(connection.wait_closed(), _CLOSE_TIMEOUT)
@@ -142,22 +146,23 @@ async def _close(connection: asyncssh.SSHClientConnection) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Connector:
-    """Connects to one target, a node or a jump host."""
+    """Connects to one target, which is a node or a jump host."""
 
     node: str
-    """The name for errors."""
+    """The node name used in errors."""
     target: SshTarget
     tunnel: asyncssh.SSHClientConnection | None
-    """The connection to the jump host before the target, None for none."""
+    """The connection to the preceding jump host, if any."""
     known_hosts: Path
     prompts: CachedPrompts
     on_lost: Callable[[str], None] = lambda reason: None
-    """Gets the reason when the connection ends later. That of a jump host needs no report: its nodes are lost, too."""
+    """Called with the reason if the connection is lost later. Not needed for a jump host, whose nodes report the loss.
+    """
 
     async def connect(self) -> asyncssh.SSHClientConnection:
-        """Returns the connection.
+        """Open the connection.
 
-        Raises NodeUnreachableError (stage resolve or connect), AuthenticationError (stage authenticate) and
+        Raises NodeUnreachableError (stage resolve or connect), AuthenticationError (stage authenticate) or
         HostKeyError.
         """
         tries = 0
@@ -172,24 +177,24 @@ class Connector:
             login, error = outcome
             if isinstance(error, asyncssh.HostKeyNotVerifiable):
                 if "-cert-" in login.presented.partition(" ")[0] and not login.revoked_because:
-                    certificates = False  # of another authority, or expired: then the plain key counts, as for ssh
+                    certificates = False  # expired or from an unknown CA; like ssh, fall back to the plain key
                     continue
                 await self._verify_host_key(login, known, error)
                 first_contacts += 1
                 if first_contacts < _MAX_FIRST_CONTACTS:
                     continue
-            # The node dropped the connection early, or while the operator typed an answer: another try may help.
+            # Retry if the node dropped the connection early, or while the operator was being prompted.
             lost = isinstance(error, asyncssh.ConnectionLost | ConnectionError)
             if tries < HANDSHAKE_TRIES and lost and (login.stage == "connect" or login.was_prompted):
                 await login.wait_for_answers()
-                await asyncio.sleep(random.uniform(0.1, 0.5) * tries)  # noqa: S311 - jitter
+                await asyncio.sleep(random.uniform(0.1, 0.5) * tries)  # noqa: S311 - retry jitter, not cryptography
                 continue
             raise self._handshake_error(login, error)
 
     async def _handshake(
         self, known: HostKeys, *, certificates: bool
     ) -> asyncssh.SSHClientConnection | tuple[LoginClient, Exception]:
-        """Returns the connection, or the client and its error. Raises NodeUnreachableError if no socket connects."""
+        """Return the connection, or the client and its error. Raises NodeUnreachableError if the TCP connect fails."""
         sock = None if self.tunnel or self.target.proxy_command else await self._connect_socket()
         clock = asyncio.timeout(STAGE_TIMEOUT)
         login = LoginClient(self.node, self.target, self.prompts, clock, known, self.on_lost)
@@ -201,7 +206,8 @@ class Connector:
                     sock=sock,
                     tunnel=self.tunnel,
                     client_factory=lambda: login,
-                    known_hosts=lambda *_: ((), (), ()),  # `login` is asked; given keys, asyncssh offers no other kind
+                    # `login` checks the host key. Given known keys, asyncssh would offer only their algorithms.
+                    known_hosts=lambda *_: ((), (), ()),
                     server_host_key_algs=_host_key_algorithms(known, certificates=certificates),
                     **_arguments(self.target),
                 )
@@ -212,20 +218,21 @@ class Connector:
                 sock.close()
 
     async def _connect_socket(self) -> socket.socket:
-        """Returns a TCP connection to the first address that accepts it. Raises NodeUnreachableError."""
+        """Return a TCP connection to the first address that accepts it. Raises NodeUnreachableError."""
         loop = asyncio.get_running_loop()
-        host, port = self.target.host, self.target.port
+        host = self.target.host
+        port = self.target.port
         family = {"inet": socket.AF_INET, "inet6": socket.AF_INET6}.get(self.target.setting("addressfamily"), 0)
         try:
             async with asyncio.timeout(STAGE_TIMEOUT):
                 addresses = await loop.getaddrinfo(host, port, family=family, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
-            why = one_line(getattr(error, "strerror", "") or str(error)) or "the resolver does not answer"
+            why = one_line(getattr(error, "strerror", "") or str(error)) or "the resolver timed out"
             raise NodeUnreachableError(
-                f"the name {host} has no address here: {why}",
+                f"cannot resolve the host name {host}: {why}",
                 node=self.node,
                 stage="resolve",
-                next_step="Write an address as `host` in cluster.toml, or put the name into DNS or /etc/hosts here.",
+                next_step="Set `host` to an address in cluster.toml, or add the name to DNS or the local /etc/hosts.",
             ) from None
         failure = OSError(errno.EHOSTUNREACH, "No route to host")
         for kind, _, _, _, address in addresses:
@@ -234,21 +241,23 @@ class Connector:
             except OSError as error:
                 failure = failure if error.errno in _NO_ROUTE else error
         if failure.errno == errno.ECONNREFUSED:
-            what = f"{host} refuses connections on port {port}"
-            step = "Start sshd there, or write the right `port` in cluster.toml."
+            what = f"{host} refused the connection on port {port}"
+            step = "Start sshd on the node, or correct `port` in cluster.toml."
         else:
-            why = failure.strerror or f"nothing within {PORT_TIMEOUT:g} s"
-            what = f"{host} does not answer on port {port}: {why}"
-            step = "Check that the machine is on, that the address is right, and that no firewall drops the port."
+            why = failure.strerror or f"timed out after {PORT_TIMEOUT:g} s"
+            what = f"cannot connect to {host} on port {port}: {why}"
+            step = (
+                "Check that the machine is running, that the address is correct, and that no firewall blocks the port."
+            )
         raise NodeUnreachableError(what, node=self.node, stage="connect", next_step=step)
 
     async def _connect_to(self, kind: int, address: Any, seconds: float) -> socket.socket:
-        """Returns a TCP connection to one address. Raises OSError."""
+        """Return a TCP connection to one address. Raises OSError."""
         sock = socket.socket(kind, socket.SOCK_STREAM)
         try:
             sock.setblocking(False)
-            if own := self.target.setting("bindaddress"):
-                sock.bind((own, 0))
+            if bind_address := self.target.setting("bindaddress"):
+                sock.bind((bind_address, 0))
             async with asyncio.timeout(seconds):
                 await asyncio.get_running_loop().sock_connect(sock, address)
         except BaseException:
@@ -257,8 +266,9 @@ class Connector:
         return sock
 
     async def _verify_host_key(self, login: LoginClient, known: HostKeys, error: Exception) -> None:
-        """Returns if the key is now trusted, else raises HostKeyError. No credentials have been sent yet."""
-        target, key = self.target, login.presented
+        """Prompt for an unknown host key, and raise HostKeyError unless it is accepted. No credentials were sent yet."""
+        target = self.target
+        key = login.presented
         shown = f"{fingerprint(key)} ({key.partition(' ')[0]})" if key else ""
 
         def refusal(what: str, next_step: str, known_fingerprints: str | None = None) -> HostKeyError:
@@ -272,76 +282,76 @@ class Connector:
 
         if login.revoked_because or not key:
             reason = login.revoked_because or one_line(str(error))
-            raise refusal(f"its host key is not accepted: {reason}", "Do not use this machine until you know why.")
+            raise refusal(f"the host key was rejected: {reason}", "Find the cause before you use this machine.")
         if known.exact:
             before = ", ".join(dict.fromkeys(fingerprint(line.text) for line in known.exact))
             forget = command("ssh-keygen", "-R", known.exact[0].name, "-f", str(known.exact[0].path))
             raise refusal(
-                f"its host key has changed: {before} is known, {shown} came",
-                "Another machine may answer at this address. If the node was set up anew, take the old key out: "
+                f"the host key has changed from {before} to {shown}",
+                "A different machine may be using this address. If the node was reinstalled, remove the old key with "
                 f"`{forget}`.",
                 before,
             )
         kind = key.partition(" ")[0]
-        compare = f"Compare it with `{key_command(kind)}` on the node"
+        compare = f"Compare the fingerprint with the output of `{key_command(kind)}` on the node"
         if target.setting("stricthostkeychecking") in ("true", "yes"):
             raise refusal(
-                f"{target.known_name} is not known here, its host key is {shown}, and StrictHostKeyChecking yes in "
-                "the ssh configuration forbids to ask",
-                f"{compare}, and add it to known_hosts yourself.",
+                f"the host key {shown} of {target.known_name} is unknown, and the ssh configuration sets "
+                "`StrictHostKeyChecking yes`",
+                f"{compare}, then add the key to known_hosts manually.",
             )
         host = target.setting("hostkeyalias") or target.host
         if not await self.prompts.host_key(self.node, host, target.port, kind, fingerprint(key)):
             raise refusal(
-                f"{target.known_name} is not known here, and its host key {shown} was not accepted",
-                f"{compare}; accept it in the console, or give --accept-new-host-keys.",
+                f"the host key {shown} of {target.known_name} is unknown and was not accepted",
+                f"{compare}, then accept the key in the console or use --accept-new-host-keys.",
             )
         remember_key(self.known_hosts, target, key)
 
     def _handshake_error(self, login: LoginClient, error: Exception) -> CorotuiError:
-        """Returns the error for a handshake that failed, in words of its stage."""
+        """Return the error for a failed handshake, depending on the stage that it reached."""
         reason = one_line(getattr(error, "reason", "") or str(error) or type(error).__name__, limit=300)
         if isinstance(error, TimeoutError):
-            reason = f"no answer within {STAGE_TIMEOUT:g} s"
+            reason = f"timed out after {STAGE_TIMEOUT:g} s"
         if login.stage == "authenticate":
             return self._auth_error(login, error, reason)
         place = f"{self.target.host} port {self.target.port}"
         if self.tunnel and not login.has_connection:
-            what = f"the jump host did not reach {place}: {reason}"
-            step = "Check that the node is on, and AllowTcpForwarding and PermitOpen in the jump host's sshd_config."
+            what = f"the jump host could not connect to {place}: {reason}"
+            step = "Check that the node is running. Check AllowTcpForwarding and PermitOpen in the jump host's sshd_config."
         elif self.target.proxy_command:
-            what = f"the ProxyCommand of the ssh configuration does not lead to the sshd of {place}: {reason}"
-            step = "Check that the node is on, and run that command by hand."
+            what = f"the ProxyCommand in the ssh configuration did not reach sshd at {place}: {reason}"
+            step = "Check that the node is running, and test the ProxyCommand manually."
         else:
-            what = f"what answers at {place} is no sshd that lets corotui in: {reason}"
-            step = "Check that `port` is that of sshd, and see its log there: it may refuse this address."
+            what = f"the ssh handshake with {place} failed: {reason}"
+            step = "Check that sshd listens on this port. Its log may show that it rejects your address."
         return NodeUnreachableError(what, node=self.node, stage="connect", next_step=step)
 
     def _auth_error(self, login: LoginClient, error: Exception, reason: str) -> AuthenticationError:
-        """Returns the error for a login that the node refused or did not answer."""
-        what = f"{self.target.destination} was not let in: {reason}. Tried: {login.tried}"
+        """Return the error for a login that was rejected or timed out."""
+        what = f"login as {self.target.destination} failed: {reason}. Tried: {login.tried}"
         if login.refused_because:
-            what = f"{self.target.destination} was not let in. Its sshd says: {login.refused_because}"
-            step = f"Correct the account of {self.target.user} there, or write another `user` in cluster.toml."
+            what = f"login as {self.target.destination} failed. sshd reported: {login.refused_because}"
+            step = f"Fix the account {self.target.user} on that host, or set another `user` in cluster.toml."
         elif isinstance(error, TimeoutError):
-            step = "The machine may be overloaded, or its user directory (LDAP, NFS home) hang."
+            step = "The machine may be overloaded, or LDAP or an NFS home directory may be hanging."
         else:
             step = (
-                f"Put your key there (`ssh-copy-id {self.target.destination}`), or write the right `user` and `key` "
-                "in cluster.toml. sshd's log there may say more."
+                f"Install your key with `ssh-copy-id {self.target.destination}`, or correct `user` and `key` in "
+                "cluster.toml. The sshd log on that host may have details."
             )
         if ignored := self.target.without_effect:
-            step += f" These keywords of the ssh configuration have no effect here: {', '.join(ignored)}."
+            step += f" corotui ignores these settings in your ssh configuration: {', '.join(ignored)}."
         return AuthenticationError(what, node=self.node, stage="authenticate", next_step=step)
 
 
 def _arguments(target: SshTarget) -> dict[str, Any]:
-    """Returns the arguments for asyncssh that depend on the configuration of a target alone."""
+    """Return the asyncssh arguments that depend only on the target's configuration."""
     preferred = target.setting("preferredauthentications")
-    # asyncssh takes the stderr of a ProxyCommand for a part of the connection, and its end for the connection's end.
-    through = ["/bin/sh", "-c", '"$@" 2>/dev/null; exit $?', "sh", os.environ.get("SHELL") or "/bin/sh", "-c"]
+    # asyncssh treats the stderr of a ProxyCommand as part of the connection, and closes the connection when it ends.
+    wrapper = ["/bin/sh", "-c", '"$@" 2>/dev/null; exit $?', "sh", os.environ.get("SHELL") or "/bin/sh", "-c"]
     return {
-        **_ALONE,
+        **_NO_LOCAL_DEFAULTS,
         "kex_algs": _offered_algorithms(target.setting("kexalgorithms"), get_kex_algs()),
         "encryption_algs": _offered_algorithms(target.setting("ciphers"), get_encryption_algs()),
         "mac_algs": _offered_algorithms(target.setting("macs"), get_mac_algs()),
@@ -350,26 +360,26 @@ def _arguments(target: SshTarget) -> dict[str, Any]:
         "compression_algs": ["zlib@openssh.com", "none"] if target.setting("compression") == "yes" else ["none"],
         "username": target.user,
         "host_key_alias": target.setting("hostkeyalias") or None,
-        "proxy_command": [*through, f"exec {target.proxy_command}"] if target.proxy_command else None,
+        "proxy_command": [*wrapper, f"exec {target.proxy_command}"] if target.proxy_command else None,
         "connect_timeout": None,
         "login_timeout": 0,
         "keepalive_interval": KEEPALIVE,
         "keepalive_count_max": 2,
-        # A banner, and the reason of a disconnect: nothing of them decides, so no byte in them ends the connection.
+        # Banners and disconnect reasons are only informational, so invalid UTF-8 in them must not be fatal.
         "utf8_decode_errors": "replace",
     }
 
 
 def _offered_algorithms(allowed: str, supported: Sequence[bytes]) -> list[str]:
-    """Returns the allowed algorithms that asyncssh supports, _FAST_CIPHERS first. asyncssh refuses any other name."""
+    """Return the allowed algorithms that asyncssh supports, with _FAST_CIPHERS first. asyncssh rejects other names."""
     names = [name for name in allowed.split(",") if name.encode("utf-8", "replace") in supported]
     return sorted(names, key=lambda name: name not in _FAST_CIPHERS)
 
 
 def _host_key_algorithms(known: HostKeys, *, certificates: bool) -> list[str]:
-    """Returns host key algorithms, best first: certificates if an authority is known, then those of known keys.
+    """Return host key algorithms by preference: certificates if a CA is known, then the types of the known keys.
 
-    The others follow, so that a host with a new kind of key gets as far as showing it.
+    The remaining algorithms follow, so that a host with a new key type can still present its key.
     """
     kinds = {key.partition(" ")[0] for key in known.trusted}
     ordered = sorted(

@@ -1,4 +1,4 @@
-"""The connections to all nodes of a cluster: opened in parallel, kept, and reopened after they were lost."""
+"""The connections to all nodes of a cluster. They are opened in parallel, reused, and reopened if they are lost."""
 
 from __future__ import annotations
 
@@ -19,22 +19,22 @@ from corotui.ssh.prompts import CachedPrompts, Prompter
 from corotui.ssh.shell import CommandResult, LineSession, Shell
 
 if TYPE_CHECKING:
-    # asyncssh takes longer to import than all of corotui: a thread imports it with the first connection
+    # asyncssh takes longer to import than all of corotui, so a thread imports it for the first connection.
     from corotui.ssh.connect import ShellConnector
     from corotui.ssh.remote import RemoteShell
 
 
-_PATIENCE_SHARE = 0.25
-"""How long late nodes are waited for, as a share of the time that has passed."""
-_PATIENCE_WITHOUT_ANSWER = 1.0
-"""Seconds for which late nodes are waited for if all others failed."""
+_GRACE_FRACTION = 0.25
+"""How long to wait for slow nodes, as a fraction of the time elapsed so far."""
+_GRACE_AFTER_FAILURES = 1.0
+"""Seconds to wait for slow nodes if all other nodes failed."""
 
 
 class Connections:
-    """One connection for each node, and one for each jump host, shared by all who use them.
+    """One shared connection for each node and each jump host.
 
-    Shells stay the same objects: reopening gives an existing shell a new connection. Each change is reported as a
-    NodeState event: connecting, connected, failed, lost.
+    Reconnecting gives the existing shell object a new connection. Every state change (connecting, connected, failed,
+    lost) is reported as a NodeState event.
     """
 
     def __init__(
@@ -46,15 +46,15 @@ class Connections:
         report: EventSink = ignore_event,
         ssh_config: str | None = None,
     ) -> None:
-        """`known_hosts`: the cluster directory's file, to which accepted keys are added.
+        """`known_hosts` is the file in the cluster directory to which accepted keys are added.
 
-        `ssh_config`: the configuration that ssh reads, None for its usual files.
+        `ssh_config` is the ssh configuration file to read, or None for ssh's default files.
         """
         self._nodes = {node.name: node for node in cluster.nodes}
         self._report = report
         self._prompts = CachedPrompts(prompter)
         self._files = (known_hosts, ssh_config)
-        # by node, not by name: a name may come to mean another machine
+        # Keyed by Node instead of name, because a name can be reassigned to another machine.
         self._local_shells: dict[Node, LocalShell] = {}
         self._remote_shells: dict[Node, RemoteShell] = {}
         self._attempts = SharedAttempts[Node]()
@@ -68,16 +68,15 @@ class Connections:
         await self.close()
 
     async def open(self, names: Iterable[str] | None = None) -> Shells:
-        """Connects to all nodes, or to those named, in parallel."""
+        """Connect in parallel to the given nodes, or to all nodes."""
         results = await on_each(self._nodes if names is None else names, self.shell)
         return Shells(results.by_node)
 
     async def shell(self, name: str) -> Shell:
-        """Returns the shell of a node, after connecting if it is not connected.
+        """Return the shell of a node, connecting first if necessary.
 
-        Who calls while another caller connects shares that attempt, and its error.
-        Raises UsageError for an unknown name, NodeUnreachableError, AuthenticationError, HostKeyError; FileError for a
-        mistake in the operator's ssh configuration.
+        Concurrent callers share one connection attempt and its error. Raises UsageError (unknown name),
+        NodeUnreachableError, AuthenticationError, HostKeyError or FileError (invalid ssh configuration).
         """
         while node := self._nodes.get(name):
             try:
@@ -89,19 +88,20 @@ class Connections:
                         shell = self._remote_shells[node] = await self._connect(node, shell)
                     return shell
             except CorotuiError:
-                if self._is_used(node):
-                    raise  # else the name has come to mean another machine, which is tried next
+                if self._is_current(node):
+                    raise  # otherwise the name was reassigned, and the loop tries the new machine
         raise UsageError(f"There is no node {name!r} in this cluster.")
 
     async def use_nodes(self, nodes: Iterable[Node]) -> None:
-        """Goes on with these nodes. Connections to those that are as before stay, the others are closed.
+        """Switch to these nodes. Connections to unchanged nodes stay open, and the others are closed.
 
-        What is remembered of a node that changed is forgotten: another machine may answer under its name.
+        The cached sudo password of a changed node is discarded, because its name may now refer to another machine.
         """
-        before, self._nodes = self._nodes, {node.name: node for node in nodes}
+        before = self._nodes
+        self._nodes = {node.name: node for node in nodes}
         closed = []
         for node in before.values():
-            if not self._is_used(node):
+            if not self._is_current(node):
                 self._prompts.forget_sudo(node.name)
                 self._local_shells.pop(node, None)
                 if node in self._remote_shells:
@@ -110,7 +110,7 @@ class Connections:
             await self._shell_connector.close_shells(closed)
 
     async def close(self) -> None:
-        """Closes all connections and overwrites the passwords. A command that still runs loses its output."""
+        """Close all connections and wipe the passwords. The output of running commands is lost."""
         self._closing = True
         try:
             if self._shell_connector is not None:
@@ -118,25 +118,25 @@ class Connections:
         finally:
             self._prompts.close()
 
-    def _is_used(self, node: Node) -> bool:
-        """Whether the node's name still means this machine."""
+    def _is_current(self, node: Node) -> bool:
+        """True if the node's name still refers to the same machine."""
         return self._nodes.get(node.name) == node
 
     def _local_shell(self, node: Node) -> Shell:
-        """Returns the shell of a node that is this machine."""
+        """Return the shell for a node that is the local machine."""
         if node not in self._local_shells:
             self._local_shells[node] = LocalShell(node, report=self._report, prompts=self._prompts)
             self._report(NodeState(node=node.name, state=Connection.CONNECTED))
         return self._local_shells[node]
 
     async def _connect(self, node: Node, old: RemoteShell | None) -> RemoteShell:
-        """Opens a connection and reports each change of its state. Raises as ShellConnector.connect does.
+        """Open a connection and report its state changes. Raises the errors of ShellConnector.connect.
 
-        Raises NodeUnreachableError if the node's name means another machine by then.
+        Also raises NodeUnreachableError if the node's name is reassigned to another machine in the meantime.
         """
 
         def lost(reason: str) -> None:
-            if not self._closing and self._is_used(node):
+            if not self._closing and self._is_current(node):
                 self._report(NodeState(node=node.name, state=Connection.LOST, detail=reason))
 
         self._closing = False
@@ -144,18 +144,19 @@ class Connections:
         try:
             connector = await self._load_connector()
             shell = await connector.connect(node, old, self._report, lost)
-            if not self._is_used(node):
+            if not self._is_current(node):
                 await connector.close_shells([shell])
-                raise NodeUnreachableError("its name means another machine now", node=node.name, stage="connect")
+                what = "the node's settings changed while corotui was connecting"
+                raise NodeUnreachableError(what, node=node.name, stage="connect")
         except CorotuiError as error:
-            if self._is_used(node):
+            if self._is_current(node):
                 self._report(NodeState(node=node.name, state=Connection.FAILED, detail=error.what))
             raise
         self._report(NodeState(node=node.name, state=Connection.CONNECTED))
         return shell
 
     async def _load_connector(self) -> ShellConnector:
-        """Returns the connector. The first call imports asyncssh."""
+        """Return the connector. The first call imports asyncssh."""
         if self._shell_connector is None:
             module = await asyncio.to_thread(importlib.import_module, "corotui.ssh.connect")
             self._shell_connector = self._shell_connector or module.ShellConnector(*self._files, self._prompts)
@@ -163,9 +164,9 @@ class Connections:
 
 
 class OpeningShell:
-    """A Shell whose calls wait for the connection first, so that no node waits until another one is connected.
+    """A Shell that connects on first use, so that one node never waits for another node's connection.
 
-    The connection is tried once. If that fails, each call raises its error.
+    The connection is attempted once. If it fails, every call raises the same error.
     """
 
     def __init__(self, node: str, connect: Callable[[], Awaitable[Shell]]) -> None:
@@ -207,18 +208,18 @@ class OpeningShell:
 
 
 async def some_are_late(work: Collection[asyncio.Task[object]]) -> bool:
-    """Waits for work on all nodes. Returns whether some have not answered while the others have.
+    """Wait for one task per node. Return False when all have finished, or True as soon as the rest are late.
 
-    Nodes count as late once half of them are done and no other one ends within `_PATIENCE_SHARE` of the time so far.
-    The result of work may be a CorotuiError, which is no answer.
+    The remaining tasks are late if at least half have finished and no other finishes within `_GRACE_FRACTION` of the
+    elapsed time. A task that returns a CorotuiError does not count as a response.
     """
-    began = time.monotonic()
+    started = time.monotonic()
     while pending := [task for task in work if not task.done()]:
-        patience = None
+        grace = None
         if 2 * len(pending) <= len(work):
             answered = any(not isinstance(task.result(), CorotuiError) for task in work if task.done())
-            patience = _PATIENCE_SHARE * (time.monotonic() - began) if answered else _PATIENCE_WITHOUT_ANSWER
-        done, _ = await asyncio.wait(pending, timeout=patience, return_when=asyncio.FIRST_COMPLETED)
+            grace = _GRACE_FRACTION * (time.monotonic() - started) if answered else _GRACE_AFTER_FAILURES
+        done, _ = await asyncio.wait(pending, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
         if not done:
             return True
     return False

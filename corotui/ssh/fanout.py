@@ -1,4 +1,4 @@
-"""Work on several nodes at once: what came of it on each, and how it ends at a safe point, never within a change."""
+"""Parallel operations on several nodes, their results, and stopping at a safe point instead of during a change."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ T = TypeVar("T")
 K = TypeVar("K")
 
 
-@dataclass(frozen=True)  # no slots: with them Python 3.11 cannot call NodeResults[str]()
+@dataclass(frozen=True)  # no slots, because Python 3.11 could then not call NodeResults[str]()
 class NodeResults(Generic[T]):
-    """The result of an operation for each node: its value, or the error of the node."""
+    """The result of an operation on each node, which is either a value or an error."""
 
     by_node: Mapping[str, T | CorotuiError] = field(default_factory=dict)
-    """Node name -> value or error, in the order in which the nodes were given."""
+    """The value or error by node name, in the order in which the nodes were given."""
 
     @property
     def ok(self) -> dict[str, T]:
@@ -35,48 +35,48 @@ class NodeResults(Generic[T]):
 
     @property
     def failed(self) -> bool:
-        """Whether any node failed."""
+        """True if any node failed."""
         return bool(self.errors)
 
     def raise_first(self) -> None:
-        """Raises the error of the first node that failed, if any."""
+        """Raise the error of the first node that failed, if any."""
         for error in self.errors.values():
             raise error
 
     def raise_all(self) -> None:
-        """Raises one error as it is, several as an ExceptionGroup; returns if there is none."""
+        """Raise a single error directly, or several as an ExceptionGroup. Do nothing if there are none."""
         raise_all(self.errors.values())
 
 
 @dataclass(frozen=True)
 class Shells(NodeResults[Shell]):
-    """The connection to each node, or why there is none."""
+    """The shell or the connection error of each node."""
 
     def shell(self, node: str) -> Shell:
-        """Returns the shell of a node; raises its error, or NodeUnreachableError for a node that was not connected."""
+        """Return the shell of a node. Raises its connection error, or NodeUnreachableError if it was never connected."""
         shell = self._connection(node)
         if isinstance(shell, CorotuiError):
             raise shell
         return shell
 
     def for_nodes(self, nodes: Iterable[str]) -> Self:
-        """Returns the connections to exactly these nodes. A node that was not connected has a NodeUnreachableError."""
+        """Return the connections to exactly these nodes. A node that was never connected has a NodeUnreachableError."""
         return type(self)({node: self._connection(node) for node in nodes})
 
     def _connection(self, node: str) -> Shell | CorotuiError:
-        return self.by_node.get(node) or NodeUnreachableError("There is no connection.", node=node, stage="connect")
+        return self.by_node.get(node) or NodeUnreachableError("not connected", node=node, stage="connect")
 
 
 async def on_nodes(shells: Shells, operation: Callable[[Shell], Awaitable[T]]) -> NodeResults[T]:
-    """Runs an operation on all nodes at once. A node without a connection keeps its error.
+    """Run an operation on all nodes in parallel. The result for an unconnected node is its connection error.
 
-    A CorotuiError of one node never stops the others. Any other exception cancels them and is raised in a group.
+    A CorotuiError on one node does not affect the others. Any other exception cancels them and is raised in a group.
     """
     return await on_each(shells.by_node, lambda node: operation(shells.shell(node)))
 
 
 async def on_each(nodes: Iterable[str], operation: Callable[[str], Awaitable[T]]) -> NodeResults[T]:
-    """Does what `on_nodes` does, for an operation that takes the name of the node and finds its connection itself."""
+    """Like `on_nodes`, but pass the node name to the operation instead of a shell."""
 
     async def result(node: str) -> T | CorotuiError:
         try:
@@ -90,18 +90,18 @@ async def on_each(nodes: Iterable[str], operation: Callable[[str], Awaitable[T]]
 
 
 class SharedAttempts(Generic[K]):
-    """Attempts at what several callers want at once, for instance a connection: one after the other for each key."""
+    """Serializes concurrent attempts with the same key, such as attempts to connect to one node."""
 
     def __init__(self) -> None:
         self._locks: dict[K, asyncio.Lock] = {}
-        self._failures: dict[K, tuple[CorotuiError, float]] = {}  # of the last attempt, and when it ended
+        self._failures: dict[K, tuple[CorotuiError, float]] = {}  # the last error and its time
 
     @asynccontextmanager
     async def turn(self, key: K) -> AsyncIterator[None]:
-        """Waits while another caller makes an attempt for this key.
+        """Wait for any attempt with this key that is in progress, then run the caller's block.
 
-        If that attempt fails, raises its error. Otherwise the caller's block runs, and has to look first whether the
-        attempt before has already brought what it wants.
+        If that attempt fails, raise its error instead. The block should first check whether the previous attempt has
+        already produced the result.
         """
         called_at = time.monotonic()
         async with self._locks.setdefault(key, asyncio.Lock()):
@@ -117,7 +117,7 @@ class SharedAttempts(Generic[K]):
 
 @asynccontextmanager
 async def all_or_first_error() -> AsyncIterator[asyncio.TaskGroup]:
-    """A TaskGroup whose first CorotuiError cancels the other tasks and is raised by itself, not in a group."""
+    """A TaskGroup in which the first CorotuiError cancels the other tasks and is raised directly, not in a group."""
     try:
         async with asyncio.TaskGroup() as group:
             yield group
@@ -129,14 +129,14 @@ async def all_or_first_error() -> AsyncIterator[asyncio.TaskGroup]:
 
 
 async def gather_or_raise(work: Sequence[Coroutine[object, object, T]]) -> tuple[T, ...]:
-    """Runs all at once and returns the results in order. The first CorotuiError cancels the others and is raised."""
+    """Run coroutines concurrently and return their results in order. The first CorotuiError cancels the rest."""
     async with all_or_first_error() as group:
         tasks = [group.create_task(item) for item in work]
     return tuple(task.result() for task in tasks)
 
 
 async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
-    """Waits until an event is set, at most `seconds`. Returns whether it is."""
+    """Wait up to `seconds` for an event. Return True if it is set."""
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await event.wait()
@@ -144,7 +144,7 @@ async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
 
 
 async def attempts(seconds: float, pause: float) -> AsyncIterator[None]:
-    """Yields for each look at what is waited for: at once, then after each pause, until `seconds` are over."""
+    """Drive a polling loop: yield immediately, and then after every `pause`, until `seconds` have passed."""
     deadline = time.monotonic() + seconds
     yield
     while time.monotonic() < deadline:
@@ -153,45 +153,46 @@ async def attempts(seconds: float, pause: float) -> AsyncIterator[None]:
 
 
 class StopRequest:
-    """A request to stop, made once by a key, a signal or a lost terminal. The work checks it at its safe points."""
+    """A request to stop, triggered by a key, a signal or a lost terminal. Operations check it at safe points."""
 
     def __init__(self) -> None:
         self._event = asyncio.Event()
 
     @property
     def requested(self) -> bool:
-        """Whether the work shall stop."""
+        """True if a stop was requested."""
         return self._event.is_set()
 
     def request(self) -> None:
-        """Asks the work to stop; a second request changes nothing."""
+        """Request a stop. Repeated requests have no effect."""
         self._event.set()
 
     async def wait(self) -> None:
-        """Waits until a stop is requested."""
+        """Wait until a stop is requested."""
         await self._event.wait()
 
     async def wait_for(self, seconds: float) -> bool:
-        """Waits until a stop is requested, at most `seconds`. Returns whether it was."""
+        """Wait up to `seconds` for a stop request. Return True if there is one."""
         return await wait_for_event(self._event, seconds)
 
 
 async def run_to_safe_point(work: Awaitable[T], request_stop: Callable[[], None] = lambda: None) -> T:
-    """Runs work that must not be cut off, and returns its result.
+    """Run an operation that must not be interrupted, and return its result.
 
-    Cancelling the caller calls `request_stop` and takes effect only after the work has ended by itself. The
-    CancelledError has the error of the work as its cause, if there is one.
+    If the caller is cancelled, `request_stop` is called and the cancellation is deferred until the operation finishes.
+    If the operation failed, its error becomes the cause of the CancelledError.
     """
     task = asyncio.ensure_future(work)
-    if await _end(task, on_cancel=request_stop):
+    if await _wait_despite_cancel(task, on_cancel=request_stop):
         raise asyncio.CancelledError from (None if task.cancelled() else task.exception())
     return task.result()
 
 
 async def cancel_on_stop(work: Coroutine[object, object, T], stop: StopRequest, *, stopped: Exception) -> T:
-    """Runs work that cleans up when it is cancelled; a stop request cancels it, waits for that, and raises `stopped`.
+    """Run an operation that cleans up when it is cancelled, and return its result.
 
-    Cancelling the caller cancels the work in the same way.
+    A stop request cancels the operation, waits for its cleanup and raises `stopped`. Cancelling the caller also cancels
+    the operation and waits for its cleanup.
     """
     task = asyncio.ensure_future(work)
     waiter = asyncio.ensure_future(stop.wait())
@@ -201,15 +202,15 @@ async def cancel_on_stop(work: Coroutine[object, object, T], stop: StopRequest, 
         waiter.cancel()
         if not task.done():
             task.cancel()
-            if await _end(task):
+            if await _wait_despite_cancel(task):
                 raise asyncio.CancelledError
     if task.cancelled():
         raise stopped
     return task.result()
 
 
-async def _end(task: asyncio.Future[T], *, on_cancel: Callable[[], None] = lambda: None) -> bool:
-    """Waits until the task has ended, however often the caller is cancelled. Returns whether that has happened."""
+async def _wait_despite_cancel(task: asyncio.Future[T], *, on_cancel: Callable[[], None] = lambda: None) -> bool:
+    """Wait for the task, even if the caller is cancelled repeatedly. Return True if the caller was cancelled."""
     cancelled = False
     while not task.done():
         try:

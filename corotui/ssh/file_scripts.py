@@ -1,10 +1,10 @@
-"""Replaces files on nodes in a transaction, the ring's key among them. Each script can be run again without harm.
+"""Idempotent scripts that replace files on nodes, including the cluster key, as part of a transaction.
 
-While a rollout runs, three files may be beside each target: `.corotui-new-ID` (staged), `.corotui-test-ID` (the
-configuration for the test, with the staged key) and `.corotui-previous` (the target before the commit). ID is the
-rollout's own: two rollouts never write the same staged file. It is the first argument of each script.
+During a rollout, up to three files exist next to each target: `.corotui-new-ID` (the staged file), `.corotui-test-ID`
+(the configuration to test, which refers to the staged key) and `.corotui-previous` (the target before the commit). ID
+is unique to the rollout, so two rollouts never write the same staged file. It is the first argument of each script.
 
-A key passes from one node to the others through memory. Its bytes reach nothing else.
+A key is copied from one node to the others through memory only.
 """
 
 from __future__ import annotations
@@ -25,25 +25,25 @@ from corotui.ssh.shell import CommandResult, Shell
 _STAGED_SUFFIX = ".corotui-new"
 PREVIOUS_SUFFIX = ".corotui-previous"
 EXIT_FOREIGN_FILE = 3
-"""Exit code of COMMIT and ROLL_BACK: a file is neither the one from before nor the one that was written."""
+"""Exit code of COMMIT and ROLL_BACK if a file matches neither its old nor its new content."""
 EXIT_NOT_HELD = 5
-"""Exit code of COMMIT and ROLL_BACK: the lock of the node is not held with the given token any more."""
+"""Exit code of COMMIT and ROLL_BACK if the node's lock is no longer held with the given token."""
 NO_LOCK = "-"
-"""Given instead of a token by a caller that holds no lock."""
+"""The token to pass if the caller holds no lock."""
 TIMEOUT = 30.0  # seconds for one script
 MAX_KEY_SIZE = 4096
-"""Bytes; corosync-keygen makes no larger key."""
+"""Bytes. corosync-keygen cannot generate a larger key."""
 
 
-# The first argument is the script's name, for process lists (`RemoteScript.name`): the first `shift` drops it. The
-# second `shift` drops ID.
+# The first `shift` drops the script's name, which labels it in process lists (`RemoteScript.name`). The second `shift`
+# drops ID.
 PREAMBLE = f"""\
 shift
 umask 077
 new={_STAGED_SUFFIX}${{1:+-$1}} test=.corotui-test${{1:+-$1}} previous={PREVIOUS_SUFFIX}
 shift
 """
-"""What the scripts begin with."""
+"""The common start of all scripts."""
 
 SUMS = RemoteScript(PREAMBLE + 'say_sums "$@"\n', timeout=TIMEOUT, name="sums", reuse_shell=True)
 """`sums ID TARGET …`: prints "sum TARGET SHA256" for each target."""
@@ -65,7 +65,8 @@ say_sums "$1$new"
     timeout=TIMEOUT,
     name="keygen",
 )
-"""`keygen ID TARGET tool|random`: makes a key beside the target. corosync-keygen -l does not wait for entropy."""
+"""`keygen ID TARGET tool|random`: generates a key next to the target. `corosync-keygen -l` does not wait for entropy.
+"""
 
 COMMIT = RemoteScript(
     PREAMBLE
@@ -108,12 +109,13 @@ done
     name="commit",
     reuse_shell=True,
 )
-"""`commit ID TOKEN TARGET BEFORE AFTER …`: replaces each target by its staged file, keeps the old one as
+"""`commit ID TOKEN TARGET BEFORE AFTER …`: replaces each target with its staged file, keeps the old file as
 `.corotui-previous`, and prints "sum TARGET SHA256".
 
-BEFORE and AFTER are sha256 sums, "-" for no file; BEFORE "any" compares nothing. A target that is neither is
-"strange TARGET SHA256", and nothing is replaced. A target without a staged file is not touched, so that a second run
-changes nothing. TOKEN is that of the node's lock."""
+BEFORE and AFTER are SHA-256 checksums, or "-" for a missing file. If BEFORE is "any", the comparison is skipped. If a
+target matches neither checksum, the script prints "strange TARGET SHA256" and replaces nothing. A target without a
+staged file is skipped, so a second run changes nothing. TOKEN is the token of the node's lock.
+"""
 
 ROLL_BACK = RemoteScript(
     PREAMBLE
@@ -145,9 +147,11 @@ exit $bad
     timeout=TIMEOUT,
     name="put-back",
 )
-"""`put-back ID TOKEN TARGET BEFORE AFTER …`: undoes commit and staging; BEFORE and AFTER are sha256 sums, "-" for no
-file. Only the file that this rollout wrote is replaced or removed. Any other stays; then it prints "strange TARGET
-SHA256" and exits with 3. TOKEN is that of the node's lock."""
+"""`put-back ID TOKEN TARGET BEFORE AFTER …`: undoes the commit and the staging. The arguments are as for COMMIT.
+
+Only a file that this rollout wrote is restored or removed. For any other file, the script leaves it in place, prints
+"strange TARGET SHA256" and exits with EXIT_FOREIGN_FILE.
+"""
 
 UNSTAGE = RemoteScript(
     PREAMBLE
@@ -165,38 +169,37 @@ exit 0
     timeout=TIMEOUT,
     name="unstage",
 )
-"""`unstage ID TARGET … in PATH …`: removes what staging and testing made: staged files, and each PATH, a log of the
-test or an empty directory."""
+"""`unstage ID TARGET … in PATH …`: removes the staged files, and each PATH (a test log or an empty directory)."""
 
 DROP_PREVIOUS = RemoteScript(PREAMBLE + 'for t; do rm -f "$t$previous"; done\n', timeout=TIMEOUT, name="forget")
-"""`forget ID TARGET …`: removes the previous files. An old key is of no use once the ring runs with the new one."""
+"""`forget ID TARGET …`: removes the previous files. An old key is not needed once the cluster uses the new key."""
 
 
 def new_file_id() -> str:
-    """Returns what the names of one run's staged files carry. Nobody can guess it, and no other run has it."""
+    """Return a unique, unguessable ID for the names of one rollout's staged files."""
     return secrets.token_hex(8)
 
 
 def staged_path(path: str, file_id: str) -> str:
-    """Returns the path of the staged file of a target."""
+    """Return the path of the staged file for a target."""
     return f"{path}{_STAGED_SUFFIX}{'-' if file_id else ''}{file_id}"
 
 
 def expect_done(result: CommandResult) -> CommandResult:
-    """Returns the result of COMMIT or ROLL_BACK.
+    """Return the result of COMMIT or ROLL_BACK if the script succeeded.
 
-    Raises WorkError if the script found a file of somebody else or the lock lost, CommandError if it failed.
+    Raises WorkError if a file was changed externally or the lock was lost, and CommandError for any other failure.
     """
     if result.exit_code == EXIT_NOT_HELD:
         raise WorkError("the lock on the node was lost", node=result.node)
     if result.exit_code == EXIT_FOREIGN_FILE:
         foreign = ", ".join(re.findall(r"(?m)^strange (\S+)", result.text))
-        raise WorkError(f"{foreign} was changed by somebody else; left as it is", node=result.node)
+        raise WorkError(f"{foreign} was modified outside this rollout, so corotui did not replace it", node=result.node)
     return result.expect()
 
 
 OWNER = RemoteScript(PREAMBLE + '[ ! -f "$1" ] || stat -L -c "%a %u %g" "$1"\n', timeout=TIMEOUT, name="owner")
-"""`owner ID FILE`: prints mode, user and group of a file as numbers, nothing if there is none."""
+"""`owner ID FILE`: prints the numeric mode, uid and gid of a file, or nothing if it does not exist."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,41 +209,39 @@ class FileOwner:
     mode: int
     """Permission bits."""
     uid: int
-    """Number of the owner."""
     gid: int
-    """Number of the group."""
 
 
 def parse_owner(output: str) -> FileOwner | None:
-    """Parses `MODE UID GID`; None if the output is anything else."""
+    """Parse `MODE UID GID`. Return None for any other output."""
     match = re.fullmatch(r"([0-7]{1,4}) ([0-9]{1,10}) ([0-9]{1,10})", output.strip())
     return None if match is None else FileOwner(int(match[1], 8), int(match[2]), int(match[3]))
 
 
 def parse_sums(output: str) -> dict[str, str]:
-    """Parses lines "sum PATH SHA256" to path -> sha256 ("-" for no file); other lines are ignored."""
+    """Return the checksum ("-" for a missing file) by path from "sum PATH SHA256" lines. Other lines are ignored."""
     return dict(re.findall(r"(?m)^sum ([^ \n]*) ([^ \n]*)$", output))
 
 
 async def make_key(shell: Shell, key_path: str, file_id: str, release: Version | None) -> None:
-    """Creates a key on the node as the staged file of `key_path`; `file_id` is that of the rollout.
+    """Generate a key on the node as the staged file of `key_path`, for the rollout `file_id`.
 
-    corosync-keygen before 3.0 may write straight to /etc/corosync/authkey and wait for entropy, and that of 1.4 takes
-    no options: with those releases the kernel makes the 128 bytes that they read (tools/corosync-keygen.c).
+    Before 3.0, corosync-keygen may write directly to /etc/corosync/authkey and wait for entropy, and in 1.4 it has no
+    options. For those releases, the 128 bytes that they expect are read from /dev/urandom (tools/corosync-keygen.c).
     """
     has_safe_tool = release is None or release.major >= 3
     (await KEYGEN.run(shell, file_id, key_path, "tool" if has_safe_tool else "random")).expect()
 
 
 async def fetch_key(shell: Shell, path: str) -> bytes:
-    """Returns the bytes of a key, to be held in memory only. Raises WorkError if the file is no usable key."""
+    """Read a key from a node. Keep the result in memory only. Raises WorkError if the file is not a usable key."""
     result = await shell.run(command("cat", path), privileged=True, limit=2 * MAX_KEY_SIZE, purpose=Purpose.SECRET)
-    # The message of a failed `cat` is on stderr; stdout is never shown.
+    # Never include stdout in the error, because it may contain the key.
     if not result.ok or result.truncated or not MIN_KEY_SIZE <= len(result.stdout) <= MAX_KEY_SIZE:
-        raise WorkError(f"{path} holds no usable key", node=shell.node, changed="")
+        raise WorkError(f"{path} does not contain a usable key", node=shell.node, changed="")
     return result.stdout
 
 
 def sha256_of(content: bytes) -> str:
-    """Returns the sha256 in hex, by which files are compared. Nodes are asked for it instead of a key."""
+    """Return the hexadecimal SHA-256 checksum. Files are compared by checksum, so a key need not leave its node."""
     return hashlib.sha256(content).hexdigest()

@@ -1,11 +1,12 @@
-# Shell functions that scripts share on a node. POSIX sh (dash, busybox ash, bash), also under `set -e`.
-# A script gets those that it names, and what they need themselves: see `with_functions` in remote_script.py.
-# PROC is /proc.
+# Shell functions shared by the scripts that run on nodes. They work in POSIX sh (dash, busybox ash, bash), also under
+# `set -e`. A script receives only the functions that it uses, and their dependencies; see `with_functions` in
+# remote_script.py. PROC is /proc.
 
-# Limits and sections
+# Timeouts and sections
 
-# limit SECONDS TOOL...: ends a tool that takes longer, and returns 124. It prints a line that names the tool: within a
-# section to the script's stdout (file descriptor 3, `frames`), else to stderr. `tool_name` overrides the name.
+# limit SECONDS TOOL...: run a tool with a timeout. On timeout, return 124 and print a line with the tool's name (or
+# `tool_name`, if set). Inside a section, the line goes to the script's stdout (descriptor 3, `frames`); otherwise to
+# stderr.
 limit() {
     command -v "$2" >/dev/null 2>&1 || return 127
     if command -v timeout >/dev/null 2>&1; then
@@ -19,8 +20,8 @@ limit() {
     return 124
 }
 
-# section NAME COMMAND...: what the command prints on stdout, and its exit code. It runs in this shell: that costs no
-# process, and the next section has the variables that it sets. After a tool hung (124), `ask` asks no other.
+# section NAME COMMAND...: print the command's stdout and exit code between markers. The command runs in this shell,
+# which saves a process and keeps its variables for later sections. After a timeout (124), `ask` runs no more tools.
 section() {
     printf '%s begin %s\n' "$mark" "$1"
     part=$1
@@ -31,20 +32,20 @@ section() {
     printf '\n%s end %s %s\n' "$mark" "$part" "$1"
 }
 
-# ask TOOL...: runs one of corosync's tools. They may wait for ever while the ring forms, so after one hung the others are
-# not run (125). They are not run either while no daemon runs: they connect to abstract sockets, which any user may bind
-# then, and do not look who answers (libqb 2.0.6).
+# ask TOOL...: run a corosync query tool. These tools can block indefinitely while a membership forms, so after one
+# timeout the rest are skipped (125). They are also skipped if the daemon is not running. Any user could then bind the
+# abstract sockets that they connect to, and they do not authenticate the server (libqb 2.0.6).
 ask() {
     [ -z "$silent" ] || return 125
     command -v "$1" >/dev/null 2>&1 || return 127
     if [ -z "$corosync_pids" ]; then
-        echo "no corosync of root runs, so $1 was not asked (CS_ERR_LIBRARY)"
+        echo "corosync is not running as root, so $1 was skipped (CS_ERR_LIBRARY)"
         return 1
     fi
     limit 5 "$@" 2>&1
 }
 
-# corosync_map: a section with the map of the daemon that runs; of corosync 1.x its object database.
+# corosync_map: print a section with the running daemon's cmap, or its object database on corosync 1.x.
 corosync_map() {
     if command -v corosync-cmapctl >/dev/null 2>&1; then
         section cmap ask corosync-cmapctl
@@ -53,8 +54,8 @@ corosync_map() {
     fi
 }
 
-# test_config SECONDS FILE HOW COROSYNC...: runs `corosync -t` on FILE without writing to the node's logs, prints its
-# messages on stdout and returns its exit code. HOW is "option" if corosync has `-c` (3.x), or "variable" (2.x).
+# test_config SECONDS FILE HOW COROSYNC...: run `corosync -t` on FILE without writing to the node's logs, print its
+# messages on stdout and return its exit code. HOW is "option" if corosync has `-c` (3.x), or "variable" (2.x).
 #
 # The test logs like a daemon, and ends with "exiting normally" (exec/main.c). So it reads a copy of FILE that logs to
 # stderr instead of the log file, with the same line numbers. The copy goes through a pipe, as FILE may contain the key.
@@ -92,9 +93,10 @@ test_config() {
 
 # Daemons
 
-# daemon_pids NAME: the processes of this node's daemon NAME, one a line. Any user can give a process that name. A daemon
-# runs as root, from a program of that name ("(deleted)" follows it after an upgrade), and neither in a container nor only
-# to print its version (-v) or to test a file (-t). Who is not root sees the name alone.
+# daemon_pids NAME: print the PIDs of this node's daemon NAME, one per line. Any user can give a process that name, so a
+# process only counts if it runs as root from an executable with that name (followed by "(deleted)" after an upgrade).
+# It must not be in a container, or be started only to print the version (-v) or test a file (-t). Without root
+# privileges, the owner, container and executable are not checked.
 daemon_pids() {
     local process program
     for process in $(grep -lsx "$1" "$PROC"/[0-9]*/comm); do
@@ -108,34 +110,34 @@ daemon_pids() {
     done 2>/dev/null
 }
 
-# while_running COMMAND...: runs a command that asks corosync's tools, and returns its exit code. Returns 1 and says why
-# unless the same daemon runs before and after it: see `ask`.
+# while_running COMMAND...: run a command that uses corosync's query tools, and return its exit code. Unless the same
+# daemon is running before and after the command, print the reason and return 1. See `ask`.
 while_running() {
     local running
     running=$(daemon_pids corosync)
     if [ -z "$running" ]; then
-        echo "no corosync of root runs" >&2
+        echo "corosync is not running as root" >&2
         return 1
     fi
     "$@" </dev/null
     set -- "$?"
     if [ "$(daemon_pids corosync)" != "$running" ]; then
-        echo "corosync ended while it was asked" >&2
+        echo "corosync exited during the query" >&2
         return 1
     fi
     return "$1"
 }
 
-# corosync_journal COMMAND...: runs a journalctl for what corosync.service wrote, what systemd wrote about it, and what a
-# corosync wrote that root started by hand. A field that begins with _ is set by journald, any other by the process that
-# writes the line (systemd.journal-fields(7)).
+# corosync_journal COMMAND...: run a journalctl command for the messages from corosync.service, from systemd about that
+# unit, and from a corosync that root started manually. Fields that start with _ are set by journald; all others are set
+# by the process that logs the message (systemd.journal-fields(7)).
 corosync_journal() {
     "$@" _SYSTEMD_UNIT=corosync.service + UNIT=corosync.service _PID=1 + SYSLOG_IDENTIFIER=corosync _UID=0
 }
 
-# recent_log MS FORM [UNTIL]: what `corosync_journal` selects of the last MS milliseconds, without the last UNTIL, as
-# `journalctl -o FORM` prints it. An age, not a time of day: the node's clock may differ from the operator's. Without a
-# journal all of syslog. If `most_lines` is set, no more than these: journald finds them from the end.
+# recent_log MS FORM [UNTIL]: print the `corosync_journal` messages from MS to UNTIL milliseconds ago, formatted by
+# `journalctl -o FORM`. The times are relative because the node's clock may differ from the operator's. Without a
+# journal, print all corosync lines from syslog. `most_lines`, if set, limits the output to the newest journal lines.
 recent_log() {
     if [ -d /run/systemd/system ]; then
         corosync_journal limit 8 journalctl -q --no-pager ${most_lines:+-n "$most_lines"} -o "$2" --since="-$1ms" --until="-${3:-0}ms"
@@ -144,8 +146,8 @@ recent_log() {
     fi
 }
 
-# service_state: corosync's service as systemd shows it, and Pacemaker's where that has run before. With SysV the same in
-# systemd's words.
+# service_state: print the systemd properties of the corosync service, and of Pacemaker if it has ever run. On SysV,
+# print the equivalent state in the same format.
 service_state() {
     set -- corosync
     [ ! -e /var/lib/pacemaker/cib/cib.xml ] || set -- corosync pacemaker
@@ -165,10 +167,10 @@ service_state() {
     done
 }
 
-# processes: of the daemons corosync and pacemakerd "NAME PID STATE PARENT since=UNIX-TIME policy=NUMBER in=UNIT COMMAND".
-# UNIT is that of a corosync with mounts of its own: it reads other files than the node's, and belongs to a container.
-# STATE is the letter of proc(5), and F for a process whose control group is frozen: the kernel calls that S, or D.
-# Root could have put a newline into a command line. `pacemaker_pids` is known afterwards.
+# processes: print "NAME PID STATE PARENT since=UNIX-TIME policy=NUMBER in=UNIT COMMAND" for each corosync and
+# pacemakerd daemon, and set `pacemaker_pids`. UNIT is set for a corosync in its own mount namespace, which belongs to a
+# container and does not read the node's files. STATE is the letter from proc(5), or F if the control group is frozen
+# (which the kernel reports as S or D). Control characters are removed from COMMAND, because it could contain a newline.
 processes() {
     up=0
     read -r up _ <"$PROC/uptime"
@@ -179,7 +181,7 @@ processes() {
             unit=$(sed -n 's#^.*:.*/##p' "$PROC/$pid/cgroup" | grep -m 1 .)
         fi
         read -r name <"$PROC/$pid/comm" && read -r line <"$PROC/$pid/stat" || continue
-        set -- ${line##*) } # without its first two fields: see proc(5)
+        set -- ${line##*) } # drop the first two fields; see proc(5)
         state=$1 waits=
         read -r waits <"$PROC/$pid/wchan"
         case $state/$waits in S/get_signal | S/*freezer* | D/*refrigerator | D/*poll*) state=F ;; esac
@@ -192,10 +194,10 @@ processes() {
 
 # Files
 
-# say_sums FILE...: a line "sum FILE SHA256" for each; "-" where there is none, "unreadable" for what cannot be read or is
-# no regular file. Ends the script where the sums take too long.
+# say_sums FILE...: print "sum FILE SHA256" for each file. The checksum is "-" for a missing file, and "unreadable" for
+# one that cannot be read or is not a regular file. Exit the script on timeout.
 say_sums() {
-    local file hashes hash # scripts have such names, too; dash, ash and bash know `local`
+    local file hashes hash # callers use the same variable names; dash, ash and bash support `local`
     for file; do
         shift
         if [ -f "$file" ]; then
@@ -219,18 +221,18 @@ say_sums() {
     fi
 }
 
-# sum_of FILE: its sha256, or "-" or "unreadable" as in `say_sums`.
+# sum_of FILE: print the checksum of a file, or "-" or "unreadable" as in `say_sums`.
 sum_of() {
-    local said
-    said=$(say_sums "$1") || exit
-    echo "${said##* }"
+    local line
+    line=$(say_sums "$1") || exit
+    echo "${line##* }"
 }
 
-# settle FILE: a rename is on the disk only once its directory is (fsync(2)). `sync FILE` came with coreutils 8.24; before,
-# and with `-f`, it also waits for what databases write there.
+# settle FILE: sync the file's directory, which makes a rename durable (fsync(2)). `sync FILE` needs coreutils 8.24.
+# Older versions, like `sync -f`, also wait for pending database writes.
 settle() { sync "${1%/*}" 2>/dev/null || sync; }
 
-# is_held TOKEN: whether the holder with that token has the node's lock now (lock.py); true for "-".
+# is_held TOKEN: succeed if the node's lock is held with this token (lock.py), or if TOKEN is "-".
 is_held() {
     [ "$1" != - ] || return 0
     dir=/run/corotui

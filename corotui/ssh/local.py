@@ -1,4 +1,4 @@
-"""The shell for a node that is this machine."""
+"""The shell for a node that is the local machine."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from corotui.ssh.prompts import CachedPrompts, NonInteractive
 
 
 class LocalShell(CommandShell):
-    """A Shell on this machine. Privileged commands go through sudo unless this process is root."""
+    """A Shell on the local machine. Privileged commands use sudo unless this process runs as root."""
 
     def __init__(
         self,
@@ -25,14 +25,14 @@ class LocalShell(CommandShell):
         report: EventSink = ignore_event,
         prompts: CachedPrompts | None = None,
     ) -> None:
-        """`prompts`: answers that are shared with other shells. Without it nobody is asked."""
+        """`prompts` is the password cache shared with other shells. Without it, the operator is never prompted."""
         root = os.geteuid() == 0
         user = "root" if root else getpass.getuser()
         cached = prompts or CachedPrompts(NonInteractive())
         super().__init__(node.name, user, sudo=not root, prompts=cached, report=report)
 
     async def _spawn(self, line: str) -> Process:
-        # Never our own stdin: a command that reads it would take key presses from the console.
+        # Never inherit stdin, or a command that reads it would take key presses from the console.
         pipe = asyncio.subprocess.PIPE
         try:
             transport, protocol = await asyncio.get_running_loop().subprocess_exec(
@@ -44,13 +44,13 @@ class LocalShell(CommandShell):
                 start_new_session=True,
             )
         except OSError as error:
-            what = f"no process can be started on this machine: {error.strerror or error}"
+            what = f"cannot start a process on this machine: {error.strerror or error}"
             raise NodeUnreachableError(what, node=self.node, stage="run") from None
         return _LocalProcess(transport, protocol)
 
 
 class _Protocol(SubprocessStreamProtocol):
-    """Reports when the process exits. asyncio's own wait also waits for the ends of its streams, maybe much later."""
+    """Signals when the process exits. asyncio's own wait also waits for its streams, which may close much later."""
 
     def __init__(self) -> None:
         super().__init__(CHUNK, asyncio.get_running_loop())
@@ -63,7 +63,7 @@ class _Protocol(SubprocessStreamProtocol):
 
 
 class _LocalProcess(Process):
-    """A Process on this machine, in a session of its own."""
+    """A local Process that runs in its own session."""
 
     def __init__(self, transport: asyncio.SubprocessTransport, protocol: _Protocol) -> None:
         self._transport = transport
@@ -81,5 +81,5 @@ class _LocalProcess(Process):
             try:
                 os.killpg(self._transport.get_pid(), signal.SIGKILL)
             except (ProcessLookupError, PermissionError):
-                pass  # gone, or root's: `CommandShell` killed it through sudo before
-        self._transport.close()  # else pipes that a daemon holds would stay open
+                pass  # already exited, or owned by root and already killed by `CommandShell` through sudo
+        self._transport.close()  # otherwise pipes inherited by a daemon would stay open

@@ -1,9 +1,9 @@
-"""The locks on the nodes of a cluster: one operator at a time changes them.
+"""Locks on the nodes of a cluster, so that only one operator changes them at a time.
 
-A lock is `flock` on a file below /run/corotui, which only root can enter. It is held by the process of one channel,
-and the kernel frees it when that process ends, by whatever means. The process ends when its stdin ends (corotui ended,
-or sshd noticed that the connection is gone) and when no line arrived for LEASE seconds: sshd itself never notices a
-network that was lost while nothing is sent (ClientAliveInterval is 0 by default, sshd_config(5)).
+A lock is an `flock` on a file in /run/corotui, which only root can access. It is held by a process on one ssh channel,
+and the kernel releases it when that process exits for any reason. The process exits when its stdin closes (corotui
+exited, or sshd detected a lost connection), or after LEASE seconds without a heartbeat. The lease is needed because
+sshd does not detect a network failure on an idle connection (ClientAliveInterval is 0 by default, sshd_config(5)).
 """
 
 from __future__ import annotations
@@ -22,17 +22,18 @@ from corotui.ssh.fanout import Shells, on_each, wait_for_event
 from corotui.ssh.shell import LineSession, Shell
 
 LEASE = 20
-"""Seconds without a line from the holder after which the node frees its lock."""
+"""Seconds without a heartbeat after which the node releases its lock."""
 PATIENCE = 1
-"""Seconds for which a taken lock is waited for before it is refused: a process that was killed is gone by then."""
+"""Seconds to wait for a busy lock before giving up. This gives a killed holder time to exit."""
 
 BEAT = 2.0
-"""Seconds between two signs of life of a holder."""
+"""Seconds between heartbeats."""
 HELD_FOR = 15.0
-"""Seconds after a confirmed sign of life for which the lock counts as held; less than LEASE, so that a holder whose
-node no longer answers stops before the node frees the lock."""
+"""Seconds after a confirmed heartbeat during which the lock is considered held. This is less than LEASE, so that a
+holder that cannot reach the node stops before the node releases the lock.
+"""
 _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-"""A clock that goes on while this machine sleeps. On Linux CLOCK_MONOTONIC stands still then, on macOS it does not."""
+"""A clock that keeps running during suspend. CLOCK_MONOTONIC stops during suspend on Linux, but not on macOS."""
 
 _FOLDER = "dir=/run/corotui; [ -d /run ] || dir=/var/run/corotui"
 
@@ -41,11 +42,11 @@ umask 077
 {_FOLDER}
 [ -d "$dir" ] || mkdir -m 700 "$dir" 2>/dev/null
 if [ -L "$dir" ] || [ ! -d "$dir" ] || [ ! -O "$dir" ]; then
-  echo "error $dir is not a directory of root"
+  echo "error $dir is not a directory owned by root"
   exit 1
 fi
 chmod 700 "$dir" || exit 1
-command -v flock >/dev/null 2>&1 || {{ echo "error there is no flock, which util-linux brings"; exit 1; }}
+command -v flock >/dev/null 2>&1 || {{ echo "error flock is missing; install util-linux"; exit 1; }}
 id=
 for file in /etc/machine-id /var/lib/dbus/machine-id; do
   [ -n "$id" ] || [ ! -r "$file" ] || read -r id <"$file"
@@ -78,26 +79,26 @@ exit 0
 
 
 def hold_command() -> str:
-    """Returns the command that holds a node's lock.
+    """Return the command that holds a node's lock.
 
-    It prints "node MACHINE-ID NAME". Then it answers lines: "take TOKEN TEXT" with "held", or with "busy TEXT" of the
-    other holder and its end; "hold TOKEN TEXT" with "held".
-    "error WHY" means that it cannot hold a lock.
+    It prints "node MACHINE-ID NAME" and then reads requests. It answers "take TOKEN TEXT" with "held", or prints "busy
+    TEXT" with the other holder's text and exits. It answers "hold TOKEN TEXT" with "held". "error REASON" means that
+    locking is not possible on this node.
     """
-    # bash can wait for a line with a limit, and so can busybox. dash cannot.
+    # bash and busybox support `read -t`, but dash does not.
     return f'exec "$(command -v bash || command -v sh)" {command("-c", _HOLD, "corotui-lock")}'
 
 
 class NodeLock:
-    """The lock on one node. `open` it, `take` it, and `release` it in any case."""
+    """The lock on one node. Call `open`, then `take`, and always `release`."""
 
     def __init__(self, shell: Shell, token: str) -> None:
-        """`token` marks this holder; scripts on the node compare it."""
+        """`token` identifies this holder to the scripts on the node."""
         self.node = shell.node
         self.identity = ""
-        """What tells this node from all others, whatever it is called: its machine id and its own name."""
+        """The machine ID and host name, which identify the node regardless of its name in cluster.toml."""
         self.lost = ""
-        """Why the lock is not held any more, "" if it is or was never taken."""
+        """Why the lock was lost. Empty if it is held or was never acquired."""
         self._shell = shell
         self._token = token
         self._text = ""
@@ -110,39 +111,41 @@ class NodeLock:
 
     @property
     def is_held(self) -> bool:
-        """Whether the node has confirmed the lock recently enough to rely on it."""
+        """True if the node has confirmed the lock recently enough to rely on it."""
         recent = self._confirmed is not None and time.clock_gettime(_CLOCK) - self._confirmed < HELD_FOR
         return recent and not self.lost
 
     async def open(self) -> None:
-        """Opens the channel and learns the node's identity. Raises what `Shell.run` raises."""
-        # The channel is entered and left in one task, because its time limits belong to the task that enters them.
+        """Open the channel and read the node's identity. Raises the errors of `Shell.run`."""
+        # One task must both open and close the channel, because its timeouts are bound to the task that opens it.
         self._task = asyncio.create_task(self._keep_open())
         await asyncio.shield(self._opened)
 
     async def take(self, holder: LockHolder) -> None:
-        """Takes the lock. A taken one is waited for for a second, as its holder may just be ending.
+        """Acquire the lock. If it is busy, wait a second in case the holder is about to exit.
 
-        Raises LockedError, which says who holds it, and WorkError if the node has none of what a lock needs.
+        Raises LockedError, which identifies the holder, or WorkError if the node does not support locking.
         """
         self._text = holder.to_text()
-        answer = await self._ask("take")
-        if answer.startswith("busy"):
-            other = LockHolder.parse(answer.partition(" ")[2])
+        response = await self._request("take")
+        if response.startswith("busy"):
+            other = LockHolder.parse(response.partition(" ")[2])
+            who = f": {other.sentence}" if other else ""
             raise LockedError(
-                f"Another operator changes this node{f': {other.sentence}' if other else ''}",
+                f"locked by another corotui process{who}",
                 node=self.node,
-                next_step=f"Wait until that ends. If its connection is lost, the node frees the lock within {LEASE} s.",
+                next_step="Wait for that process to finish. "
+                f"If its connection is lost, the node releases the lock within {LEASE} s.",
             )
-        if answer != "held":
-            raise _no_lock(self.node, answer)
+        if response != "held":
+            raise _lock_error(self.node, response)
 
     def show_step(self, holder: LockHolder) -> None:
-        """Has the node show this text to others with the next sign of life, thus after BEAT seconds at the latest."""
+        """Update the holder's description on the node with the next heartbeat, within BEAT seconds."""
         self._text = holder.to_text()
 
     async def release(self) -> None:
-        """Gives the lock back and closes the channel. Never raises."""
+        """Release the lock and close the channel. Never raises."""
         self._released.set()
         if self._task is not None:
             await asyncio.wait([self._task])
@@ -154,70 +157,71 @@ class NodeLock:
                 async with asyncio.timeout(HELD_FOR):
                     first = await session.read_line()
                 if not first.startswith("node "):
-                    raise _no_lock(self.node, first)
+                    raise _lock_error(self.node, first)
                 self.identity = first.removeprefix("node ")
                 self._opened.set_result(None)
                 await self._confirm_until_released()
         except TimeoutError:
-            self._end(WorkError(f"the lock got no answer within {HELD_FOR:g} s", node=self.node))
+            self._end(WorkError(f"the lock request timed out after {HELD_FOR:g} s", node=self.node))
         except CommandError as error:
-            self._end(_no_lock(self.node, error.output.replace("\n", " ")))
+            self._end(_lock_error(self.node, error.output.replace("\n", " ")))
         except CorotuiError as error:
             self._end(error)
         finally:
-            self._end(WorkError("its channel ended", node=self.node))
+            self._end(WorkError("the lock's ssh channel closed", node=self.node))
 
     def _end(self, error: CorotuiError) -> None:
-        """Records that the channel ended with an error. The first error stays."""
+        """Record that the channel closed with an error. Only the first error is kept."""
         if not self._released.is_set():
             self.lost = self.lost or error.what
         if not self._opened.done():
             self._opened.set_exception(error)
 
     async def _confirm_until_released(self) -> None:
-        """Sends a sign of life every BEAT seconds."""
+        """Send a heartbeat every BEAT seconds."""
         while not await wait_for_event(self._released, BEAT):
             if self._confirmed is not None:
-                await self._ask("hold")
+                await self._request("hold")
 
-    async def _ask(self, word: str) -> str:
-        """Sends a line and returns the answer. Raises TimeoutError after HELD_FOR seconds."""
+    async def _request(self, request: str) -> str:
+        """Send a request and return the response. Raises TimeoutError after HELD_FOR seconds."""
         session = self._session
         assert session is not None
         async with self._one_at_a_time, asyncio.timeout(HELD_FOR):
             sent = time.clock_gettime(_CLOCK)
-            await session.write_line(f"{word} {self._token} {self._text}")
-            answer = await session.read_line()
-        if answer == "held":
+            await session.write_line(f"{request} {self._token} {self._text}")
+            response = await session.read_line()
+        if response == "held":
             self._confirmed = sent
-        return answer
+        return response
 
 
-def _no_lock(node: str, said: str) -> WorkError:
-    reason = said.removeprefix("error ").strip() or "the command ended"
-    return WorkError(f"the lock of the node cannot be held: {reason}", node=node)
+def _lock_error(node: str, output: str) -> WorkError:
+    reason = output.removeprefix("error ").strip() or "the lock command exited"
+    return WorkError(f"cannot lock the node: {reason}", node=node)
 
 
 class ClusterLock:
-    """The locks on all nodes of one change."""
+    """The locks on all nodes that a change involves."""
 
-    def __init__(self, shells: Shells, holder: LockHolder, tell_directory: Callable[[str], None]) -> None:
-        """`tell_directory` shows a step in the lock of the cluster directory."""
+    def __init__(self, shells: Shells, holder: LockHolder, record_step: Callable[[str], None]) -> None:
+        """`record_step` writes the current step to the lock file of the cluster directory."""
         self.token = secrets.token_hex(8)
-        """What marks this holder on the nodes."""
+        """Identifies this holder on the nodes."""
         self._shells = shells
         self.holder = holder
-        """What the locks say about this process."""
-        self._tell_directory = tell_directory
+        """The description of this process that is stored in the locks."""
+        self._record_step = record_step
         self._locks: dict[str, NodeLock] = {}
 
     async def take_all(self) -> None:
-        """Takes the locks of all nodes, or none.
+        """Acquire the locks of all nodes.
 
-        One after another, in the order of the nodes' machine ids, which is the same for everybody, whatever their
-        directories call the nodes. So two changes that overlap cannot refuse each other: the first to have a node goes
-        on.
-        Raises LockedError for the first node that another holds; the error of a node that cannot be locked.
+        The locks are acquired one at a time in order of machine ID, which is the same for all operators regardless of
+        their node names. Two overlapping changes therefore cannot block each other; the first to lock a shared node
+        proceeds.
+
+        Raises LockedError for the first node that is already locked, or the error of a node that cannot be locked.
         """
         results = await on_each(self._shells.by_node, self._open)
         results.raise_all()
@@ -225,9 +229,9 @@ class ClusterLock:
             await self._take(lock)
 
     async def ensure(self, node: str) -> bool:
-        """Takes the lock of a node again if it was lost. Returns whether that was necessary.
+        """Reacquire a node's lock if it was lost. Return True if that was necessary.
 
-        Raises LockedError if another has it now, and what `take_all` raises.
+        Raises LockedError if another process now holds it, and the other errors of `take_all`.
         """
         lock = self._locks.get(node)
         if lock is not None and lock.is_held:
@@ -238,23 +242,23 @@ class ClusterLock:
         return True
 
     def raise_if_lost(self, node: str) -> None:
-        """Raises WorkError if the lock of a node is not held any more."""
+        """Raise WorkError if a node's lock is no longer held."""
         lock = self._locks.get(node)
         if lock is None or not lock.is_held:
-            reason = lock.lost if lock is not None and lock.lost else "the node no longer confirms it"
+            reason = lock.lost if lock is not None and lock.lost else "the node stopped responding to heartbeats"
             raise WorkError(f"the lock on the node was lost: {reason}", node=node)
 
     def show_step(self, step: str) -> None:
-        """Shows others at which step this change is."""
+        """Record the current step in all locks, where other operators can see it."""
         if step == self.holder.step:
             return
         self.holder = replace(self.holder, step=step)
-        self._tell_directory(step)
+        self._record_step(step)
         for lock in self._locks.values():
             lock.show_step(self.holder)
 
     async def release_all(self) -> None:
-        """Gives back all locks. Never raises."""
+        """Release all locks. Never raises."""
         await on_each(self._locks, lambda node: self._locks[node].release())
 
     async def _open(self, node: str) -> NodeLock:
@@ -266,18 +270,18 @@ class ClusterLock:
         try:
             await lock.take(self.holder)
         except TimeoutError:
-            raise WorkError("the lock of the node cannot be had: it does not answer", node=lock.node) from None
+            raise WorkError("cannot lock the node because it does not respond", node=lock.node) from None
 
 
 @asynccontextmanager
 async def lock_nodes(
-    shells: Shells, holder: LockHolder, tell_directory: Callable[[str], None] = lambda step: None
+    shells: Shells, holder: LockHolder, record_step: Callable[[str], None] = lambda step: None
 ) -> AsyncIterator[ClusterLock]:
-    """Holds the locks of all nodes of `shells` while the block runs; raises what `ClusterLock.take_all` raises."""
-    lock = ClusterLock(shells, holder, tell_directory)
+    """Hold the locks of all nodes in `shells` during the block. Raises the errors of `ClusterLock.take_all`."""
+    lock = ClusterLock(shells, holder, record_step)
     try:
         await lock.take_all()
         yield lock
     finally:
-        # A second cancellation must not leave locks behind that only the end of the process frees.
+        # Shielded, so that a second cancellation cannot leave the nodes locked until this process exits.
         await asyncio.shield(asyncio.ensure_future(lock.release_all()))

@@ -1,4 +1,4 @@
-"""The client side of one ssh handshake: checks the host key, then logs in with keys, passwords and codes."""
+"""The client side of an ssh handshake: host key verification, then login with keys, passwords and one-time codes."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from corotui.ssh.openssh import HostKeys, SshTarget, public_key_text, revocation
 from corotui.ssh.prompts import CachedPrompts, Secret
 
 STAGE_TIMEOUT = 10.0
-"""Seconds for each of resolve, connect, handshake and authenticate. The time that the operator takes does not count."""
+"""Seconds allowed for each stage (resolve, connect, handshake, authenticate), excluding time spent in prompts."""
 PASSWORD_TRIES = 3
-"""Passwords that are sent to a node at most, counted over both methods: password and keyboard-interactive."""
+"""Maximum passwords sent to a node, for password and keyboard-interactive authentication together."""
 PASSPHRASE_TRIES = 3
-"""Passphrases that are tried at most for one key file."""
+"""Maximum passphrase attempts for one key file."""
 _OTHER_PASSWORD = re.compile(r"one.time|\b(otp|new|current)\b", re.IGNORECASE)  # not the login password
-_DEFAULT_KEY = re.compile(r"id_(rsa|dsa|ecdsa|ed25519|xmss)(_sk)?")  # ssh names them all, whether they exist or not
+_DEFAULT_KEY = re.compile(r"id_(rsa|dsa|ecdsa|ed25519|xmss)(_sk)?")  # `ssh -G` lists these even if they do not exist
 
 
 class LoginClient(asyncssh.SSHClient):
-    """Answers asyncssh during the handshake.
+    """Implements asyncssh's callbacks during the handshake.
 
-    The host keys that known_hosts trusts are accepted. With any other key the handshake fails; `presented` has it.
+    Only host keys that known_hosts trusts are accepted. Any other key fails the handshake and is stored in `presented`.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class LoginClient(asyncssh.SSHClient):
         known: HostKeys,
         on_lost: Callable[[str], None],
     ) -> None:
-        """`clock` is the time limit of the current stage. `on_lost` gets the reason when a working connection ends."""
+        """`clock` is the current stage's timeout. `on_lost` is called with the reason if the connection is lost later."""
         self._node = node
         self._target = target
         self._known = known
@@ -57,19 +57,19 @@ class LoginClient(asyncssh.SSHClient):
         self.stage = "connect"
         """The stage that was reached: "connect" or "authenticate"."""
         self.presented = ""
-        """The host key or certificate that the node sent, as type and base64; "" before."""
+        """The host key or certificate that the node sent, as type and base64. Empty until it is received."""
         self.revoked_because = ""
-        """Why the host key must never be accepted, "" if nothing says so."""
+        """Why the host key must be rejected. Empty if it is not revoked."""
         self.refused_because = ""
-        """What sshd said after a key was offered, such as that the account has expired; "" for nothing."""
+        """Any message that sshd sent after authentication began, for example that the account has expired."""
         self.was_prompted = False
-        """Whether the operator was asked. Meanwhile the node may have ended the connection (LoginGraceTime of sshd)."""
+        """True if the operator was prompted. sshd may have closed the connection in the meantime (LoginGraceTime)."""
         self.has_connection = False
-        """Whether asyncssh has the connection, and closes it. Not before a jump host has reached the port."""
+        """True once asyncssh owns the connection and will close it. False until a jump host has reached the port."""
 
     @property
     def tried(self) -> str:
-        """What was offered to the node, and which keys could not be used."""
+        """A description of the credentials that were offered, and of the keys that could not be used."""
         tried = ", ".join([*self._client_keys.tried, *self._methods]) or "nothing (no key, no password)"
         return "; ".join([tried, *self._client_keys.notes])
 
@@ -77,15 +77,15 @@ class LoginClient(asyncssh.SSHClient):
         self.has_connection = True
         accept = conn.validate_server_host_key
 
-        def validate(key_data: bytes, *signature: bytes) -> asyncssh.SSHKey:  # with a signature since asyncssh 2.25
+        def validate(key_data: bytes, *signature: bytes) -> asyncssh.SSHKey:  # asyncssh 2.25 adds a signature
             self.presented = public_key_text(key_data)
             self.revoked_because = revocation(self._target, self._known, key_data)
             if self.revoked_because:
                 raise asyncssh.HostKeyNotVerifiable(self.revoked_because)
             return accept(key_data, *signature)
 
-        # asyncssh shows a certificate to no callback, and knows no revocation files
-        conn.validate_server_host_key = validate  # type: ignore[method-assign, assignment]
+        # asyncssh passes certificates to no callback, and does not support revocation files.
+        conn.validate_server_host_key = validate  # type: ignore[method-assign, assignment]  # no public hook exists
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         return public_key_text(key.public_data) in self._known.trusted
@@ -95,12 +95,12 @@ class LoginClient(asyncssh.SSHClient):
 
     def begin_auth(self, username: str) -> None:
         if not self.presented:
-            raise asyncssh.HostKeyNotVerifiable("its host key was not seen")
+            raise asyncssh.HostKeyNotVerifiable("the server did not present a host key")
         self.stage = "authenticate"
         self._restart_clock()
 
     def auth_banner_received(self, msg: str, lang: str) -> None:
-        if self._batches is not None or self._methods:  # before, every login gets the same banner
+        if self._batches is not None or self._methods:  # an earlier banner is the same for every login
             self.refused_because = one_line(msg, limit=300).strip()
 
     def auth_completed(self) -> None:
@@ -110,7 +110,7 @@ class LoginClient(asyncssh.SSHClient):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._client_keys.close()
-        # a connection that broke, or was given up, says nothing about the password
+        # A lost or abandoned connection does not mean that the password was wrong.
         refused = isinstance(exc, asyncssh.DisconnectError) and not isinstance(exc, asyncssh.ConnectionLost)
         if refused and self._last_password is not None:
             self._prompts.password_refused(self._target.password_scope, self._last_password)
@@ -140,10 +140,11 @@ class LoginClient(asyncssh.SSHClient):
         return await self._answer("keyboard-interactive", questions)
 
     async def _answer(self, method: str, questions: Sequence[str]) -> list[str] | None:
-        """Returns the operator's answers, None if they decline. PAM usually asks for the password, as sshd does."""
+        """Return the operator's answers, or None if the operator declines. PAM usually prompts for the password."""
         answers: list[str] = []
         for question in questions:
-            destination, scope = self._target.destination_and_route, self._target.password_scope
+            destination = self._target.destination_and_route
+            scope = self._target.password_scope
             is_password = "assword" in question and not _OTHER_PASSWORD.search(question)
             with self._waiting():
                 if is_password:
@@ -152,7 +153,7 @@ class LoginClient(asyncssh.SSHClient):
                 else:
                     answer = await self._prompts.code(self._node, f"{destination} asks: {question}")
             if answer is None:
-                self._password_tries = PASSWORD_TRIES  # ends the other method, too: it would ask for the same password
+                self._password_tries = PASSWORD_TRIES  # also ends the other method, which uses the same password
                 return None
             if is_password:
                 self._last_password = answer
@@ -164,7 +165,7 @@ class LoginClient(asyncssh.SSHClient):
         return answers
 
     async def wait_for_answers(self) -> None:
-        """Returns when the operator has answered all questions about this connection, which may be lost."""
+        """Wait until the operator has answered all prompts for this connection, even if it was lost."""
         await self._client_keys.wait_for_answers()
 
     async def _passphrase(self, path: str, wrong: Secret | None) -> Secret | None:
@@ -173,7 +174,7 @@ class LoginClient(asyncssh.SSHClient):
 
     @contextmanager
     def _waiting(self) -> Iterator[None]:
-        """Pauses the time limit while the operator is asked. The node's own limit may end meanwhile."""
+        """Pause the timeout during a prompt. The node's own timeout keeps running."""
         self.was_prompted = True
         self._set_clock(None)
         try:
@@ -182,37 +183,40 @@ class LoginClient(asyncssh.SSHClient):
             self._restart_clock()
 
     def _restart_clock(self) -> None:
-        """Starts the time of the stage again."""
+        """Restart the timeout of the current stage."""
         self._set_clock(asyncio.get_running_loop().time() + STAGE_TIMEOUT)
 
     def _set_clock(self, when: float | None) -> None:
-        """Sets the end of the stage, in the loop's seconds; not any more where the handshake has ended."""
-        with suppress(RuntimeError):  # a question may outlast the handshake; a timeout does not tell that it was left
+        """Set the stage's deadline in event loop time. This has no effect once the handshake has ended."""
+        # A prompt may outlast the handshake, and a Timeout cannot report that it has exited.
+        with suppress(RuntimeError):
             self._clock.reschedule(when)
 
 
 class ClientKeys:
     """The key pairs for one target, in the order in which ssh offers them.
 
-    First the agent's keys that the configuration names, then the agent's other keys, then the key files. Files that
-    need a passphrase come last.
+    Agent keys that are listed in the configuration come first, then other agent keys, then key files. Encrypted key
+    files come last.
     """
 
     def __init__(self, target: SshTarget, passphrase: Callable[[str, Secret | None], Awaitable[Secret | None]]) -> None:
-        """`passphrase` asks for the passphrase of a file. It gets the path and the last wrong answer, and returns None
-        if the operator gives none."""
+        """`passphrase` prompts for a key file's passphrase, given its path and the last wrong answer.
+
+        It returns None if the operator declines.
+        """
         self._target = target
         self._passphrase = passphrase
         self.notes: list[str] = []
-        """Which keys could not be used, and why."""
+        """Messages about keys that could not be used."""
         self.tried: list[str] = []
-        """What was offered to the node."""
+        """The keys that were offered to the node."""
         self._agent: asyncssh.SSHAgentClient | None = None
         self._questions: set[asyncio.Future[str | None]] = set()
 
     async def batches(self) -> AsyncIterator[Sequence[asyncssh.SSHKeyPair]]:
-        """Yields the keys in the order to try them. Asks for a passphrase only after all earlier keys were refused."""
-        self._certificates = [each for path in self._target.certificate_files for each in self._load_certificates(path)]
+        """Yield the keys in the order to try them. Prompt for a passphrase only after all earlier keys were rejected."""
+        self._certificates = [cert for path in self._target.certificate_files for cert in self._load_certificates(path)]
         named = {path: key for path in self._target.identity_files if (key := _public_key(path))}
         if agent := await self._agent_keys([key.public_data for key in named.values()]):
             self.tried.append("the agent's keys" if len(agent) > 1 else "the agent's key")
@@ -221,9 +225,9 @@ class ClientKeys:
         encrypted: list[Path] = []
         for path in self._target.identity_files:
             if path in named and named[path].public_data in offered:
-                continue  # sshd counts each try
+                continue  # sshd counts every attempt
             if path in named and named[path].algorithm.startswith(b"sk-"):
-                self.notes.append(f"{path} belongs to a security key, which only an agent can use here")
+                self.notes.append(f"{path} is a hardware security key, which corotui can only use through an agent")
                 continue
             if pairs := self._load_key_pairs(path, encrypted):
                 self.tried.append(f"key {path}")
@@ -234,27 +238,27 @@ class ClientKeys:
                 yield pairs
 
     def close(self) -> None:
-        """Closes the connection to the agent."""
+        """Close the connection to the agent."""
         if self._agent:
             self._agent.close()
 
     async def _agent_keys(self, named: list[bytes]) -> list[asyncssh.SSHKeyPair]:
-        """Returns the keys of the agent: those that the configuration names, then the others if it allows them."""
+        """Return the agent's keys that the configuration lists, followed by its other keys if they are allowed."""
         if not self._target.agent_socket or (self._target.identities_only and not named):
             return []
         try:
             self._agent = await asyncssh.connect_agent(self._target.agent_socket)
             pairs = list(await self._agent.get_keys(named if self._target.identities_only else None))
         except (OSError, ValueError, asyncssh.Error) as error:
-            self.notes.append(f"the agent at {self._target.agent_socket} does not answer ({error})")
+            self.notes.append(f"the agent at {self._target.agent_socket} does not respond ({error})")
             return []
         pairs.sort(key=lambda pair: named.index(pair.public_data) if pair.public_data in named else len(named))
         return [*self._certified(pairs), *pairs]
 
     def _certified(self, pairs: Sequence[asyncssh.SSHKeyPair]) -> Iterator[asyncssh.SSHKeyPair]:
-        """Yields the agent's keys for which there is a certificate, with it."""
-        beside = [path.with_name(f"{path.name}-cert.pub") for path in self._target.identity_files]
-        found = [each for path in beside if path.exists() for each in self._load_certificates(path)]
+        """Yield a copy of each agent key that has a certificate, with the certificate attached."""
+        cert_paths = [path.with_name(f"{path.name}-cert.pub") for path in self._target.identity_files]
+        found = [cert for path in cert_paths if path.exists() for cert in self._load_certificates(path)]
         for certificate in (*self._certificates, *found):
             for pair in pairs:
                 if pair.public_data == certificate.key.public_data:
@@ -263,47 +267,47 @@ class ClientKeys:
                     yield certified
 
     def _load_certificates(self, path: Path) -> Sequence[asyncssh.SSHCertificate]:
-        """Returns the certificates in a file. Notes a file that holds none."""
+        """Return the certificates in a file. Add a note if the file cannot be read."""
         try:
             return asyncssh.load_certificates(path)
         except (OSError, ValueError):
-            self.notes.append(f"{path} is no certificate that can be read here")
+            self.notes.append(f"{path} cannot be read as a certificate")
             return ()
 
     def _load_key_pairs(self, path: Path, encrypted: list[Path]) -> Sequence[asyncssh.SSHKeyPair]:
-        """Returns the key pairs of a file. Adds a file that needs a passphrase to `encrypted`."""
+        """Return the key pairs in a file. If the file needs a passphrase, add it to `encrypted` instead."""
         if path.suffix == ".pub":
-            return ()  # it names a key of the agent
+            return ()  # a public key file selects a key in the agent
         try:
             return asyncssh.load_keypairs([path], certlist=self._certificates)
         except FileNotFoundError:
             if not _DEFAULT_KEY.fullmatch(path.name):
-                self.notes.append(f"there is no key file {path}")
+                self.notes.append(f"the key file {path} does not exist")
         except (asyncssh.KeyEncryptionError, asyncssh.KeyImportError) as error:
             if "assphrase" in str(error) or isinstance(error, asyncssh.KeyEncryptionError):
                 encrypted.append(path)
             else:
-                self.notes.append(f"{path} is no private key that can be read here")
+                self.notes.append(f"{path} cannot be read as a private key")
         except (OSError, ValueError) as error:
             self.notes.append(f"{path} cannot be read ({getattr(error, 'strerror', None) or error})")
         return ()
 
     async def _load_encrypted(self, path: Path) -> Sequence[asyncssh.SSHKeyPair]:
-        """Returns a key pair that asks for its passphrase when it signs: only after the server accepted the key.
+        """Return key pairs that prompt for the passphrase only when signing, after the server has accepted the key.
 
-        If the public half cannot be read without the passphrase, asks for it now.
+        If the public key cannot be read without the passphrase, prompt immediately.
         """
         if _public_key(path) is None:
-            passphrase = await self._ask_passphrase(path)
+            passphrase = await self._prompt_for_passphrase(path)
             return asyncssh.load_keypairs([path], passphrase, self._certificates) if passphrase is not None else ()
         answer: list[str | None] = []
-        # asyncssh calls it when the key signs. Its type stub allows no callable.
+        # asyncssh calls this function when the key signs, although its type stub does not allow a callable.
         answer_later = cast("str", lambda _: answer[-1])
         pairs = asyncssh.load_keypairs([path], answer_later, self._certificates)
 
-        def sign_after_asking(pair: asyncssh.SSHKeyPair) -> Callable[[bytes], Awaitable[bytes]]:
+        def sign_after_prompt(pair: asyncssh.SSHKeyPair) -> Callable[[bytes], Awaitable[bytes]]:
             async def sign(data: bytes) -> bytes:
-                answer.append(await self._ask_passphrase(path))
+                answer.append(await self._prompt_for_passphrase(path))
                 try:
                     return await asyncio.to_thread(pair.sign, data)
                 finally:
@@ -312,25 +316,25 @@ class ClientKeys:
             return sign
 
         for pair in pairs:
-            # Without `sign_async` asyncssh calls `sign` in a thread. A few threads that wait for the operator would
-            # leave none for the resolver, nor for the check of the passphrase.
-            vars(pair)["sign_async"] = sign_after_asking(pair)
+            # Without `sign_async`, asyncssh calls `sign` in a thread. A few threads waiting for the operator would
+            # exhaust the pool that the resolver and the passphrase check also need.
+            vars(pair)["sign_async"] = sign_after_prompt(pair)
         return pairs
 
     async def wait_for_answers(self) -> None:
-        """Returns when the operator has answered all questions, whether the connection is still there or not."""
+        """Wait until the operator has answered all prompts, even if the connection was lost."""
         if self._questions:
             await asyncio.wait(self._questions)
 
-    async def _ask_passphrase(self, path: Path) -> str | None:
-        """Returns the passphrase that opens the key, or None. The question stays open if the connection is lost."""
+    async def _prompt_for_passphrase(self, path: Path) -> str | None:
+        """Return the key's correct passphrase, or None. The prompt stays open if the connection is lost."""
         question = asyncio.ensure_future(self._find_passphrase(path))
         self._questions.add(question)
         question.add_done_callback(self._questions.discard)
         return await asyncio.shield(question)
 
     async def _find_passphrase(self, path: Path) -> str | None:
-        """Asks for the passphrase of a key until it opens the key, at most PASSPHRASE_TRIES times."""
+        """Prompt for a key's passphrase until it is correct, at most PASSPHRASE_TRIES times."""
         wrong: Secret | None = None
         for _ in range(PASSPHRASE_TRIES):
             answer = await self._passphrase(str(path), wrong)
@@ -344,12 +348,12 @@ class ClientKeys:
                 wrong = answer
             else:
                 return text
-        self.notes.append(f"{PASSPHRASE_TRIES} passphrases did not open {path}")
+        self.notes.append(f"the passphrase for {path} was wrong {PASSPHRASE_TRIES} times")
         return None
 
 
 def _public_key(path: Path) -> asyncssh.SSHKey | None:
-    """Returns the public half of a key file: from the file itself, or from the one beside it."""
+    """Return the public key for a key file, from the file itself or from its .pub file."""
     for candidate in (path, path.with_name(path.name + ".pub")):
         try:
             return asyncssh.read_public_key(candidate)

@@ -1,8 +1,8 @@
-"""What this machine's OpenSSH client says: how ssh reaches a host (`ssh -G`), and which host keys it knows.
+"""Queries the local OpenSSH client for a host's connection settings (`ssh -G`) and known host keys.
 
-So corotui gets in wherever `ssh` does, and refuses the host keys that `ssh` refuses. Of the configuration only what is
-read here has an effect. corotui lends nothing of this machine to a node, so ForwardAgent, ForwardX11, RemoteForward,
-SendEnv and the like are not among it.
+This lets corotui connect to the same hosts as `ssh`, and reject the same host keys. Only the settings that corotui
+reads from this output have an effect. Forwarding is always disabled, so ForwardAgent, ForwardX11, RemoteForward,
+SendEnv and similar settings are ignored.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ from corotui.errors import FileError, NodeUnreachableError
 
 SSH_PORT = 22
 ANSWER_TIMEOUT = 10.0
-"""Seconds for one answer of the client, which may run the commands of `Match exec`."""
+"""Timeout in seconds for one call of the OpenSSH client, which may run `Match exec` commands."""
 MAX_HOPS = 8
-"""Levels of jump hosts, each named by the configuration of the one before. More levels count as a circle."""
+"""Maximum depth of nested ProxyJump settings. A deeper chain is treated as a loop."""
 _USER_CONFIG = "~/.ssh/config"
-_MISTAKE = re.compile(r"^(.+?):? line (\d+): (.+)$", re.MULTILINE)
+_CONFIG_ERROR = re.compile(r"^(.+?):? line (\d+): (.+)$", re.MULTILINE)
 _KRL_MAGIC = b"SSHKRL\n\0"
-_WITHOUT_EFFECT = {
+_IGNORED_KEYWORDS = {
     "bindinterface": "BindInterface",
     "controlpath": "ControlPath",
     "knownhostscommand": "KnownHostsCommand",
@@ -45,19 +45,19 @@ _WITHOUT_EFFECT = {
 
 @dataclass(frozen=True, slots=True)
 class SshTarget:
-    """One ssh connection to make."""
+    """The resolved settings of one ssh connection."""
 
     name: str
-    """The host as cluster.toml or a ProxyJump names it."""
+    """The host as written in cluster.toml or in ProxyJump."""
     settings: tuple[tuple[str, str], ...]
-    """What `ssh -G` prints: (keyword in lower case, value)."""
+    """The output of `ssh -G` as pairs of lowercase keyword and value."""
     jumps: tuple[SshTarget, ...]
-    """The jump hosts on the way, nearest to this machine first."""
+    """The jump hosts, starting with the one nearest to the local machine."""
     key: str | None
-    """The private key that cluster.toml names: then no other one is offered."""
+    """The private key from cluster.toml. If it is set, no other key is offered."""
 
     def setting(self, keyword: str) -> str:
-        """The value of a keyword, "" for none."""
+        """Return the value of a keyword, or "" if it is not set."""
         return next(iter(self._values(keyword)), "")
 
     def _values(self, keyword: str) -> list[str]:
@@ -65,7 +65,7 @@ class SshTarget:
 
     @property
     def user(self) -> str:
-        """The login."""
+        """The login name."""
         return self.setting("user")
 
     @property
@@ -80,7 +80,7 @@ class SshTarget:
 
     @property
     def proxy_command(self) -> str:
-        """ProxyCommand with its tokens filled in, "" for none."""
+        """The ProxyCommand with its tokens expanded, or "" if there is none."""
         return self._expand(self.setting("proxycommand"))
 
     @property
@@ -95,12 +95,12 @@ class SshTarget:
 
     @property
     def identities_only(self) -> bool:
-        """Whether only the keys of `identity_files` are offered."""
+        """True if only the keys in `identity_files` are offered."""
         return bool(self.key) or self.setting("identitiesonly") == "yes"
 
     @property
     def agent_socket(self) -> str:
-        """Path of the agent's socket, "" for no agent."""
+        """The path of the agent's socket, or "" if no agent is used."""
         name = dict(self.settings).get("identityagent", "SSH_AUTH_SOCK")
         if name == "SSH_AUTH_SOCK" or name.startswith("$"):
             return os.environ.get(name.removeprefix("$"), "")
@@ -108,19 +108,19 @@ class SshTarget:
 
     @property
     def known_hosts(self) -> tuple[Path, ...]:
-        """The known_hosts files of the user and of the machine."""
-        # ssh puts blanks between paths, and quotes none that has a blank itself
+        """The user's and the system's known_hosts files."""
+        # ssh separates the paths with spaces, and does not quote paths that contain spaces.
         files = f"{self.setting('userknownhostsfile')} {self.setting('globalknownhostsfile')}"
         return tuple(Path(path) for path in re.split(r"\s+(?=/)", files.strip()) if path)
 
     @property
     def revoked_host_keys(self) -> tuple[Path, ...]:
-        """RevokedHostKeys: files with keys that are never accepted. One that cannot be read refuses every key."""
+        """The RevokedHostKeys files. If one of them cannot be read, every host key is rejected."""
         return self._paths("revokedhostkeys")
 
     @property
     def known_name(self) -> str:
-        """The name that its host key has in known_hosts."""
+        """The name under which the host key is stored in known_hosts."""
         return self.setting("hostkeyalias") or (self.host if self.port == SSH_PORT else f"[{self.host}]:{self.port}")
 
     @property
@@ -131,29 +131,29 @@ class SshTarget:
 
     @property
     def destination_and_route(self) -> str:
-        """The destination, with the jump hosts on the way there, as the operator reads it."""
+        """The destination and its jump hosts, for display."""
         route = format_list([jump.destination for jump in self.jumps])
         return f"{self.destination} through {route}" if route else self.destination
 
     @property
     def password_scope(self) -> tuple[str, ...]:
-        """What a login password is remembered for: user, host, port, and all that leads there.
+        """The cache key for a login password: the user, host, port and route.
 
-        One address behind two bastions is two machines.
+        The route is included because the same address behind two bastions can be two different machines.
         """
         own = (self.user, self.host, str(self.port), self.proxy_command)
         return (*own, *(part for jump in self.jumps for part in jump.password_scope))
 
     @property
     def without_effect(self) -> list[str]:
-        """Keywords of the configuration that let `ssh` in and do nothing here."""
-        return [name for keyword, name in _WITHOUT_EFFECT.items() if self.setting(keyword)]
+        """Configured keywords that affect how `ssh` connects, but that corotui ignores."""
+        return [name for keyword, name in _IGNORED_KEYWORDS.items() if self.setting(keyword)]
 
     def _paths(self, keyword: str) -> tuple[Path, ...]:
         return tuple(Path(self._expand(value)).expanduser() for value in self._values(keyword))
 
     def _expand(self, text: str) -> str:
-        """Fills in the tokens and variables that `ssh -G` leaves as they are written (TOKENS in ssh_config(5))."""
+        """Expand the tokens and variables that `ssh -G` leaves unexpanded (TOKENS in ssh_config(5))."""
         tokens: Mapping[str, str] = {
             "%": "%",
             "h": self.host,
@@ -175,103 +175,103 @@ class SshTarget:
 
 
 def home_folder() -> str:
-    """Returns where ssh looks for the user's files, whatever HOME says."""
+    """Return the home directory that ssh uses, which does not depend on HOME."""
     return pwd.getpwuid(os.getuid()).pw_dir
 
 
 async def resolve_target(host: str, ssh: Ssh, config: str | None, *, level: int = 0) -> SshTarget:
-    """Returns the target that cluster.toml and the ssh configuration describe together. cluster.toml has precedence.
+    """Combine cluster.toml and the ssh configuration into a target. cluster.toml takes precedence.
 
-    `config`: the only file that is read, None for those of ssh. `level`: how many jumps lead to this call. Raises
-    FileError for a mistake in the configuration, and for jump hosts that form a circle; NodeUnreachableError without an
-    OpenSSH client.
+    `config` is the only configuration file to read, or None for ssh's default files. `level` is the recursion depth.
+    Raises FileError for an invalid configuration or a loop of jump hosts, and NodeUnreachableError if the OpenSSH
+    client is not installed.
     """
     if level > MAX_HOPS:
-        raise FileError(_USER_CONFIG, f"more than {MAX_HOPS} jumps on the way to {one_line(host)}", key="ProxyJump")
+        what = f"the route to {one_line(host)} has more than {MAX_HOPS} jump hosts; check for a loop"
+        raise FileError(_USER_CONFIG, what, key="ProxyJump")
     options = [] if config is None else ["-F", config]
     options += [] if ssh.user is None else ["-l", ssh.user]
     options += [] if ssh.port is None else ["-p", str(ssh.port)]
-    code, out, err = await _ask("ssh", "-T", "-G", *options, "--", host)
+    code, out, err = await _run_client("ssh", "-T", "-G", *options, "--", host)
     if code != 0:
-        raise _mistake(err)
+        raise _config_error(err)
     pairs = [(line.partition(" ")[0].lower(), line.partition(" ")[2]) for line in lines_of(out)]
     settings = tuple(pair for pair in pairs if not ssh.jump or pair[0] != "proxycommand")
     target = SshTarget(host, settings, (), ssh.key)
     jumps: tuple[SshTarget, ...] = ()
     for entry in (ssh.jump or target._expand(target.setting("proxyjump"))).split(","):
         user, name, port = split_destination(entry.removeprefix("ssh://"))
-        if not name or name == "none" or (name == host and port is None):  # a node may be the way to the others
+        # One node may be the jump host for the others.
+        if not name or name == "none" or (name == host and port is None):
             continue
         hop = await resolve_target(name, Ssh(user=user, port=int(port) if port else None), config, level=level + 1)
-        # the way to the first one is in its own configuration, the way to the others leads through those before
+        # The first hop is reached as its own configuration specifies. Later hops are reached through the earlier ones.
         jumps = (*jumps, hop) if jumps else (*hop.jumps, hop)
     return replace(target, jumps=jumps)
 
 
-def _mistake(said: str) -> FileError:
-    """Returns the error for a configuration that ssh does not take."""
-    if found := _MISTAKE.findall(said):
+def _config_error(output: str) -> FileError:
+    """Convert ssh's complaint about its configuration to a FileError."""
+    if found := _CONFIG_ERROR.findall(output):
         path, line, what = found[-1]
         return FileError(path, one_line(what), line=int(line))
-    lines = lines_of(said.strip()) or ["ssh cannot read it"]
+    lines = lines_of(output.strip()) or ["ssh cannot read this file"]
     return FileError(_USER_CONFIG, one_line(lines[-1], limit=300))
 
 
 @dataclass(frozen=True, slots=True)
 class KnownKey:
-    """A line of a known_hosts file about one host."""
+    """A known_hosts line that matches a host."""
 
     text: str
     """The public key: type and base64."""
     marker: str
-    """ "" for the host's own key, "@cert-authority" for one that may sign it, "@revoked" for one that is refused."""
+    """Empty for a host key, "@cert-authority" for a CA key, or "@revoked" for a revoked key."""
     path: Path
-    """The file."""
+    """The known_hosts file."""
     name: str
-    """The name that the host has there."""
+    """The name under which the host is listed."""
     is_exact: bool
-    """Whether the line names the port, too. A line without it is enough to trust a key, but not to say that the host's
-    key has changed."""
+    """True if the line also matches the port. Other lines can make a key trusted, but cannot show that it changed."""
 
 
 @dataclass(frozen=True, slots=True)
 class HostKeys:
-    """What the known_hosts files say about one host. Judged as OpenSSH does (check_host_key in sshconnect.c)."""
+    """The known_hosts entries for one host, evaluated as in OpenSSH (check_host_key in sshconnect.c)."""
 
     lines: tuple[KnownKey, ...]
-    """The lines about it."""
 
     @property
     def exact(self) -> tuple[KnownKey, ...]:
-        """The host's own keys. If there are any and the host shows another one, its key has changed."""
+        """The keys for exactly this host and port. If there are any, a different key means that the key has changed."""
         return tuple(line for line in self.lines if line.is_exact and not line.marker)
 
     @property
     def trusted(self) -> tuple[str, ...]:
-        """The keys that the host may show."""
+        """The host keys that are accepted."""
         return tuple(line.text for line in self.exact or self.lines if not line.marker)
 
     @property
     def authorities(self) -> tuple[str, ...]:
-        """The keys that may have signed the host's certificate."""
+        """The CA keys that are trusted to sign the host's certificate."""
         return tuple(line.text for line in self.lines if line.marker == "@cert-authority")
 
     @property
     def revoked(self) -> tuple[str, ...]:
-        """Keys that neither the host nor its certificate's authority may have."""
+        """Keys that are rejected both as host keys and as CA keys."""
         return tuple(line.text for line in self.lines if line.marker == "@revoked")
 
 
 async def known_keys(target: SshTarget, own: Path) -> HostKeys:
-    """Returns what is known about a host. `own`: the known_hosts file of the cluster directory, which counts, too.
+    """Look up a host in ssh's known_hosts files and in `own`, the file in the cluster directory.
 
-    A name is not also looked up by its address: that may belong to another machine tomorrow.
+    A host name is not also looked up by its address, because the address may be reassigned to another machine.
     """
     read_optional(own)  # raises if another user could have written it
     files = [path for path in dict.fromkeys((own, *target.known_hosts)) if path.is_file()]
     lookups = [(path, target.known_name, True) for path in files]
     if target.port != SSH_PORT and (alias := target.setting("hostkeyalias")):
-        lookups.append((own, f"[{alias}]:{target.port}", True))  # as the first versions of corotui wrote it
+        lookups.append((own, f"[{alias}]:{target.port}", True))  # the format of older corotui versions
     elif target.port != SSH_PORT:
         lookups += [(path, target.host, False) for path in files]
     found = await asyncio.gather(*(_find_keys(*lookup) for lookup in lookups))
@@ -280,7 +280,7 @@ async def known_keys(target: SshTarget, own: Path) -> HostKeys:
 
 async def _find_keys(path: Path, name: str, is_exact: bool) -> list[KnownKey]:
     lines = []
-    for line in lines_of((await _ask("ssh-keygen", "-F", name, "-f", str(path)))[1]):
+    for line in lines_of((await _run_client("ssh-keygen", "-F", name, "-f", str(path)))[1]):
         words = line.split()
         marker = words.pop(0) if line.startswith("@") else ""
         if not line.startswith("#") and len(words) > 2:
@@ -289,7 +289,7 @@ async def _find_keys(path: Path, name: str, is_exact: bool) -> list[KnownKey]:
 
 
 def remember_key(own: Path, target: SshTarget, key: str) -> None:
-    """Adds a host key to the cluster directory's known_hosts, atomically. Raises WorkError if it cannot be written."""
+    """Atomically add a host key to the cluster directory's known_hosts. Raises WorkError if the write fails."""
     make_folder(own.parent, mode=0o700)
     text = read_optional(own) or b""
     if text and not text.endswith(b"\n"):
@@ -298,10 +298,10 @@ def remember_key(own: Path, target: SshTarget, key: str) -> None:
 
 
 def revocation(target: SshTarget, known: HostKeys, presented: bytes) -> str:
-    """Returns why a host key or certificate must never be accepted, "" if nothing says so.
+    """Return why a host key or certificate must be rejected, or "" if it is not revoked.
 
-    ssh-keygen compares the key, the authority of a certificate, and its number. A file that it cannot read revokes
-    every key, as for ssh.
+    ssh-keygen checks the key, and a certificate's CA and serial number. As in ssh, an unreadable revocation file
+    rejects every key.
     """
     if not known.revoked and not target.revoked_host_keys:
         return ""
@@ -311,24 +311,24 @@ def revocation(target: SshTarget, known: HostKeys, presented: bytes) -> str:
         lists = {path: f"{path} (RevokedHostKeys)" for path in target.revoked_host_keys}
         if known.revoked:
             (folder / "marked").write_text("\n".join(known.revoked))
-            lists[folder / "marked"] = "a @revoked line of known_hosts"
+            lists[folder / "marked"] = "a @revoked line in known_hosts"
         for path, source in lists.items():
             try:
                 krl = path
                 if path.read_bytes()[: len(_KRL_MAGIC)] != _KRL_MAGIC:
                     krl = folder / "krl"
                     _keygen("-q", "-k", "-f", str(krl), str(path))
-                said = _keygen("-Q", "-f", str(krl), str(folder / "key.pub"))
+                output = _keygen("-Q", "-f", str(krl), str(folder / "key.pub"))
             except (OSError, subprocess.SubprocessError) as error:
                 why = getattr(error, "stderr", "") or getattr(error, "strerror", "") or str(error)
                 return f"{source} cannot be read: {one_line(why, limit=200).strip()}"
-            if "REVOKED" in said:
-                return f"it is revoked by {source}"
+            if "REVOKED" in output:
+                return f"the key is revoked by {source}"
     return ""
 
 
 def _keygen(*arguments: str) -> str:
-    """Runs ssh-keygen. Raises CalledProcessError unless it succeeds or finds a revoked key."""
+    """Run ssh-keygen. Raises CalledProcessError unless it succeeds or finds a revoked key."""
     done = subprocess.run(
         ["ssh-keygen", *arguments],
         stdin=subprocess.DEVNULL,
@@ -343,25 +343,25 @@ def _keygen(*arguments: str) -> str:
 
 
 def public_key_text(data: bytes) -> str:
-    """Returns a public key or certificate as a line of a file has it: type and base64."""
+    """Format a public key or certificate as in a key file: the type, followed by base64."""
     length = int.from_bytes(data[:4], "big")
     return f"{data[4 : 4 + length].decode('ascii', 'replace')} {base64.b64encode(data).decode('ascii')}"
 
 
 def fingerprint(key: str) -> str:
-    """Returns the fingerprint of a public key as ssh shows it: `SHA256:…`."""
+    """Return the fingerprint of a public key in ssh's format, `SHA256:…`."""
     digest = hashlib.sha256(base64.b64decode(key.split()[1])).digest()
     return f"SHA256:{base64.b64encode(digest).decode('ascii').rstrip('=')}"
 
 
 def key_command(kind: str) -> str:
-    """Returns what shows the fingerprint of a host key on the node itself. `kind`: as known_hosts names it."""
+    """Return the command that prints a host key's fingerprint on the node. `kind` is the key type in known_hosts."""
     short = next((word for word in ("ed25519", "ecdsa", "rsa") if word in kind), kind)
     return f"ssh-keygen -lf /etc/ssh/ssh_host_{short}_key.pub"
 
 
-async def _ask(*command: str) -> tuple[int, str, str]:
-    """Runs a program of the client. Returns its exit code, stdout and stderr."""
+async def _run_client(*command: str) -> tuple[int, str, str]:
+    """Run an OpenSSH client program and return its exit code, stdout and stderr."""
     pipe = asyncio.subprocess.PIPE
     try:
         process = await asyncio.create_subprocess_exec(
@@ -369,17 +369,16 @@ async def _ask(*command: str) -> tuple[int, str, str]:
         )
     except OSError as error:
         raise NodeUnreachableError(
-            f"corotui asks the OpenSSH client how to reach a node, and `{command[0]}` cannot be started on this "
-            f"machine: {error.strerror}",
+            f"corotui needs the OpenSSH client, but cannot run `{command[0]}` on this machine: {error.strerror}",
             node="",
             stage="connect",
-            next_step="Install openssh-client (Debian, Ubuntu) or openssh-clients (Red Hat, SUSE) here.",
+            next_step="Install openssh-client (Debian, Ubuntu) or openssh-clients (Red Hat, SUSE).",
         ) from None
     try:
         async with asyncio.timeout(ANSWER_TIMEOUT):
             out, err = await process.communicate()
     except TimeoutError:
-        what = f"`{command[0]}` does not answer within {ANSWER_TIMEOUT:g} s; a command of `Match exec` may hang"
+        what = f"`{command[0]}` timed out after {ANSWER_TIMEOUT:g} s; a `Match exec` command may be hanging"
         raise FileError(_USER_CONFIG, what) from None
     finally:
         if process.returncode is None:

@@ -1,4 +1,4 @@
-"""What ssh and sudo ask of the operator: one question at a time, the same one only once. Answers stay in memory."""
+"""Prompts for ssh and sudo. Prompts appear one at a time, and their answers are cached in memory only."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from weakref import WeakSet
 
 
 class Secret:
-    """Holds what the operator typed until it is no longer needed.
+    """A password or passphrase that is wiped from memory when it is no longer needed.
 
-    `wipe` overwrites it; so does the end of the last reference. Its repr does not show it.
+    The buffer is overwritten by `wipe`, or when the last reference is dropped. The repr does not show it.
 
-    What Python does not let us overwrite: the strings that Textual makes of what is typed in the console, the string
-    that asyncssh wants for a login password or a passphrase (`text`), and the packets that asyncssh and OpenSSL make.
-    They are freed, and stay in the process until something else is written there.
+    Python cannot overwrite some copies: the strings that Textual builds from console input, the string that asyncssh
+    needs for a login password or passphrase (`text`), and the packets that asyncssh and OpenSSL build. These are freed,
+    but remain in the process's memory until it is reused.
     """
 
     __slots__ = ("__weakref__", "_data")
 
     def __init__(self, data: bytearray) -> None:
-        """Takes the buffer over: the caller keeps no copy."""
+        """Take ownership of the buffer. The caller must not keep a copy."""
         self._data = data
 
     @classmethod
     def from_text(cls, text: str) -> Secret:
-        """Returns a secret with the text as UTF-8. The text itself cannot be overwritten."""
+        """Create a secret from a string, encoded as UTF-8. The string itself cannot be wiped."""
         return cls(bytearray(text, "utf-8", "replace"))
 
     def __bool__(self) -> bool:
@@ -41,12 +41,12 @@ class Secret:
         self.wipe()
 
     def text(self) -> str:
-        """Returns it as a string, for a library that takes nothing else. Keep the string no longer than needed."""
+        """Return the secret as a string, for libraries that require one. Discard the string as soon as possible."""
         return self._data.decode("utf-8", "replace")
 
     @contextmanager
     def line(self) -> Iterator[bytearray]:
-        """Yields it with a newline, in a buffer that is overwritten afterwards."""
+        """Yield the secret followed by a newline, in a buffer that is wiped afterwards."""
         line = bytearray(len(self._data) + 1)
         try:
             line[:-1] = self._data
@@ -56,51 +56,49 @@ class Secret:
             overwrite(line)
 
     def wipe(self) -> None:
-        """Overwrites it; it is empty then."""
+        """Overwrite the secret and leave it empty."""
         overwrite(self._data)
         self._data = bytearray()
 
 
 def overwrite(buffer: bytearray) -> None:
-    """Fills the buffer with zeros, where it is."""
+    """Fill a buffer with zeros in place."""
     buffer[:] = bytes(len(buffer))
 
 
 @dataclass(frozen=True, slots=True)
 class SudoAnswer:
-    """A password for sudo, and what the operator gave it for."""
+    """A sudo password, and the nodes on which the operator allows it to be used."""
 
     password: Secret
-    """What they typed."""
     nodes: tuple[str, ...]
-    """Names of the nodes that may get it."""
+    """The names of the nodes that may receive the password."""
 
 
 class Prompter(Protocol):
-    """Asks the operator what ssh needs. None or False: they decline. CachedPrompts keeps and wipes the answers."""
+    """Prompts the operator. None or False means that the operator declined. CachedPrompts stores and wipes answers."""
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
-        """Asks at the first contact whether this SHA256 fingerprint belongs to the node."""
+        """Ask the operator to confirm the SHA256 fingerprint of a node that is not yet known."""
 
     async def password(self, node: str, prompt: str) -> Secret | None:
-        """Asks for a login password, or an answer to keyboard-interactive."""
+        """Prompt for a login password or a keyboard-interactive response."""
 
     async def passphrase(self, path: str) -> Secret | None:
-        """Asks for the passphrase of a private key."""
+        """Prompt for the passphrase of a private key."""
 
     async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
-        """Asks for the password that sudo on `node` wants.
+        """Prompt for the sudo password on `node`.
 
-        `others`: nodes where sudo may want one of the same user. The operator reads their names before they type, and
-        decides whether those get the answer too.
+        `others` lists further nodes on which sudo may need the same user's password. The prompt shows their names, and
+        the operator decides whether they also receive the password.
         """
 
 
 class NonInteractive:
-    """A Prompter for work without a terminal: declines everything, except new host keys if they are allowed."""
+    """A Prompter for use without a terminal. It declines everything, but can be set to accept new host keys."""
 
     def __init__(self, *, accept_new_host_keys: bool = False) -> None:
-        """`accept_new_host_keys`: whether the key of a host that is not known yet is accepted."""
         self._accept = accept_new_host_keys
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
@@ -117,27 +115,27 @@ class NonInteractive:
 
 
 class CachedPrompts:
-    """Asks through a Prompter, one question after the other, and remembers the answers.
+    """Wraps a Prompter to show one prompt at a time and cache the answers.
 
-    Any number of connections may ask at once. Those that wait with the same question get the same answer. An answer
-    that was refused is dropped, and so overwritten when the last command that tries it has ended.
+    Connections that wait for the same prompt get the same answer. A rejected answer is dropped from the cache, and is
+    wiped when the last command that uses it ends.
     """
 
     def __init__(self, prompter: Prompter) -> None:
         self._prompter = prompter
-        self._turn = asyncio.Lock()
+        self._prompt_lock = asyncio.Lock()
         self._accepted: set[tuple[str, int, str]] = set()
         self._logins: dict[object, Secret] = {}  # passphrases by path, passwords by scope
         self._sudo_users: dict[str, str] = {}  # by node
         self._sudo: dict[tuple[str, str], Secret] = {}  # by node and user
         self._sudo_accepted: set[tuple[str, str]] = set()
-        self._answers: WeakSet[Secret] = WeakSet()  # all that were given and are still used by anyone
+        self._answers: WeakSet[Secret] = WeakSet()  # all answers that are still referenced
 
     def __repr__(self) -> str:
         return "CachedPrompts(…)"
 
     def close(self) -> None:
-        """Overwrites all answers. A later question is asked anew."""
+        """Wipe all answers. Later requests prompt again."""
         self._logins.clear()
         self._sudo.clear()
         self._sudo_accepted.clear()
@@ -145,19 +143,19 @@ class CachedPrompts:
             answer.wipe()
 
     def password_refused(self, scope: tuple[str, ...], password: Secret) -> None:
-        """Notes that a login ended with this password refused: the next one does not try it."""
+        """Record that a login password was rejected, so that the next login does not try it."""
         if self._logins.get(scope) is password:
             del self._logins[scope]
 
     def sudo_refused(self, node: str, user: str, password: Secret) -> None:
-        """Notes that sudo ended with this password refused: it is not tried there again."""
+        """Record that sudo rejected a password, so that it is not tried on that node again."""
         if self._sudo.get((node, user)) is password:
             del self._sudo[node, user]
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
-        """Returns whether the operator accepts this key for that host."""
+        """Return True if the operator accepts this key for the host."""
         question = (host, port, fingerprint)
-        async with self._turn:
+        async with self._prompt_lock:
             if question not in self._accepted and await self._prompter.host_key(
                 node, host, port, key_type, fingerprint
             ):
@@ -165,35 +163,35 @@ class CachedPrompts:
             return question in self._accepted
 
     async def passphrase(self, path: str, *, wrong: Secret | None = None) -> Secret | None:
-        """Returns the passphrase of a key file, None if the operator declines. `wrong`: the last, failed answer."""
+        """Return a key file's passphrase, or None if the operator declines. `wrong` is the last rejected answer."""
         return await self._answer(path, wrong, lambda: self._prompter.passphrase(path))
 
     async def password(
         self, node: str, scope: tuple[str, ...], prompt: str, *, wrong: Secret | None = None
     ) -> Secret | None:
-        """Returns a login password, None if the operator declines.
+        """Return a login password, or None if the operator declines.
 
-        `scope`: `SshTarget.password_scope`, for which the answer is remembered. `wrong`: the last answer, which failed.
+        The answer is cached for `scope` (see `SshTarget.password_scope`). `wrong` is the last rejected answer.
         """
         return await self._answer(scope, wrong, lambda: self._prompter.password(node, prompt))
 
     async def code(self, node: str, question: str) -> Secret | None:
-        """Returns the answer to a question that a node asks besides the password, None if the operator declines.
+        """Prompt for a response other than the password. Return None if the operator declines.
 
-        It is asked each time, because such an answer is mostly a code that counts once.
+        The answer is not cached, because it is usually a one-time code.
         """
         return await self._answer(None, None, lambda: self._prompter.password(node, question))
 
     async def _answer(
-        self, key: object, wrong: Secret | None, ask: Callable[[], Awaitable[Secret | None]]
+        self, key: object, wrong: Secret | None, prompt: Callable[[], Awaitable[Secret | None]]
     ) -> Secret | None:
-        """Returns the answer that is remembered for a key, unless it is `wrong`; else asks. Without a key it asks."""
-        async with self._turn:
+        """Return the cached answer for `key` unless it is `wrong`; otherwise prompt. A key of None is never cached."""
+        async with self._prompt_lock:
             known = self._logins.get(key)
             if known is not None and known is not wrong:
                 return known
             self._logins.pop(key, None)
-            answer = await ask()
+            answer = await prompt()
             if answer is not None:
                 self._answers.add(answer)
                 if key is not None:
@@ -201,14 +199,15 @@ class CachedPrompts:
             return answer
 
     def register_sudo(self, node: str, user: str) -> None:
-        """Notes that sudo on a node may ask for the password of `user`, so that a question can name all such nodes.
+        """Record that sudo on a node may need the password of `user`, so that one prompt can list all such nodes.
 
-        This machine is not registered: its password goes to no node, and no node's password is tried on it.
+        The local machine is not registered. Its password is never sent to a node, and a node's password is never tried
+        locally.
         """
         self._sudo_users[node] = user
 
     def forget_sudo(self, node: str) -> None:
-        """Forgets the users and passwords of sudo on a node, whose name may mean another machine now."""
+        """Forget the sudo user and passwords of a node, because its name may now refer to another machine."""
         self._sudo_users.pop(node, None)
         self._sudo = {key: password for key, password in self._sudo.items() if key[0] != node}
         self._sudo_accepted = {key for key in self._sudo_accepted if key[0] != node}
@@ -216,17 +215,16 @@ class CachedPrompts:
     async def sudo_password(
         self, node: str, user: str, *, wrong: Secret | None, may_prompt: bool = True
     ) -> Secret | None:
-        """Returns the password for sudo, None if the operator declines.
+        """Return the sudo password, or None if the operator declines.
 
-        A node gets a password that was typed for another one only if the operator agreed to it. `wrong`: the last
-        answer, which sudo refused. `may_prompt`: whether the operator may be asked; else only a known password is
-        returned.
+        A password entered for another node is used only if the operator allowed that. `wrong` is the last answer that
+        sudo rejected. If `may_prompt` is False, only a cached password is returned.
         """
         own = (node, user)
         known = self._sudo.get(own)
         if known is not None and known is not wrong and own in self._sudo_accepted:
-            return known  # at once: another question may be open for hours
-        async with self._turn:
+            return known  # do not wait for the lock, because another prompt may stay open for hours
+        async with self._prompt_lock:
             known = self._sudo.get(own)
             if known is not None and known is not wrong:
                 return known
@@ -244,12 +242,12 @@ class CachedPrompts:
             return answer.password
 
     def sudo_accepted(self, node: str, user: str, password: Secret) -> None:
-        """Notes that sudo took the password. The node keeps it, whatever is typed for another one."""
+        """Record that sudo accepted a password. Later answers for other nodes do not replace it."""
         self._sudo[node, user] = password
         self._sudo_accepted.add((node, user))
 
     def _nodes_without_password(self, node: str, user: str, wrong: Secret | None) -> list[str]:
-        """Returns the other nodes with this user that have no password yet, or the one that was refused on `node`."""
+        """Return the other nodes with this user that have no password yet, or have the password that `node` rejected."""
         if self._sudo_users.get(node) != user:
             return []
         return [

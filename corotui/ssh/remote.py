@@ -1,4 +1,4 @@
-"""The shell of a node over one ssh connection."""
+"""A node's shell over an ssh connection."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProces
 IDLE_SECONDS = 5.0
 """How long an unused root shell stays open for the next command."""
 _SESSIONS_END = 5.0  # seconds
-_WINDOW = 1 << 20  # bytes that a node may send ahead of our reading, for each command
+_WINDOW = 1 << 20  # bytes per command that a node may send before corotui reads them
 
 
 class RemoteShell(CommandShell):
-    """A Shell over asyncssh. Its connection can be replaced by a new one to the same node."""
+    """A Shell over asyncssh. Its connection can be replaced with a new connection to the same node."""
 
     connection: asyncssh.SSHClientConnection | None = None
-    """The current connection, None before the first one and after `ShellConnector.close`."""
+    """The current connection. None before the first connect and after `ShellConnector.close`."""
 
     @property
     def connected(self) -> bool:
-        """Whether there is a connection. One that broke counts until asyncssh notices."""
+        """True if the connection is open. This stays true for a broken connection until asyncssh detects the failure."""
         return self.connection is not None and not self.connection.is_closed()
 
     @cached_property
@@ -49,45 +49,46 @@ class RemoteShell(CommandShell):
         return process
 
     async def _start_root_shell(self, command: Command) -> Command:
-        """Starts a shell for `command` and later commands. Raises what `_start` raises."""
+        """Start a root shell for `command` and later commands. Raises the errors of `_start`."""
         shell = Command(SHELL_COMMAND, privileged=True, may_prompt=command.may_prompt, clock=command.clock)
         try:
             await self._start(shell)
         except BaseException:
-            # If the time for the start has run out, the error of `command` quotes sudo or the login shell.
+            # After a startup timeout, the error for `command` needs the output of sudo or the login shell.
             command.process = shell.process
-            command.said = shell.said
+            command.startup_output = shell.startup_output
             raise
-        restart_clock(command)  # the shell has no time limit, and its start has cleared the clock
+        restart_clock(command)  # starting the shell, which has no timeout, cleared the clock
         return shell
 
     def _start_error(self, command: Command) -> CorotuiError:
-        if isinstance(command.process, ReusedShellProcess):  # sudo is not the cause: the shell already runs as root
-            said = one_line(bytes(command.said[-300:]), limit=300).strip()
+        # Sudo is not the cause, because the shell already runs as root.
+        if isinstance(command.process, ReusedShellProcess):
+            output = one_line(bytes(command.startup_output[-300:]), limit=300).strip()
             return NodeUnreachableError(
-                f"the root shell did not confirm the start of a command: {said or 'no answer'}",
+                f"the root shell did not confirm that the command started: {output or 'no output'}",
                 node=self.node,
                 stage="run",
-                changed="The command was sent and may still run there.",
+                changed="The command was sent and may still run on the node.",
                 next_step=AFTER_SILENCE,
             )
         return super()._start_error(command)
 
     async def _spawn(self, line: str) -> Process:
-        """Starts a line. A busy node still counts sessions that have ended: it is asked again for _SESSIONS_END."""
+        """Start a command line. Retry for _SESSIONS_END seconds, because a busy sshd still counts closed sessions."""
         async for _ in attempts(_SESSIONS_END, 0.1):
             try:
                 return await self._open_session(line)
             except asyncssh.ChannelOpenError as error:
-                self._idle.close()  # it takes up one of sshd's MaxSessions
-                what = f"it opens no further session: {one_line(error.reason)}"
-        raise self._unreachable(what, "Its sshd may allow few at once: see MaxSessions in its sshd_config.")
+                self._idle.close()  # the idle shell counts toward sshd's MaxSessions
+                what = f"sshd refused to open another session: {one_line(error.reason)}"
+        raise self._unreachable(what, "Check whether MaxSessions in the node's sshd_config is too low.")
 
     async def _open_session(self, line: str) -> Process:
-        """Raises ChannelOpenError if only the session was refused, NodeUnreachableError for a lost connection."""
+        """Open a session. Raises ChannelOpenError if sshd refuses it, or NodeUnreachableError if disconnected."""
         connection = self.connection
         if connection is None or connection.is_closed():
-            raise self._unreachable("there is no connection to it")
+            raise self._unreachable("not connected")
         session = _Session()
         opening = asyncio.create_task(
             connection.create_session(
@@ -101,7 +102,7 @@ class RemoteShell(CommandShell):
         try:
             channel, _ = await asyncio.shield(opening)
         except asyncio.CancelledError:
-            session.give_up()
+            session.abandon()
             opening.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
             raise
         except (asyncssh.Error, OSError) as error:
@@ -111,32 +112,32 @@ class RemoteShell(CommandShell):
         return _RemoteProcess(channel, session)
 
     def _unreachable(self, what: str, next_step: str = AFTER_SILENCE) -> NodeUnreachableError:
-        """Returns the error for a command that could not be started."""
+        """Return the error for a command that could not be started."""
         return NodeUnreachableError(what, node=self.node, stage="run", next_step=next_step)
 
 
 class _Session(asyncssh.SSHClientProcess[bytes]):
-    """An exec channel that reports the exit status when it arrives, which may be long before its streams end."""
+    """An exec channel that signals the exit status on arrival, which may be long before its streams close."""
 
     def __init__(self) -> None:
         super().__init__()
         self.exited = asyncio.Event()
-        """Set when the exit status or signal has arrived, and when the channel has ended without either."""
+        """Set when the exit status or signal arrives, or when the channel closes without either."""
         self.lost: Exception | None = None
-        """Why the channel ended, None if there is no reason."""
+        """The exception that closed the channel, if any."""
         self._opened: SSHChannel[bytes] | None = None
-        self._given_up = False
+        self._abandoned = False
 
     def connection_made(self, chan: SSHChannel[bytes]) -> None:
         super().connection_made(chan)
         self._opened = chan
-        if self._given_up:
+        if self._abandoned:
             chan.close()
-            raise ConnectionAbortedError  # before asyncssh sends the command
+            raise ConnectionAbortedError  # stops asyncssh from sending the command
 
-    def give_up(self) -> None:
-        """Closes the channel, now or as soon as it is open. asyncssh leaves it open if its opening is cancelled."""
-        self._given_up = True
+    def abandon(self) -> None:
+        """Close the channel now, or as soon as it opens. asyncssh leaves it open if the open call is cancelled."""
+        self._abandoned = True
         if self._opened is not None:
             self._opened.close()
 
@@ -167,7 +168,7 @@ class _RemoteProcess(Process):
     async def wait(self) -> int | None:
         await self._session.exited.wait()
         if self._session.exit_signal is not None:
-            return None  # exit_status would be -1 then
+            return None  # exit_status is -1 in this case
         if self._session.exit_status is not None:
             return self._session.exit_status
         raise ConnectionError(str(self._session.lost or "the node closed the channel"))

@@ -1,13 +1,13 @@
-"""Runs short commands one after another in one `sh` on a node, so that only the first costs an ssh session and a sudo.
+"""Runs short commands sequentially in one `sh` on a node, so that only the first needs an ssh session and sudo.
 
-On a Debian 12 node the session and sudo take about 30 ms of CPU time, more than most scripts. The shell reads one line
-for each command:
+On a Debian 12 node, the session and sudo take about 30 ms of CPU time, which is more than most scripts. The shell reads
+one line for each command:
 
     printf %s INPUT | sh -c WRAPPED-COMMAND; (print the end marker and the exit code to stdout and stderr)
 
-So each command still has its own process and time limit, and cannot read the lines of later commands. `printf` is built
-into the shell: the input and the random end marker appear in no process list. A here-document would not do, because
-bash writes those to disk. The shell is used again only after both end markers have arrived.
+Each command still has its own process and timeout, and cannot read the lines of later commands. `printf` is a shell
+builtin, so the input and the random end marker do not appear in process lists. A here-document is not an option,
+because bash writes it to disk. The shell is reused only after both end markers have arrived.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from corotui.ssh.commands import CHUNK, Command, Process, wrapper_script
 from corotui.ssh.remote_script import new_sentinel
 
 SHELL_COMMAND = "exec sh -s"
-"""Starts the shell."""
+"""The command that starts the reusable shell."""
 _CODE_DIGITS = 3
 
 
 def fits_on_line(command: Command, stdin: bytes) -> bool:
-    """True if every sh reads the command and its input unchanged as quoted words, and quickly."""
+    """True if the command and its input can be sent as quoted words that any sh reads quickly and unchanged."""
     is_ascii = command.line.isascii() and stdin.isascii()
     return is_ascii and b"\0" not in stdin and len(stdin) <= CHUNK
 
@@ -40,9 +40,9 @@ class MarkedOutput:
         self.exit_code: int | None = None
         """The number after the marker, None until it has arrived."""
 
-    def feed(self, piece: bytes) -> bytes:
-        """Returns the command's output in `piece`. Bytes that may begin the marker are held back for the next call."""
-        data = self._pending + piece
+    def feed(self, chunk: bytes) -> bytes:
+        """Return the command's output in `chunk`. Bytes that may start the marker are held back for the next call."""
+        data = self._pending + chunk
         output, marker, rest = data.partition(self._marker)
         if not marker:
             lengths = range(len(self._marker) - 1, 0, -1)
@@ -60,7 +60,7 @@ class ReusedShellProcess(Process):
     """One command in a running shell."""
 
     def __init__(self, shell: Command, keep_shell: Callable[[Command], None]) -> None:
-        """`shell`: a SHELL_COMMAND that has begun. `keep_shell` gets it back if the command ends normally."""
+        """`shell` is a running SHELL_COMMAND. It is passed to `keep_shell` if the command ends normally."""
         assert shell.process is not None
         super().__init__(None, shell.process.stdout, shell.process.stderr)
         self._shell = shell
@@ -76,7 +76,7 @@ class ReusedShellProcess(Process):
         return self._out.exit_code is not None and self._err.exit_code is not None
 
     async def send(self, command: Command, stdin: bytes) -> None:
-        """Sends the command together with its input. A line that arrives only in part is not run."""
+        """Send the command together with its input. The shell does not run a partially received line."""
         feed = command_line("printf", "%s", stdin.decode("ascii"))
         run = command_line("sh", "-c", wrapper_script(command))
         mark_end = f"printf '{self._marker}%0{_CODE_DIGITS}d' $1"
@@ -84,19 +84,19 @@ class ReusedShellProcess(Process):
         await self._shell_process.write(line.encode("ascii"))
 
     async def write(self, data: bytes | bytearray) -> None:
-        """Does nothing: `send` has sent the input."""
+        """Do nothing, because `send` has already sent the input."""
 
     async def write_eof(self) -> None:
-        """Does nothing: the shell's stdin stays open for the next command."""
+        """Do nothing, because the shell's stdin stays open for the next command."""
 
     async def read(self, stream: Any) -> bytes:
         marked = self._out if stream is self.stdout else self._err
         while marked.exit_code is None:
-            piece = await self._shell_process.read(stream)
-            output = marked.feed(piece)
-            if not piece or self._is_complete:
+            chunk = await self._shell_process.read(stream)
+            output = marked.feed(chunk)
+            if not chunk or self._is_complete:
                 self._ended.set()
-            if output or not piece:
+            if output or not chunk:
                 return output
         return b""
 
@@ -115,25 +115,25 @@ class ReusedShellProcess(Process):
 
 
 class IdleShell:
-    """Keeps at most one unused shell of a node, for a limited time."""
+    """Keeps at most one idle shell for a node, for a limited time."""
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._kept: tuple[Command, asyncio.TimerHandle] | None = None
 
     def keep(self, shell: Command) -> None:
-        """Keeps a shell in place of the one that was kept before."""
+        """Keep this shell, and close the previous idle shell."""
         self.close()
         self._kept = (shell, asyncio.get_running_loop().call_later(self._seconds, self.close))
 
     def take(self) -> Command | None:
-        """Returns the kept shell, or None if there is none or it has ended."""
+        """Remove and return the idle shell. Return None if there is none or it has exited."""
         if self._kept is not None and self._kept[0].exited.done():
             self.close()
         return self._remove()
 
     def close(self) -> None:
-        """Ends the kept shell by closing its stdin."""
+        """Terminate the idle shell by closing its stdin."""
         shell = self._remove()
         if shell is not None and shell.process is not None:
             shell.process.close()

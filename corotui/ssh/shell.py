@@ -14,45 +14,44 @@ from corotui.errors import CommandError
 
 @dataclass(frozen=True, slots=True)
 class CommandResult:
-    """The result of a command that ended. The repr holds no output."""
+    """The result of a finished command. The repr does not include the output."""
 
     node: str
-    """Name of the node."""
     command: str
-    """The command as it is shown to the operator."""
+    """The command as shown to the operator."""
     exit_code: int | None
-    """None if a signal ended it."""
+    """None if the command was killed by a signal."""
     stdout: bytes
-    """Raw bytes; use `text` for anything that is shown."""
+    """Raw bytes. Use `text` for display."""
     stderr: bytes
-    """Raw bytes; use `error_text` for anything that is shown."""
+    """Raw bytes. Use `error_text` for display."""
     seconds: float
-    """How long the command ran, in seconds."""
+    """How long the command ran."""
     truncated: bool = False
-    """Whether output exceeded the limit and was dropped."""
+    """True if output beyond the limit was dropped."""
     secret: bool = False
-    """Whether its output must not reach an exception."""
+    """True if the output must not appear in an exception."""
 
     def __repr__(self) -> str:
         return f"CommandResult(node={self.node!r}, command={self.command!r}, exit_code={self.exit_code!r}, …)"
 
     @property
     def ok(self) -> bool:
-        """Whether the exit code is 0."""
+        """True if the exit code is 0."""
         return self.exit_code == 0
 
     @property
     def text(self) -> str:
-        """stdout as text of bounded size, raw."""
+        """stdout, decoded and limited in size, but not escaped."""
         return bounded_text(self.stdout)
 
     @property
     def error_text(self) -> str:
-        """stderr as text of bounded size, raw."""
+        """stderr, decoded and limited in size, but not escaped."""
         return bounded_text(self.stderr)
 
     def expect(self, *codes: int) -> CommandResult:
-        """Returns itself if the exit code is among `codes` (default: 0); else raises CommandError."""
+        """Return this result if the exit code is in `codes` (default: 0). Otherwise raise CommandError."""
         if self.exit_code in (codes or (0,)):
             return self
         output = "" if self.secret else self.error_text or self.text
@@ -60,20 +59,20 @@ class CommandResult:
 
 
 class LineSession(Protocol):
-    """A running command that is written to and read from line by line."""
+    """A running command with line-based input and output."""
 
     async def write_line(self, line: str) -> None:
-        """Writes a line to the command. Does not raise if the command has ended; `read_line` does."""
+        """Write a line to the command. If the command has exited, the next `read_line` raises the error."""
 
     async def read_line(self) -> str:
-        """Returns the command's next line, of bounded length.
+        """Return the next line of output, limited in length.
 
-        Raises NodeUnreachableError if the connection is lost, and CommandError if the command ended.
+        Raises NodeUnreachableError if the connection is lost, and CommandError if the command has exited.
         """
 
 
 class Shell(Protocol):
-    """Runs commands on a node, over ssh or on this machine. Safe to use from several tasks at once."""
+    """Runs commands on a node, over ssh or locally. Safe for concurrent use by several tasks."""
 
     @property
     def node(self) -> str:
@@ -90,35 +89,40 @@ class Shell(Protocol):
         purpose: Purpose = Purpose.WORK,
         reuse_shell: bool = False,
     ) -> CommandResult:
-        """Runs one sh command line to its end. Any exit code is a result; use `.expect()` if only 0 will do.
+        """Run an sh command line and wait for it. A nonzero exit code does not raise; use `.expect()` for that.
 
-        `stdin`: what it reads, nothing if None.
-        `privileged`: as root, through sudo if the user is not root. `timeout`: seconds for the whole command.
-        `limit`: bytes that are kept of each of stdout and stderr. `purpose` decides what the operator's log shows; with
-        Purpose.SECRET input and output reach no report, log or exception.
-        `reuse_shell`: a privileged command may run in the root shell of an earlier one, which saves an ssh session and
-        a sudo. Use it only for commands that leave no process behind: its output would reach the next command.
-        Raises CommandTimeoutError, NodeUnreachableError (connection lost), AuthenticationError (sudo).
+        - `stdin` is the command's input. None means no input.
+        - `privileged` runs the command as root, through sudo if the user is not root.
+        - `timeout` is the number of seconds allowed for the entire command.
+        - `limit` is the number of bytes kept from each of stdout and stderr.
+        - `purpose` determines what the activity log shows. With Purpose.SECRET, the input and output never appear in a
+          report, log or exception.
+        - `reuse_shell` lets a privileged command run in the root shell of an earlier command, which saves an ssh
+          session and a sudo call. Use it only if the command leaves no background process, whose output would be mixed
+          into the next command's output.
+
+        Raises CommandTimeoutError, NodeUnreachableError (connection lost) or AuthenticationError (sudo).
         """
 
     def stream(
         self, command: str, *, privileged: bool = False, timeout: float | None = None
     ) -> AbstractAsyncContextManager[AsyncIterator[str]]:
-        """Runs a command and yields the lines, of bounded length, of stdout and stderr together, as they arrive.
+        """Run a command and yield its combined stdout and stderr as lines of limited length, as they arrive.
 
-        Leaving the context kills the command. The iterator ends with the command; it raises CommandError if the exit
-        code is not 0, and what `run` raises. `timeout`: seconds for the whole command, None for no limit.
+        Leaving the context kills the command. The iterator ends when the command exits. It raises CommandError for a
+        nonzero exit code, and the errors of `run`. `timeout` is in seconds and applies to the entire command; None
+        means no timeout.
         """
 
     def session(self, command: str, *, privileged: bool = False) -> AbstractAsyncContextManager[LineSession]:
-        """Runs a command whose stdin stays open. It appears in no log of the operator.
+        """Run a command whose stdin stays open. The command does not appear in the activity log.
 
-        Leaving the context closes its stdin, waits a little for its end, and kills it if there is none. Raises what
-        `run` raises. A lost connection closes its stdin as well, as soon as sshd notices the loss.
+        Leaving the context closes stdin, waits briefly, and kills the command if it is still running. A lost connection
+        also closes stdin, once sshd detects it. Raises the errors of `run`.
         """
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
-        """Writes a file as root: a temporary file beside it, fsync, rename. The content is in no command line.
+        """Write a file atomically as root (temporary file, fsync, rename). The content is not on any command line.
 
-        Raises what `run` raises, and CommandError if the file could not be written.
+        Raises the errors of `run`, and CommandError if the file could not be written.
         """
