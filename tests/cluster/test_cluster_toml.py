@@ -1,4 +1,4 @@
-"""cluster.toml: what it says, and one line with file, line and key for each mistake."""
+"""Parsing of cluster.toml, and one-line errors with the file, line and key."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.model import Cluster, Install, InstallMethod, Node, Ssh
 from corotui.errors import FileError
 
-WHOLE = b"""\
-# the database ring
+COMPLETE = b"""\
+# the database cluster
 [cluster]
 name = "db"
 
@@ -48,7 +48,7 @@ build_node = "b"
 
 
 def error_line(data: bytes | str) -> str:
-    """The only line of the error for a mistake."""
+    """Parse an invalid file and return its error, which must be one line."""
     raw = data.encode() if isinstance(data, str) else data
     with pytest.raises(FileError) as caught:
         parse_cluster(raw, "db/cluster.toml")
@@ -57,9 +57,9 @@ def error_line(data: bytes | str) -> str:
     return line
 
 
-def test_a_complete_file() -> None:
+def test_complete_file_is_parsed() -> None:
     defaults = Ssh(user="ec2-user", sudo=True, jump="bastion", key="db/keys/id")
-    assert parse_cluster(WHOLE, "db/cluster.toml") == Cluster(
+    assert parse_cluster(COMPLETE, "db/cluster.toml") == Cluster(
         "db",
         (
             Node("a", "10.0.0.11", defaults),
@@ -71,18 +71,18 @@ def test_a_complete_file() -> None:
     )
 
 
-def test_no_nodes_yet() -> None:
+def test_file_without_nodes_is_valid() -> None:
     assert parse_cluster(b'cluster.name = "db"', "cluster.toml") == Cluster("db")
 
 
-def test_a_home_directory_is_filled_in(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tilde_in_key_path_is_expanded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/home/eva")
     data = b'cluster.name = "db"\n[ssh]\nkey = "~/.ssh/ring"'
     assert parse_cluster(data, "db/cluster.toml").ssh.key == "/home/eva/.ssh/ring"
 
 
-def test_a_byte_order_mark_is_no_mistake() -> None:
-    assert parse_cluster(b"\xef\xbb\xbf" + WHOLE, "x").name == "db"
+def test_byte_order_mark_is_accepted() -> None:
+    assert parse_cluster(b"\xef\xbb\xbf" + COMPLETE, "x").name == "db"
 
 
 NODE = '[cluster]\nname = "db"\n\n[[node]]\nname = "a"\nhost = "h"\n'
@@ -97,14 +97,14 @@ NODE = '[cluster]\nname = "db"\n\n[[node]]\nname = "a"\nhost = "h"\n'
         (NODE + "prot = 22\n", "db/cluster.toml:7: node.prot: ", "did you mean port?"),
         (NODE + "[shh]\n", "db/cluster.toml:7: shh: ", "did you mean ssh?"),
         (NODE + "[install]\nmethod = 'sorce'\n", "db/cluster.toml:8: install.method: ", "did you mean source?"),
-        ("[cluster]\nname = 5", "db/cluster.toml:2: cluster.name: ", "text in quotes, not a whole number"),
-        (NODE + "port = true", "db/cluster.toml:7: node.port: ", "a whole number, not true or false"),
+        ("[cluster]\nname = 5", "db/cluster.toml:2: cluster.name: ", "string, not an integer"),
+        (NODE + "port = true", "db/cluster.toml:7: node.port: ", "integer, not true or false"),
         (NODE + "port = 65536", "db/cluster.toml:7: node.port: ", "1 to 65535"),
         (NODE + "user = 2020-01-01", "db/cluster.toml:7: node.user: ", "not a date"),
-        (NODE + '[[node]]\nname = "a"\nhost = "i"\n', "db/cluster.toml:8: node.name: ", "already the name"),
-        (NODE + '[[node]]\nname = "b"\nhost = "H"\n', "db/cluster.toml:9: node.host: ", "the host of node a"),
+        (NODE + '[[node]]\nname = "a"\nhost = "i"\n', "db/cluster.toml:8: node.name: ", "'a'"),
+        (NODE + '[[node]]\nname = "b"\nhost = "H"\n', "db/cluster.toml:9: node.host: ", "node a"),
         (NODE + '[[node]]\nname = "b c"\nhost = "i"\n', "db/cluster.toml:8: node.name: ", "letters, digits"),
-        (NODE + '[[node]]\nname = "b"\nhost = "-oProxyCommand=id"', "db/cluster.toml:9: node.host: ", "neither a host"),
+        (NODE + '[[node]]\nname = "b"\nhost = "-oProxyCommand=id"', "db/cluster.toml:9: node.host: ", "host name"),
         (NODE + '[[node]]\nname = "b"\nhost = "eva@i"', "db/cluster.toml:9: node.host: ", "user = "),
         (NODE + '[[node]]\nname = "b"\nhost = "i:22"', "db/cluster.toml:9: node.host: ", "port = "),
         (NODE + 'user = "-l"', "db/cluster.toml:7: node.user: ", "login name"),
@@ -116,21 +116,23 @@ NODE = '[cluster]\nname = "db"\n\n[[node]]\nname = "a"\nhost = "h"\n'
         ('cluster = "db"', "db/cluster.toml:1: cluster: ", "[cluster]"),
         ('[cluster]\nname = "db"\n[node]\nname = "a"', "db/cluster.toml:3: node: ", "[[node]]"),
         ('cluster.name = "db"\nnode = [\n  {name = "a", host = "h"},\n  "b",\n]', "db/cluster.toml:4: node: ", "table"),
-        ("[cluster]\nname = ", "db/cluster.toml:2: ", "not TOML"),
-        ('[cluster]\nname = "a"\nname = "b"', "db/cluster.toml:3: ", "not TOML"),
+        ("[cluster]\nname = ", "db/cluster.toml:2: ", "TOML"),
+        ('[cluster]\nname = "a"\nname = "b"', "db/cluster.toml:3: ", "TOML"),
     ],
 )
-def test_a_mistake_is_reported_in_one_line(text: str, start: str, word: str) -> None:
+def test_invalid_file_reports_path_line_and_key(text: str, start: str, word: str) -> None:
     line = error_line(text)
     assert line.startswith(start)
     assert word in line
 
 
-def test_not_utf8() -> None:
-    assert error_line(b'[cluster]\n# caf\xe9\nname = "db"').startswith("db/cluster.toml:2: is not UTF-8 (byte 0xe9)")
+def test_invalid_utf8_reports_line_and_byte() -> None:
+    line = error_line(b'[cluster]\n# caf\xe9\nname = "db"')
+    assert line.startswith("db/cluster.toml:2: ")
+    assert "0xe9" in line
 
 
-def test_a_hostile_key_is_named_as_it_is_on_one_line() -> None:
+def test_key_with_control_characters_is_reported_unescaped_on_one_line() -> None:
     assert "\x1b]0;x" in error_line('[cluster]\nname = "db"\n"\\u001b]0;x\\u0007" = 1')
 
 
@@ -138,25 +140,25 @@ def test_a_hostile_key_is_named_as_it_is_on_one_line() -> None:
     ("host", "port"),
     [("10.0.0.1", 22), ("fe80::1%eth0", 22), ("::1", 2222), ("node-1.example.com", 1), ("my_alias", 65535)],
 )
-def test_hosts_that_may_be(host: str, port: int) -> None:
+def test_valid_hosts_are_accepted(host: str, port: int) -> None:
     data = f'cluster.name = "db"\n[[node]]\nname = "a"\nhost = "{host}"\nport = {port}'
     node = parse_cluster(data.encode(), "x").node("a")
     assert (node.host, node.ssh.port) == (host, port)
 
 
-def test_two_ports_of_one_address_are_two_machines() -> None:
+def test_nodes_can_share_a_host_with_different_ports() -> None:
     ports = "".join(f'[[node]]\nname = "n{port}"\nhost = "nat"\nport = {port}\n' for port in (2201, 2202))
     assert len(parse_cluster(b'cluster.name = "db"\n' + ports.encode(), "x").nodes) == 2
 
 
-def test_the_key_is_relative_to_the_file_whatever_the_way_it_was_named(tmp_path: Path) -> None:
+def test_key_path_is_relative_to_cluster_toml(tmp_path: Path) -> None:
     data = b'cluster.name = "db"\nssh.key = "id"'
     assert parse_cluster(data, str(tmp_path / "cluster.toml")).ssh.key == str(tmp_path / "id")
     assert parse_cluster(data, "cluster.toml").ssh.key == "id"
 
 
 _LINES = st.sampled_from(
-    [*WHOLE.decode().splitlines(), "[[node]]", "[ssh]", "name = {}", "x = [[[", "a.b.c = 1", '"""']
+    [*COMPLETE.decode().splitlines(), "[[node]]", "[ssh]", "name = {}", "x = [[[", "a.b.c = 1", '"""']
 )
 
 
@@ -170,7 +172,7 @@ def outcome(data: bytes) -> Cluster | FileError:
 @given(st.one_of(st.binary(max_size=200), st.lists(_LINES, max_size=12).map(lambda lines: "\n".join(lines).encode())))
 @example(b"[" * 3000)
 @example(b'[cluster]\nname = "\\ud800"')
-def test_any_bytes_are_a_cluster_or_one_line(data: bytes) -> None:
+def test_arbitrary_bytes_parse_or_give_a_one_line_error(data: bytes) -> None:
     result = outcome(data)
     if isinstance(result, Cluster):
         assert result.name
@@ -182,13 +184,13 @@ def test_any_bytes_are_a_cluster_or_one_line(data: bytes) -> None:
 
 
 @given(st.integers(0, 200), st.binary(min_size=1, max_size=3))
-def test_a_damaged_file_is_never_a_traceback(place: int, noise: bytes) -> None:
-    place *= len(WHOLE) // 200
-    result = outcome(WHOLE[:place] + noise + WHOLE[place + 1 :])
+def test_corrupted_file_parses_or_reports_a_line(place: int, noise: bytes) -> None:
+    place *= len(COMPLETE) // 200
+    result = outcome(COMPLETE[:place] + noise + COMPLETE[place + 1 :])
     assert isinstance(result, Cluster) or result.line
 
 
-def test_a_mirror_and_archives_of_the_operator() -> None:
+def test_mirror_and_custom_archives_are_parsed() -> None:
     text = f"""
 [cluster]
 name = "db"
@@ -213,7 +215,7 @@ sha256 = "{"AB" * 32}"
         ('[[install.archive]]\nurl = "a"\nsum = "zz"', "install.archive.sum", 6),
     ],
 )
-def test_mistakes_in_archives_have_their_line(lines: str, key: str, line: int) -> None:
+def test_invalid_archive_reports_key_and_line(lines: str, key: str, line: int) -> None:
     with pytest.raises(FileError) as error:
         parse_cluster(f'[cluster]\nname = "db"\n[install]\n{lines}\n'.encode(), "cluster.toml")
     assert (error.value.key, error.value.line) == (key, line)

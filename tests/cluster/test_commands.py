@@ -1,4 +1,4 @@
-"""A quoted word comes out of a real sh as it went in; which command starts and stops corosync."""
+"""Shell quoting, tested with a real sh, and the service manager commands."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ words = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]
 
 @given(st.lists(words, min_size=1, max_size=4))
 @settings(max_examples=60)
-def test_a_shell_sees_the_same_words(given_words: list[str]) -> None:
+def test_quoted_words_reach_the_shell_unchanged(given_words: list[str]) -> None:
     line = command("printf", "%s\\0", *given_words)
     done = subprocess.run(["sh", "-c", line], capture_output=True, check=True)
     assert done.stdout == b"".join(word.encode() + b"\0" for word in given_words)
 
 
 @pytest.mark.parametrize("word", ["$(id)", "`id`", "a;b", "a\nb", "-rf", "*", "~", "'", '"', "\\", "", "!x", "a b"])
-def test_what_means_something_to_a_shell_means_nothing(word: str) -> None:
+def test_shell_metacharacters_are_quoted(word: str) -> None:
     done = subprocess.run(["sh", "-c", f"printf %s {quote(word)}"], capture_output=True, check=True)
     assert done.stdout == word.encode()
 
 
-def test_a_nul_cannot_be_passed() -> None:
+def test_quote_rejects_nul() -> None:
     with pytest.raises(ValueError, match="NUL"):
         quote("a\0b")
 
@@ -40,11 +40,11 @@ def test_a_nul_cannot_be_passed() -> None:
         (ServiceManager.UNKNOWN, "service corosync restart"),
     ],
 )
-def test_commands(manager: ServiceManager, restart: str) -> None:
+def test_service_commands_depend_on_the_service_manager(manager: ServiceManager, restart: str) -> None:
     assert manager.command("restart") == restart
     assert bool(manager.reset_failed_command) is (manager is ServiceManager.SYSTEMD)
 
 
-def test_a_name_that_is_none_of_them_is_unknown() -> None:
+def test_unrecognized_service_manager_is_unknown() -> None:
     assert ServiceManager.from_text("systemd") is ServiceManager.SYSTEMD
     assert ServiceManager.from_text("openrc") is ServiceManager.UNKNOWN

@@ -1,4 +1,4 @@
-"""Each event becomes one JSON object that names its kind."""
+"""Serialization of events as JSON objects."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ FINDING = Finding(Severity.ERROR, "host-firewall", "c's firewall drops UDP 5405"
         (Note(text="x"), "note"),
     ],
 )
-def test_an_event_is_one_json_object(event: Event, kind: str) -> None:
+def test_event_json_has_its_type_and_all_fields(event: Event, kind: str) -> None:
     document = json.loads(json.dumps(to_json(event)))
     assert document.pop("event") == kind
     assert set(document) == {field.name for field in fields(event)}
     assert document["at"] == event.at
 
 
-def test_states_and_findings_are_written_out() -> None:
+def test_event_json_serializes_states_and_findings() -> None:
     assert to_json(StepChanged(step="stage", state=ProgressState.WAITING))["state"] == "waiting"
     assert to_json(FindingRaised(finding=FINDING))["finding"] == FINDING.to_json()

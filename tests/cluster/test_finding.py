@@ -1,4 +1,4 @@
-"""Findings sort the same way everywhere and go into JSON whole."""
+"""Sorting and JSON serialization of findings."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ findings = st.builds(
     Finding,
     severity=st.sampled_from(Severity),
     code=st.sampled_from(["host-firewall", "name-on-loopback", "key-differs"]),
-    what=st.just("It is so."),
+    what=st.just("Example finding."),
     node=st.sampled_from([None, "a", "b"]),
     place=st.sampled_from(["", "eth0", "corosync.conf:12"]),
 )
 
 
 @given(st.lists(findings))
-def test_errors_come_first_and_nothing_is_lost(items: list[Finding]) -> None:
+def test_sort_puts_errors_first_and_keeps_all_findings(items: list[Finding]) -> None:
     ordered = by_severity(items)
     ranks = [["error", "warning", "info", "ok"].index(item.severity.value) for item in ordered]
     assert ranks == sorted(ranks)
@@ -28,20 +28,20 @@ def test_errors_come_first_and_nothing_is_lost(items: list[Finding]) -> None:
 
 
 @given(st.lists(findings))
-def test_the_order_does_not_depend_on_the_order_of_arrival(items: list[Finding]) -> None:
+def test_sort_does_not_depend_on_input_order(items: list[Finding]) -> None:
     assert by_severity(items) == by_severity(items[::-1])
 
 
-def test_the_worst_of_none_is_ok() -> None:
+def test_worst_severity_of_no_findings_is_ok() -> None:
     assert worst_severity(()) is Severity.OK
 
 
 @given(st.lists(findings, min_size=1))
-def test_the_worst_is_the_first(items: list[Finding]) -> None:
+def test_worst_severity_matches_the_first_sorted_finding(items: list[Finding]) -> None:
     assert worst_severity(items) is by_severity(items)[0].severity
 
 
-def test_json_holds_all_of_it() -> None:
+def test_finding_json_contains_all_fields() -> None:
     remedy = Remedy(title="open UDP 5405 on c", node="c", commands=("true",), risk=Risk.NODE, consequence="none")
     finding = Finding(
         severity=Severity.ERROR,

@@ -1,4 +1,4 @@
-"""No secret leaves: whatever surrounds it, and in whichever of its forms. What is no secret stays."""
+"""Secrets are redacted in any context and encoding, and other text is left unchanged."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ other_lines = st.sampled_from(
 
 
 @given(st.lists(other_lines), key_lines, st.lists(other_lines))
-def test_a_key_in_a_file_is_left_out_and_no_other_line(before: list[str], line: str, after: list[str]) -> None:
+def test_key_line_is_redacted_and_other_lines_are_unchanged(before: list[str], line: str, after: list[str]) -> None:
     shown = redact("\n".join([*before, line, *after])).split("\n")
     assert SECRET not in "\n".join(shown)
     assert shown[: len(before)] == before
@@ -48,7 +48,7 @@ def test_a_key_in_a_file_is_left_out_and_no_other_line(before: list[str], line: 
 
 
 @given(key_lines)
-def test_a_key_in_a_comment_a_diff_and_a_joined_file_is_left_out(line: str) -> None:
+def test_key_is_redacted_in_comments_and_diffs(line: str) -> None:
     for prefix in ("#", "# ", "+", "-", "+    ", " - "):
         assert SECRET not in redact(f"{prefix}{line}")
     diff = "\n".join(difflib.unified_diff(["totem {", "}"], ["totem {", line, "}"], lineterm=""))
@@ -56,7 +56,7 @@ def test_a_key_in_a_comment_a_diff_and_a_joined_file_is_left_out(line: str) -> N
 
 
 @pytest.mark.parametrize("name", ["key", "totem.key"])
-def test_a_key_on_one_line_with_the_rest_of_its_file_is_left_out(name: str) -> None:
+def test_key_is_redacted_when_lines_are_joined(name: str) -> None:
     text = f"totem {{\n    version: 2\n    {name}: {SECRET}\n    token: 3000\n}}\n"
     assert SECRET not in redact(excerpt(f"corosync says: {text}", 300))
 
@@ -83,7 +83,7 @@ def test_a_key_on_one_line_with_the_rest_of_its_file_is_left_out(name: str) -> N
         base64.b64encode(f"{SECRET * 6}9zZ".encode()).decode(),
     ],
 )
-def test_other_secrets_are_left_out(text: str) -> None:
+def test_private_keys_tokens_and_passwords_are_redacted(text: str) -> None:
     shown = redact(text)
     for secret in (SECRET, "5ec0e700", "5ecret+W0rd", base64.b64encode(SECRET.encode()).decode().rstrip("=")[:-1]):
         assert secret not in shown
@@ -110,12 +110,12 @@ def test_other_secrets_are_left_out(text: str) -> None:
         "-----BEGIN PUBLIC KEY-----\nMIIB\n-----END PUBLIC KEY-----",
     ],
 )
-def test_what_is_no_secret_stays(text: str) -> None:
+def test_text_without_secrets_is_unchanged(text: str) -> None:
     assert redact(text) == text
 
 
 @given(st.one_of(hostile_text, st.lists(st.one_of(key_lines, other_lines, hostile_text)).map("\n".join)))
-def test_a_second_time_changes_nothing(text: str) -> None:
+def test_redaction_is_idempotent(text: str) -> None:
     assert redact(redact(text)) == redact(text)
     assert outgoing_text(outgoing_text(text)) == outgoing_text(text)
 
@@ -124,20 +124,20 @@ LETTERS = string.ascii_letters + string.digits + "+/_-"
 
 
 @given(st.text(LETTERS, min_size=125, max_size=300), st.sampled_from(["There is no section {}.", "{} {{", "x: '{}'"]))
-def test_a_long_key_is_left_out_wherever_it_stands(rest: str, sentence: str) -> None:
+def test_long_key_is_redacted_in_any_position(rest: str, sentence: str) -> None:
     key = f"aB1{rest}"
     assert redact(sentence.format(key)) == sentence.format(LEFT_OUT)
 
 
 @pytest.mark.parametrize("length", [60, 100, 200])
-def test_a_line_with_a_key_is_left_out_where_it_was_cut(length: int) -> None:
+def test_key_is_redacted_in_a_truncated_line(length: int) -> None:
     key = base64.urlsafe_b64encode(bytes(range(150))).decode()
     for text in (f"key {key}", f"    {key} {{" if length >= 100 else f"key {key}"):
         assert key[:30] not in redact(f"{text[:length]}... is neither an option nor a section.")
 
 
 @pytest.mark.parametrize("text", ["0123456789abcdef" * 8, "/usr/lib/corosync" * 12, "-" * 200, "aB1" * 31])
-def test_long_words_of_other_kinds_stay(text: str) -> None:
+def test_long_words_that_are_not_keys_are_unchanged(text: str) -> None:
     assert redact(f"it is {text} here") == f"it is {text} here"
 
 
@@ -158,18 +158,18 @@ def test_long_words_of_other_kinds_stay(text: str) -> None:
         "http://a@b",
     ],
 )
-def test_secrets_in_short_texts_are_left_out(text: str) -> None:
+def test_secrets_in_short_texts_are_redacted(text: str) -> None:
     assert len(text) < 64
     assert LEFT_OUT in redact(text)
 
 
-def test_options_by_their_name() -> None:
+def test_option_value_is_redacted_by_option_name() -> None:
     assert redact_option("totem.key", SECRET) == LEFT_OUT
     assert redact_option("totem.token", "3000") == "3000"
 
 
 @given(st.lists(other_lines), key_lines)
-def test_json_is_searched_to_the_bottom(lines: list[str], line: str) -> None:
+def test_nested_json_is_redacted(lines: list[str], line: str) -> None:
     conf = "\n".join([*lines, line])
     value = {"a": [{"conf": conf}, (conf, 1, None, True, 1.5)], "totem.key": SECRET, conf: "", "key": "copy"}
     shown = outgoing_json(value)
@@ -180,39 +180,39 @@ def test_json_is_searched_to_the_bottom(lines: list[str], line: str) -> None:
 
 @given(
     st.recursive(
-        st.none() | st.booleans() | st.integers(), lambda each: st.lists(each) | st.dictionaries(st.text(), each)
+        st.none() | st.booleans() | st.integers(), lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner)
     )
 )
-def test_json_without_texts_is_the_same(value: object) -> None:
+def test_json_without_string_values_is_unchanged(value: object) -> None:
     assert redact_json(value) == value
 
 
-def test_lines_lose_their_secrets_before_they_are_made_visible() -> None:
+def test_outgoing_line_is_redacted_before_it_is_escaped() -> None:
     assert outgoing_line(f"  key: {SECRET}\x1b[2J") == f"  key: {LEFT_OUT}"
 
 
-WHOLE_KEY: dict[str, Callable[[bytes], str]] = {
+KEY_ENCODINGS: dict[str, Callable[[bytes], str]] = {
     "hexadecimal": lambda key: key.hex(),
     "upper hexadecimal": lambda key: key.hex().upper(),
-    "hexadecimal with blanks": lambda key: key.hex(" "),
+    "hexadecimal with spaces": lambda key: key.hex(" "),
     "hexadecimal with colons": lambda key: key.hex(":"),
     "base64": lambda key: base64.b64encode(key).decode(),
     "base64 for URLs": lambda key: base64.urlsafe_b64encode(key).decode(),
-    "base64 in JSON": lambda key: json.dumps({"said": base64.b64encode(key).decode()}),
+    "base64 in JSON": lambda key: json.dumps({"output": base64.b64encode(key).decode()}),
 }
 
 
-@pytest.mark.parametrize("form", WHOLE_KEY)
-def test_an_authkey_that_a_tool_prints_on_one_line_is_left_out(form: str) -> None:
+@pytest.mark.parametrize("form", KEY_ENCODINGS)
+def test_encoded_authkey_on_one_line_is_redacted(form: str) -> None:
     for _ in range(5):
         key = secrets.token_bytes(256)
         needles = Needles([Secret("authkey", key)])
-        for text in (WHOLE_KEY[form](key), f"node2 says: {WHOLE_KEY[form](key)}", f"a\n  {WHOLE_KEY[form](key)}\nb"):
+        for text in (KEY_ENCODINGS[form](key), f"node2 says: {KEY_ENCODINGS[form](key)}", f"a\n  {KEY_ENCODINGS[form](key)}\nb"):
             assert needles.search(outgoing_text(text).encode(), "text") == []
-            assert needles.search(outgoing_json({"said": text}).encode(), "JSON") == []
+            assert needles.search(outgoing_json({"output": text}).encode(), "JSON") == []
 
 
-def test_checksums_and_fingerprints_stay() -> None:
+def test_checksums_are_not_redacted() -> None:
     for digits in (64, 96, 128):
         for text in (SUM[:digits], " ".join(SUM[:digits] for _ in range(2)), f"sum /etc/x {SUM[:digits]}"):
             assert redact(text) == text

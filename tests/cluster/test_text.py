@@ -1,4 +1,4 @@
-"""Text from elsewhere is of bounded size, and no character of it reaches a terminal that would obey it."""
+"""Untrusted text is limited in size, and escaped before it reaches a terminal."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ from tests.support.hostile_text import ESCAPES, HOSTILE, INVISIBLE, hostile_text
 
 
 @pytest.mark.parametrize("raw", [*ESCAPES, *INVISIBLE])
-def test_what_a_terminal_would_obey_is_kept_for_the_exit(raw: str) -> None:
-    kept = "".join("\ufffd" if each == "\0" or 0xD800 <= ord(each) < 0xE000 else each for each in raw)
+def test_control_characters_are_preserved_on_input(raw: str) -> None:
+    kept = "".join("\ufffd" if char == "\0" or 0xD800 <= ord(char) < 0xE000 else char for char in raw)
     assert bounded_text(raw) == one_line(raw) == kept
     assert bounded_text(kept.encode()) == kept
 
@@ -39,12 +39,12 @@ def test_what_a_terminal_would_obey_is_kept_for_the_exit(raw: str) -> None:
         (b"\0", "\ufffd"),
     ],
 )
-def test_bytes_are_text(raw: bytes, text: str) -> None:
+def test_bytes_are_decoded_and_newlines_normalized(raw: bytes, text: str) -> None:
     assert bounded_text(raw) == text
 
 
 @given(st.binary() | hostile_text)
-def test_any_text_can_be_stored_and_passed_on(raw: bytes | str) -> None:
+def test_bounded_text_is_always_valid_utf8_without_nul(raw: bytes | str) -> None:
     text = bounded_text(raw)
     assert "\0" not in text
     assert json.loads(json.dumps(text)) == text.encode().decode()
@@ -52,23 +52,23 @@ def test_any_text_can_be_stored_and_passed_on(raw: bytes | str) -> None:
 
 
 @given(hostile_text, st.integers(1, 40))
-def test_text_and_lines_are_bounded(text: str, limit: int) -> None:
-    assert len(bounded_text(text, limit=limit)) <= limit + len(f"\n[cut at {limit} characters]")
+def test_text_and_lines_respect_the_limit(text: str, limit: int) -> None:
+    assert len(bounded_text(text, limit=limit)) <= limit + len(f"\n[truncated at {limit} characters]")
     line = one_line(text, limit=limit)
     assert len(line) <= limit
     assert not set(line) & {"\n", "\t", "\r"}
 
 
-def test_what_is_cut_off_is_said() -> None:
+def test_truncation_is_marked() -> None:
     assert (
-        bounded_text("x" * 50, limit=10) == bounded_text(b"x" * 50, limit=10) == "x" * 10 + "\n[cut at 10 characters]"
+        bounded_text("x" * 50, limit=10) == bounded_text(b"x" * 50, limit=10) == "x" * 10 + "\n[truncated at 10 characters]"
     )
     assert bounded_text("日" * 10, limit=10) == bounded_text("日".encode() * 10, limit=10) == "日" * 10
     assert one_line("x" * 50, limit=10) == "x" * 9 + "…"
 
 
 @given(hostile_text)
-def test_only_a_newline_ends_a_line(text: str) -> None:
+def test_lines_are_split_only_at_newlines(text: str) -> None:
     assert len(lines_of(text)) == text.count("\n") + (text != "" and not text.endswith("\n"))
     assert "\n".join(lines_of(text)) == text.removesuffix("\n")
     assert lines_of(HOSTILE) == [HOSTILE]
@@ -97,60 +97,60 @@ def test_only_a_newline_ends_a_line(text: str) -> None:
         ("100%\r200%", r"100%\r200%"),
     ],
 )
-def test_a_line(raw: str, shown: str) -> None:
+def test_visible_line_escapes_unsafe_characters(raw: str, shown: str) -> None:
     assert visible_line(raw) == shown
 
 
-def test_newlines_and_tabs_of_a_text_stay() -> None:
+def test_visible_text_preserves_newlines_and_tabs() -> None:
     assert visible_text("a\tb\r\n\x1b[2J\n") == "a\tb\\r\n\\x1b[2J\n"
     assert visible_bytes(b"\xff\x1b\n") == "\ufffd\\x1b\n"
 
 
 @pytest.mark.parametrize("raw", [*ESCAPES, *INVISIBLE])
-def test_each_kind_is_seen_by_the_check_and_replaced(raw: str) -> None:
+def test_every_hostile_sample_is_detected_and_escaped(raw: str) -> None:
     assert raw_characters(raw) or raw.strip("\u00a0\u2003\u3000\u3164\u2800") != raw
     assert raw_characters(visible_text(raw)) == []
     assert visible_text(raw).isascii()
 
 
 @given(hostile_text)
-def test_nothing_raw_gets_through(text: str) -> None:
+def test_escaped_text_contains_no_unsafe_characters(text: str) -> None:
     assert raw_characters(visible_line(text), "") == []
     assert raw_characters(visible_text(text), "\n\t") == []
     assert raw_characters(same_length(text), "\t") == []
 
 
 @given(hostile_text)
-def test_a_second_time_changes_nothing(text: str) -> None:
+def test_escaping_is_idempotent(text: str) -> None:
     assert visible_line(visible_line(text)) == visible_line(text)
     assert visible_text(visible_text(text)) == visible_text(text)
 
 
 @given(hostile_text)
-def test_every_unusual_character_leaves_a_trace(text: str) -> None:
-    marks = sum(not each.isascii() or not each.isprintable() for each in text if each not in "\n\t")
+def test_escaping_never_drops_characters(text: str) -> None:
+    marks = sum(not char.isascii() or not char.isprintable() for char in text if char not in "\n\t")
     assert len(visible_text(text)) >= len(text) if marks else visible_text(text) == text
 
 
 @given(hostile_text)
-def test_the_length_of_a_line_in_the_editor_stays(text: str) -> None:
+def test_same_length_preserves_the_length(text: str) -> None:
     assert len(same_length(text)) == len(text)
 
 
 @given(st.recursive(hostile_text | st.none() | st.integers(), lambda inner: st.dictionaries(hostile_text, inner)))
-def test_json_keeps_its_value(value: object) -> None:
+def test_escaped_json_has_the_same_value(value: object) -> None:
     document = json.dumps(value, ensure_ascii=False)
     shown = visible_json(document)
     assert raw_characters(shown, "") == []
-    assert json.loads(shown) == json.loads(json.dumps(value))  # a reader joins two surrogates of a pair
+    assert json.loads(shown) == json.loads(json.dumps(value))  # the parser joins surrogate pairs
 
 
-def test_json_beyond_16_bits_is_a_pair_of_surrogates() -> None:
+def test_json_escape_above_u_ffff_is_a_surrogate_pair() -> None:
     assert visible_json('"\U000e0041\u202e"') == '"\\udb40\\udc41\\u202e"'
 
 
 @given(hostile_text, st.integers(0, 40))
-def test_a_cut_line_fits(text: str, width: int) -> None:
+def test_cut_to_width_returns_the_longest_prefix_that_fits(text: str, width: int) -> None:
     line = visible_line(text)
     cut = cut_to_width(line, width)
     assert display_width(cut) <= width

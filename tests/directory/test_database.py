@@ -1,4 +1,4 @@
-"""state.db: tables of each owner, damage, and other processes."""
+"""state.db: migrations, corruption and concurrent processes."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def path(directory: Directory) -> Path:
 
 
 def opened(directory: Directory, *scripts: str, report: EventSink = ignore_event) -> StateDatabase:
-    """A database whose only part has these scripts."""
+    """Open a database with one component that has these migration scripts."""
     return connect(directory.make_state_dir() / "state.db", {"journal": scripts} if scripts else {}, report=report)
 
 
@@ -41,7 +41,7 @@ def rows(directory: Directory, *scripts: str) -> list[tuple[object, ...]]:
         return database.execute("SELECT * FROM step").fetchall()
 
 
-def test_it_is_private_and_in_wal_mode(directory: Directory, path: Path) -> None:
+def test_database_is_private_and_uses_wal_mode(directory: Directory, path: Path) -> None:
     with closing(opened(directory)) as database:
         assert database.execute("PRAGMA journal_mode").fetchone() == ("wal",)
         assert database.execute("PRAGMA busy_timeout").fetchone() == (5000,)
@@ -56,11 +56,11 @@ def test_each_migration_runs_once(directory: Directory) -> None:
 
 
 def state_files(path: Path) -> dict[str, bytes]:
-    """The database and its copies, without what sqlite keeps beside them."""
+    """Return the content of the database, its log and its backups by file name."""
     return {file.name: file.read_bytes() for file in path.parent.glob("state.db*") if file.suffix != ".db-shm"}
 
 
-def test_who_only_looks_leaves_the_file_of_an_earlier_version_as_it_is(directory: Directory, path: Path) -> None:
+def test_read_only_use_does_not_migrate_the_file(directory: Directory, path: Path) -> None:
     rows(directory, FIRST)
     killed = "import os, sqlite3, sys; file = sqlite3.connect(sys.argv[1]); file.execute('INSERT INTO step VALUES (1)')"
     subprocess.run([sys.executable, "-c", f"{killed}; file.commit(); os._exit(0)", path], check=True)
@@ -73,13 +73,13 @@ def test_who_only_looks_leaves_the_file_of_an_earlier_version_as_it_is(directory
     assert "state.db-wal" in before
 
 
-def test_the_first_change_copies_the_file_of_an_earlier_version(directory: Directory, path: Path) -> None:
+def test_first_write_backs_up_and_migrates_an_old_file(directory: Directory, path: Path) -> None:
     with closing(opened(directory, FIRST)) as database, database:
         database.execute("INSERT INTO step VALUES ('old')")
     with closing(opened(directory, FIRST, SECOND)) as database, closing(opened(directory, FIRST, SECOND)) as other:
-        for each in (database, other):
-            with each:
-                each.execute("INSERT INTO step VALUES ('new', 2.0)")
+        for connection in (database, other):
+            with connection:
+                connection.execute("INSERT INTO step VALUES ('new', 2.0)")
         names = "SELECT name FROM step ORDER BY name"
         assert other.execute(names).fetchall() == [("a",), ("new",), ("new",), ("old",)]
     (copy,) = path.parent.glob("state.db.earlier-*")
@@ -98,33 +98,33 @@ def test_the_first_change_copies_the_file_of_an_earlier_version(directory: Direc
         (None, None),
     ],
 )
-def test_every_value_enters_without_secrets(directory: Directory, value: object, kept: object) -> None:
+def test_values_are_redacted_before_they_are_stored(directory: Directory, value: object, kept: object) -> None:
     with closing(opened(directory, "CREATE TABLE kept (value)")) as database, database:
         database.execute("INSERT INTO kept VALUES (?)", (value,))
         database.executemany("INSERT INTO kept VALUES (?)", [(value,)])
         assert database.execute("SELECT value FROM kept").fetchall() == [(kept,)] * 2
 
 
-def test_a_migration_that_fails_leaves_nothing_of_it(directory: Directory) -> None:
-    with pytest.raises(WorkError, match="cannot be used"):
+def test_failed_migration_is_rolled_back(directory: Directory) -> None:
+    with pytest.raises(WorkError, match="already exists"):
         opened(directory, FIRST, "CREATE TABLE other (x); CREATE TABLE step (x);")
     with closing(opened(directory)) as database:
         tables = {name for (name,) in database.execute("SELECT name FROM sqlite_schema WHERE type = 'table'")}
     assert tables == set()
 
 
-def test_a_newer_corotui_was_here(directory: Directory) -> None:
+def test_database_from_a_newer_version_is_rejected(directory: Directory) -> None:
     rows(directory, FIRST, SECOND)
-    with pytest.raises(FileError, match="newer corotui"):
+    with pytest.raises(FileError, match="newer"):
         rows(directory, FIRST)
     with closing(opened(directory)) as database:
         database.execute(f"PRAGMA user_version={state_database.SCHEMA + 1}")
-    with pytest.raises(FileError, match="newer corotui"):
+    with pytest.raises(FileError, match="newer"):
         opened(directory)
 
 
 @pytest.mark.parametrize("damage", [b"not a database " * 1000, b"\0" * 8192, b"SQLite format 3\0" + b"\xff" * 4096])
-def test_a_damaged_file_is_set_aside_and_a_note_says_so(directory: Directory, path: Path, damage: bytes) -> None:
+def test_corrupt_file_is_renamed_and_reported(directory: Directory, path: Path, damage: bytes) -> None:
     rows(directory, FIRST, SECOND)
     path.write_bytes(damage)
     events: list[Event] = []
@@ -132,13 +132,12 @@ def test_a_damaged_file_is_set_aside_and_a_note_says_so(directory: Directory, pa
         assert database.execute("SELECT * FROM step").fetchall() == []
     (note,) = events
     assert isinstance(note, Note)
-    assert "was damaged" in note.text
-    (aside,) = path.parent.glob("state.db.damaged-*[0-9]")
-    assert aside.name in note.text
-    assert aside.read_bytes() == damage
+    (renamed,) = path.parent.glob("state.db.damaged-*[0-9]")
+    assert renamed.name in note.text
+    assert renamed.read_bytes() == damage
 
 
-def test_a_page_that_is_damaged_is_found(directory: Directory, path: Path) -> None:
+def test_corrupt_page_is_detected(directory: Directory, path: Path) -> None:
     with closing(opened(directory, FIRST)) as database, database:
         database.executemany("INSERT INTO step VALUES (?)", [("x" * 100,)] * 1000)
     data = bytearray(path.read_bytes())
@@ -149,24 +148,24 @@ def test_a_page_that_is_damaged_is_found(directory: Directory, path: Path) -> No
     assert len(events) == 1
 
 
-def test_an_empty_file_is_a_new_one(directory: Directory, path: Path) -> None:
+def test_empty_file_is_treated_as_a_new_database(directory: Directory, path: Path) -> None:
     path.write_bytes(b"")
     events: list[Event] = []
     opened(directory, report=events.append).close()
     assert events == []
 
 
-def test_another_process_deletes_no_log_that_is_written_to(directory: Directory, path: Path) -> None:
-    """A killed rollout would lose what its journal said after that."""
-    look = "import sqlite3, sys; each = sqlite3.connect(sys.argv[1]); each.execute('SELECT * FROM step'); each.close()"
+def test_other_process_does_not_delete_the_active_wal(directory: Directory, path: Path) -> None:
+    """Otherwise a killed rollout would lose all later journal entries."""
+    reader = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1]); db.execute('SELECT * FROM step'); db.close()"
     with closing(opened(directory, FIRST)):
         with closing(opened(directory)):
-            pass  # to close a file ends all locks that its process has on it: fcntl(2)
-        subprocess.run([sys.executable, "-c", look, path], check=True)
+            pass  # closing a file releases all of the process's locks on it; see fcntl(2)
+        subprocess.run([sys.executable, "-c", reader, path], check=True)
         assert path.with_name("state.db-wal").exists()
 
 
-def test_a_lock_that_lasts_is_reported(directory: Directory, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lock_timeout_raises_work_error(directory: Directory, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     rows(directory, FIRST)
     monkeypatch.setattr(state_database, "BUSY_SECONDS", 0.01)
     with closing(sqlite3.connect(path)) as other:
@@ -177,16 +176,16 @@ def test_a_lock_that_lasts_is_reported(directory: Directory, path: Path, monkeyp
     assert rows(directory, FIRST, SECOND) == [("a", 1.0)]
 
 
-def test_a_folder_in_its_place(directory: Directory, path: Path) -> None:
+def test_directory_in_place_of_the_database_raises_work_error(directory: Directory, path: Path) -> None:
     path.mkdir()
-    with pytest.raises(WorkError, match="cannot be used"):
+    with pytest.raises(WorkError, match=r"state\.db"):
         opened(directory)
 
 
-def test_a_disk_that_gets_full_is_said(directory: Directory) -> None:
+def test_full_disk_raises_work_error_and_rolls_back(directory: Directory) -> None:
     with closing(opened(directory, FIRST)) as database:
         database.execute("PRAGMA max_page_count = 1")
         with pytest.raises(WorkError, match="database or disk is full") as raised, database:
             database.executemany("INSERT INTO step VALUES (?)", [("x" * 1000,)] * 100)
-        assert "Nothing was changed" not in str(raised.value), "it may be in the middle of a rollout"
+        assert "Nothing was changed" not in str(raised.value), "a rollout may be in progress"
         assert database.execute("SELECT * FROM step").fetchall() == []

@@ -1,4 +1,4 @@
-"""The cluster directory: made, opened, read and changed without disturbing what the operator wrote."""
+"""Creating, reading and editing a cluster directory while preserving the operator's formatting."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from corotui.directory import Directory
 from corotui.directory.files import replace_file
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, WorkError
 
-WRITTEN = """\
+ORIGINAL = """\
 # our database, ask Eva
 
 [cluster]
@@ -50,7 +50,7 @@ def mode(path: Path) -> int:
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Directory:
-    (tmp_path / "cluster.toml").write_text(WRITTEN)
+    (tmp_path / "cluster.toml").write_text(ORIGINAL)
     return Directory.open(tmp_path)
 
 
@@ -62,7 +62,7 @@ def set_install(directory: Directory, install: Install) -> None:
     directory.write_cluster(replace(directory.read_cluster(), install=install))
 
 
-def test_a_new_one_is_empty_and_private(tmp_path: Path) -> None:
+def test_new_directory_is_empty_and_private(tmp_path: Path) -> None:
     directory = Directory.create(tmp_path / "deep" / "db", "db")
     assert directory.read_cluster().name == "db"
     assert directory.read_cluster().nodes == ()
@@ -71,42 +71,42 @@ def test_a_new_one_is_empty_and_private(tmp_path: Path) -> None:
     assert Directory.open(directory.path).read_cluster() == directory.read_cluster()
 
 
-def test_a_second_one_in_its_place_is_refused(directory: Directory) -> None:
-    with pytest.raises(RefusedError, match="exists already"):
+def test_create_refuses_an_existing_cluster(directory: Directory) -> None:
+    with pytest.raises(RefusedError, match="exists"):
         Directory.create(directory.path, "other")
-    assert directory.cluster_toml.read_text() == WRITTEN
+    assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_a_name_that_cannot_be(tmp_path: Path) -> None:
+def test_create_rejects_an_invalid_name(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="letters, digits"):
         Directory.create(tmp_path / "x", "my cluster")
     assert not (tmp_path / "x").exists()
 
 
-def test_a_folder_without_a_cluster_says_how_to_make_one(tmp_path: Path) -> None:
-    with pytest.raises(FileError, match=r"cluster\.toml: there is no such file; `corotui new .*` makes one"):
+def test_open_without_cluster_toml_suggests_corotui_new(tmp_path: Path) -> None:
+    with pytest.raises(FileError, match=r"cluster\.toml: .*`corotui new .*`"):
         Directory.open(tmp_path)
 
 
-def test_paths_do_not_depend_on_where_one_stands(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_paths_survive_a_change_of_working_directory(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(directory.path)
     here = Directory.open(".")
     monkeypatch.chdir("/")
     assert here.read_cluster() == directory.read_cluster()
 
 
-def test_a_node_comes_and_goes_and_all_else_stays(directory: Directory) -> None:
+def test_adding_and_removing_a_node_preserves_other_lines(directory: Directory) -> None:
     directory.add_node(Node("c", "10.0.0.3", DEFAULTS))
     assert [node.name for node in directory.read_cluster().nodes] == ["a", "b", "c"]
     added = directory.cluster_toml.read_text()
-    assert all(line in added.splitlines() for line in WRITTEN.splitlines())
+    assert all(line in added.splitlines() for line in ORIGINAL.splitlines())
     replace_node(directory, "c")
     assert [line for line in directory.cluster_toml.read_text().splitlines() if line] == [
-        line for line in WRITTEN.splitlines() if line
+        line for line in ORIGINAL.splitlines() if line
     ]
 
 
-def test_a_node_gets_only_what_differs_from_the_defaults(directory: Directory) -> None:
+def test_added_node_omits_default_ssh_settings(directory: Directory) -> None:
     directory.add_node(Node("c", "10.0.0.3", Ssh(user="ec2-user", sudo=False, port=2222)))
     directory.add_node(Node("d", "localhost", DEFAULTS, local=True))
     text = directory.cluster_toml.read_text()
@@ -116,16 +116,16 @@ def test_a_node_gets_only_what_differs_from_the_defaults(directory: Directory) -
     assert cluster.node("d") == Node("d", "localhost", DEFAULTS, local=True)
 
 
-def test_jump_and_key_can_be_taken_back_for_one_node(directory: Directory) -> None:
-    directory.cluster_toml.write_text(WRITTEN.replace("[ssh]", '[ssh]\njump = "bastion"\nkey = "/keys/id"'))
+def test_node_can_cancel_the_default_jump_and_key(directory: Directory) -> None:
+    directory.cluster_toml.write_text(ORIGINAL.replace("[ssh]", '[ssh]\njump = "bastion"\nkey = "/keys/id"'))
     directory.add_node(Node("c", "10.0.0.3", DEFAULTS))
     cluster = directory.read_cluster()
     assert cluster.node("a").ssh.jump == "bastion"
     assert cluster.node("c").ssh == DEFAULTS
 
 
-def test_a_key_beside_the_file_stays_beside_it(directory: Directory) -> None:
-    directory.cluster_toml.write_text(WRITTEN.replace("[ssh]", '[ssh]\nkey = "id"'))
+def test_relative_default_key_is_not_repeated_for_an_added_node(directory: Directory) -> None:
+    directory.cluster_toml.write_text(ORIGINAL.replace("[ssh]", '[ssh]\nkey = "id"'))
     key = str(directory.path / "id")
     assert directory.read_cluster().node("a").ssh.key == key
     directory.add_node(Node("c", "10.0.0.3", replace(DEFAULTS, key=key)))
@@ -136,63 +136,63 @@ def test_a_key_beside_the_file_stays_beside_it(directory: Directory) -> None:
 @pytest.mark.parametrize(
     ("node", "word"),
     [
-        (Node("a", "10.0.0.9"), "'a' is already the name"),
-        (Node("c", "10.0.0.1"), "already the host of node a"),
-        (Node("c d", "10.0.0.9"), "not a usable name"),
-        (Node("c", "-oProxyCommand=x"), "neither a host name"),
-        (Node("c", "10.0.0.9", Ssh(port=0)), "not a port"),
+        (Node("a", "10.0.0.9"), "node.name: 'a'"),
+        (Node("c", "10.0.0.1"), "node.host: '10.0.0.1' .* node a"),
+        (Node("c d", "10.0.0.9"), "node.name: 'c d'"),
+        (Node("c", "-oProxyCommand=x"), "node.host: '-oProxyCommand=x'"),
+        (Node("c", "10.0.0.9", Ssh(port=0)), "node.port: 0"),
     ],
 )
-def test_a_node_that_cannot_be_changes_nothing(directory: Directory, node: Node, word: str) -> None:
+def test_adding_an_invalid_node_changes_nothing(directory: Directory, node: Node, word: str) -> None:
     with pytest.raises(UsageError, match=word) as caught:
         directory.add_node(node)
     assert "Nothing was changed." in str(caught.value)
-    assert directory.cluster_toml.read_text() == WRITTEN
+    assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_removing_the_build_node_leaves_a_file_that_can_be_read(directory: Directory) -> None:
+def test_removing_the_build_node_clears_the_setting(directory: Directory) -> None:
     replace_node(directory, "b")
     assert [node.name for node in directory.read_cluster().nodes] == ["a"]
     assert directory.read_cluster().install == Install(InstallMethod.SOURCE, "3.1.7")
 
 
-def test_removing_the_last_node(directory: Directory) -> None:
+def test_last_node_can_be_removed(directory: Directory) -> None:
     set_install(directory, Install())
     for name in "ab":
         replace_node(directory, name)
     assert directory.read_cluster().nodes == ()
 
 
-def test_a_replaced_node_keeps_its_place_and_its_comments(directory: Directory) -> None:
+def test_replaced_node_keeps_its_position_and_comments(directory: Directory) -> None:
     replace_node(directory, "a", Node("first", "10.0.0.9", Ssh(user="root", sudo=True, port=2222)))
     replaced = (
         '[[node]]   # rack 4\nname = "first"\nhost = "10.0.0.9"\nuser = "root"\nport = 2222\n# rack 5\n[[node]]\n'
     )
-    assert directory.cluster_toml.read_text() == WRITTEN.replace(
+    assert directory.cluster_toml.read_text() == ORIGINAL.replace(
         '[[node]]   # rack 4\nname = "a"\nhost = "10.0.0.1"\n# rack 5\n[[node]]\n', replaced
     )
     assert directory.read_cluster().node("first").ssh == Ssh(user="root", sudo=True, port=2222)
 
 
-def test_replacing_a_node_by_itself_changes_nothing(directory: Directory) -> None:
+def test_replacing_a_node_with_itself_changes_nothing(directory: Directory) -> None:
     for node in directory.read_cluster().nodes:
         replace_node(directory, node.name, node)
-    assert directory.cluster_toml.read_text() == WRITTEN
+    assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_a_replaced_node_can_go_back_to_the_defaults(directory: Directory) -> None:
+def test_replaced_node_can_return_to_the_defaults(directory: Directory) -> None:
     original = directory.read_cluster().node("b")
     replace_node(directory, "b", Node("b", "localhost", Ssh(user="ec2-user", sudo=False, key="k"), local=True))
     replace_node(directory, "b", original)
-    assert directory.cluster_toml.read_text() == WRITTEN
+    assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_the_build_node_follows_a_new_name(directory: Directory) -> None:
+def test_renaming_the_build_node_updates_the_setting(directory: Directory) -> None:
     replace_node(directory, "b", Node("c", "10.0.0.2", DEFAULTS))
     assert directory.read_cluster().install.build_node == "c"
 
 
-def test_a_changed_node_keeps_its_key_as_it_is_written(directory: Directory) -> None:
+def test_edited_node_keeps_its_unexpanded_key_path(directory: Directory) -> None:
     for key in ("~/.ssh/id", "keys/id"):
         text = f'[cluster]\nname = "x"\n\n[[node]]\nname = "a"\nhost = "h"\nkey = "{key}"   # mine\n'
         directory.cluster_toml.write_text(text)
@@ -200,14 +200,14 @@ def test_a_changed_node_keeps_its_key_as_it_is_written(directory: Directory) -> 
         assert directory.cluster_toml.read_text() == text.replace('"h"', '"i"')
 
 
-def test_a_new_table_stands_after_a_blank_line(directory: Directory) -> None:
+def test_new_table_is_preceded_by_a_blank_line(directory: Directory) -> None:
     text = '[cluster]\nname = "x"\n\n[install]\nmethod = "package"\n# my last word\n'
     directory.cluster_toml.write_text(text)
     directory.add_node(Node("a", "h"))
     assert directory.cluster_toml.read_text() == f'{text}\n[[node]]\nname = "a"\nhost = "h"\n'
 
 
-def test_a_changed_build_node_leaves_the_version_that_is_written(directory: Directory) -> None:
+def test_changing_the_build_node_preserves_the_version(directory: Directory) -> None:
     install = '[install]\nmethod = "package"\nversion = "3.1.7"\nbuild_node = "a"\n'
     text = f'[cluster]\nname = "x"\n\n{install}\n[[node]]\nname = "a"\nhost = "h"\n'
     directory.cluster_toml.write_text(text)
@@ -220,15 +220,15 @@ def test_a_changed_build_node_leaves_the_version_that_is_written(directory: Dire
 @pytest.mark.parametrize(
     ("name", "node", "word"),
     [
-        ("a", Node("b", "10.0.0.9"), "name"),
-        ("a", Node("a", "10.0.0.2"), "host of node"),
-        ("a", Node("a", "-oProxyCommand=x"), "neither a host name"),
+        ("a", Node("b", "10.0.0.9"), "node.name: 'b'"),
+        ("a", Node("a", "10.0.0.2"), "node.host: '10.0.0.2'"),
+        ("a", Node("a", "-oProxyCommand=x"), "node.host: '-oProxyCommand=x'"),
     ],
 )
-def test_a_replacement_that_cannot_be_changes_nothing(directory: Directory, name: str, node: Node, word: str) -> None:
+def test_invalid_replacement_node_changes_nothing(directory: Directory, name: str, node: Node, word: str) -> None:
     with pytest.raises(UsageError, match=word):
         replace_node(directory, name, node)
-    assert directory.cluster_toml.read_text() == WRITTEN
+    assert directory.cluster_toml.read_text() == ORIGINAL
 
 
 def test_a_node_in_an_inline_table_can_be_replaced(directory: Directory) -> None:
@@ -239,7 +239,7 @@ def test_a_node_in_an_inline_table_can_be_replaced(directory: Directory) -> None
     assert "# one" in directory.cluster_toml.read_text()
 
 
-def test_other_layouts(tmp_path: Path) -> None:
+def test_inline_tables_and_dotted_keys_can_be_edited(tmp_path: Path) -> None:
     (tmp_path / "cluster.toml").write_text(
         'cluster = { name = "db" } # one\ninstall.method = "present"\n'
         'node = [\n  { name = "a", host = "h" }, # two\n]\n'
@@ -270,7 +270,7 @@ hosts = st.from_regex(r"[a-z][a-z0-9-]{0,6}[a-z]", fullmatch=True)
     )
 )
 @settings(max_examples=40)
-def test_what_is_added_is_read_and_what_is_removed_is_gone(
+def test_adding_and_removing_any_nodes_round_trips(
     tmp_path_factory: pytest.TempPathFactory, nodes: list[Node]
 ) -> None:
     directory = Directory.create(tmp_path_factory.mktemp("db"), "db")
@@ -283,14 +283,14 @@ def test_what_is_added_is_read_and_what_is_removed_is_gone(
     assert directory.cluster_toml.read_text().strip() == empty.strip()
 
 
-def test_conf_is_byte_for_byte(directory: Directory) -> None:
+def test_conf_is_stored_byte_for_byte(directory: Directory) -> None:
     data = b"totem {\r\n  # caf\xe9\n}"
     directory.write_conf(data)
     assert directory.read_conf() == data
     assert mode(directory.corosync_conf) == 0o644
 
 
-def test_a_changed_file_keeps_its_mode(directory: Directory) -> None:
+def test_rewritten_conf_keeps_its_mode(directory: Directory) -> None:
     directory.write_conf(b"old")
     directory.corosync_conf.chmod(0o640)
     directory.write_conf(b"new")
@@ -298,9 +298,9 @@ def test_a_changed_file_keeps_its_mode(directory: Directory) -> None:
     assert mode(directory.corosync_conf) == 0o640
 
 
-def test_a_mistake_in_the_file_stops_a_change(directory: Directory) -> None:
-    directory.cluster_toml.write_text(WRITTEN + "port = [\n")
-    with pytest.raises(FileError, match="not TOML"):
+def test_invalid_cluster_toml_prevents_an_edit(directory: Directory) -> None:
+    directory.cluster_toml.write_text(ORIGINAL + "port = [\n")
+    with pytest.raises(FileError, match="TOML"):
         directory.add_node(Node("c", "10.0.0.3"))
 
 
@@ -313,12 +313,13 @@ CHANGES: list[Callable[[Directory], object]] = [
 
 
 @pytest.mark.parametrize("change", CHANGES)
-def test_no_room_on_the_disk(
+def test_full_disk_raises_work_error_and_changes_nothing(
     directory: Directory, monkeypatch: pytest.MonkeyPatch, change: Callable[[Directory], object]
 ) -> None:
     directory.write_conf(b"old")
 
-    really_open, really_mkdir = os.open, os.mkdir
+    really_open = os.open
+    really_mkdir = os.mkdir
 
     def full(name: str, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
         if flags & os.O_CREAT:
@@ -332,15 +333,15 @@ def test_no_room_on_the_disk(
 
     monkeypatch.setattr(os, "mkdir", no_folder)
     monkeypatch.setattr(os, "open", full)
-    with pytest.raises(WorkError, match="cannot be written: No space left on device"):
+    with pytest.raises(WorkError, match="No space left on device"):
         change(directory)
     monkeypatch.undo()
     assert directory.read_conf() == b"old"
-    assert directory.cluster_toml.read_text() == WRITTEN
+    assert directory.cluster_toml.read_text() == ORIGINAL
 
 
 @pytest.mark.parametrize("moment", ["os.fsync", "os.replace"])
-def test_a_write_that_fails_half_way_leaves_the_old_file_and_no_litter(
+def test_failed_write_keeps_the_old_file_and_leaves_no_temporary_file(
     directory: Directory, monkeypatch: pytest.MonkeyPatch, moment: str
 ) -> None:
     directory.write_conf(b"old")
@@ -350,20 +351,21 @@ def test_a_write_that_fails_half_way_leaves_the_old_file_and_no_litter(
         raise OSError(5, "Input/output error")
 
     monkeypatch.setattr(moment, fails)
-    with pytest.raises(WorkError, match="as it was"):
+    with pytest.raises(WorkError, match="Input/output error") as caught:
         directory.write_conf(b"new")
     monkeypatch.undo()
+    assert "not changed" in caught.value.changed
     assert directory.read_conf() == b"old"
     assert sorted(directory.path.iterdir()) == before
 
 
-def test_a_file_where_the_folder_should_be(tmp_path: Path) -> None:
+def test_create_fails_if_the_path_is_a_file(tmp_path: Path) -> None:
     (tmp_path / "db").write_text("")
-    with pytest.raises(CorotuiError, match="cannot be"):
+    with pytest.raises(CorotuiError, match="Not a directory"):
         Directory.create(tmp_path / "db", "db")
 
 
-def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
+def test_replace_file_is_atomic(tmp_path: Path) -> None:
     target = tmp_path / "record.json"
     replace_file(target, b"old", mode=0o600)
     with pytest.raises(TypeError):
@@ -376,7 +378,7 @@ def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [(None, 0o600), (0o600, 0o600), (0o640, 0o640), (0o644, 0o640)])
-def test_others_do_not_read_a_configuration_with_a_key_in_it(
+def test_conf_with_an_inline_key_is_not_world_readable(
     directory: Directory, before: int | None, after: int
 ) -> None:
     if before is not None:
@@ -386,7 +388,7 @@ def test_others_do_not_read_a_configuration_with_a_key_in_it(
     assert mode(directory.corosync_conf) == after
 
 
-def test_nodes_added_at_once_are_laid_out_like_nodes_added_one_by_one(tmp_path: Path) -> None:
+def test_layout_is_the_same_for_nodes_added_together_or_separately(tmp_path: Path) -> None:
     nodes = [Node(name, f"10.0.0.{number}") for number, name in enumerate("abc", 1)]
     one_by_one = Directory.create(tmp_path / "1", "db")
     for node in nodes:
@@ -394,7 +396,7 @@ def test_nodes_added_at_once_are_laid_out_like_nodes_added_one_by_one(tmp_path: 
     assert Directory.create(tmp_path / "2", "db", nodes).cluster_toml.read_text() == one_by_one.cluster_toml.read_text()
 
 
-def test_nodes_are_added_by_one_write_or_none(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_several_nodes_are_added_in_one_atomic_write(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     writes: list[Path] = []
 
     def counted(path: Path, data: bytes) -> None:

@@ -1,9 +1,10 @@
-"""Which files count as the operator's own, and that no other user chooses what corotui reads or writes."""
+"""Ownership and permission checks that stop other users from controlling what corotui reads or writes."""
 
 from __future__ import annotations
 
 import asyncio
 import os
+import re
 import stat
 from collections.abc import Callable
 from contextlib import closing
@@ -22,21 +23,21 @@ from corotui.source.package_store import Package, PackageStore
 from corotui.ssh.openssh import SshTarget, known_keys
 
 OTHER = 12345
-"""A user without an account, who owns nothing on the machine."""
-as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+"""A uid that has no account and owns no files."""
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change file owners")
 PRECIOUS = b"the precious content of another file\n"
 
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Directory:
-    made = Directory.create(tmp_path / "db", "db")
-    made.write_conf(b"totem {\n}\n")
-    return made
+    created = Directory.create(tmp_path / "db", "db")
+    created.write_conf(b"totem {\n}\n")
+    return created
 
 
 @pytest.fixture
 def target(tmp_path: Path) -> Path:
-    """A file outside of the cluster directory, which nothing may read or change."""
+    """A file outside the cluster directory that corotui must not read or change."""
     path = tmp_path / "precious"
     path.write_bytes(PRECIOUS)
     path.chmod(0o644)
@@ -54,21 +55,21 @@ def refusal(path: Path) -> str:
 
 
 @as_root
-def test_a_directory_of_another_user_is_refused(directory: Directory) -> None:
+def test_directory_owned_by_another_user_is_refused(directory: Directory) -> None:
     os.chown(directory.path, OTHER, OTHER)
-    with pytest.raises(UntrustedFileError, match=rf"db belongs to another user \(uid {OTHER}\)"):
+    with pytest.raises(UntrustedFileError, match=rf"db .*\(uid {OTHER}\)"):
         Directory.open(directory.path)
 
 
 @as_root
-def test_a_directory_above_it_counts_too(tmp_path: Path) -> None:
+def test_parent_directory_owned_by_another_user_is_refused(tmp_path: Path) -> None:
     directory = Directory.create(tmp_path / "theirs" / "db", "db")
     os.chown(directory.path.parent, OTHER, OTHER)
-    assert "theirs belongs to another user" in refusal(directory.cluster_toml)
+    assert refusal(directory.cluster_toml).startswith(f"{directory.path.parent} belongs ")
 
 
 @as_root
-def test_root_trusts_the_user_who_called_sudo(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_root_trusts_the_user_who_invoked_sudo(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     for path in (directory.path, directory.cluster_toml):
         os.chown(path, OTHER, OTHER)
     refusal(directory.cluster_toml)
@@ -79,38 +80,38 @@ def test_root_trusts_the_user_who_called_sudo(directory: Directory, monkeypatch:
 
 
 @as_root
-def test_write_permission_of_a_group_with_members(directory: Directory) -> None:
+def test_path_writable_by_a_shared_group_is_refused(directory: Directory) -> None:
     os.chown(directory.path, 0, OTHER)
     directory.path.chmod(0o775)
-    assert f"can be changed by a group (gid {OTHER})" in refusal(directory.cluster_toml)
+    assert f"(gid {OTHER})" in refusal(directory.cluster_toml)
     directory.path.chmod(0o755)
     os.chown(directory.corosync_conf, 0, OTHER)
     directory.corosync_conf.chmod(0o664)
-    said = refusal(directory.corosync_conf)
-    assert f"chmod g-w {directory.corosync_conf}" in said
-    assert "Nothing was changed." in said
+    message = refusal(directory.corosync_conf)
+    assert f"chmod g-w {directory.corosync_conf}" in message
+    assert "Nothing was changed." in message
 
 
-def test_write_permission_of_everyone(directory: Directory) -> None:
+def test_world_writable_path_is_refused(directory: Directory) -> None:
     directory.cluster_toml.chmod(0o666)
-    assert "can be changed by every user of this machine" in refusal(directory.cluster_toml)
+    assert f"chmod o-w {directory.cluster_toml}" in refusal(directory.cluster_toml)
     directory.cluster_toml.chmod(0o644)
     directory.path.chmod(0o1777)
-    said = refusal(directory.cluster_toml)
-    assert "Use a directory of your own." in said
-    assert "chmod" not in said
+    message = refusal(directory.cluster_toml)
+    assert message.startswith(f"{directory.path} ")
+    assert "chmod" not in message
 
 
-def test_a_shared_directory_with_the_sticky_bit_is_passed_and_not_used(tmp_path: Path) -> None:
+def test_sticky_directory_is_allowed_only_as_a_parent(tmp_path: Path) -> None:
     shared = tmp_path / "tmp"
     shared.mkdir()
     shared.chmod(0o1777)
     assert Directory.create(shared / "db", "db").read_cluster().name == "db"
-    with pytest.raises(UntrustedFileError, match="every user"):
+    with pytest.raises(UntrustedFileError, match="all users"):
         Directory.create(shared, "db")
 
 
-def test_links_on_the_way_to_the_directory_are_followed(tmp_path: Path) -> None:
+def test_symlinks_in_the_path_to_the_directory_are_followed(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     Directory.create(tmp_path / "real" / "db", "db")
     (tmp_path / "relative").symlink_to("real/../real")
@@ -124,15 +125,15 @@ def test_links_on_the_way_to_the_directory_are_followed(tmp_path: Path) -> None:
 
 
 @as_root
-def test_a_link_of_another_user_on_the_way_is_refused(tmp_path: Path) -> None:
+def test_symlink_of_another_user_in_the_path_is_refused(tmp_path: Path) -> None:
     Directory.create(tmp_path / "db", "db")
     (tmp_path / "link").symlink_to("db")
     os.lchown(tmp_path / "link", OTHER, OTHER)
-    assert "link belongs to another user" in refusal(tmp_path / "link" / "cluster.toml")
+    assert refusal(tmp_path / "link" / "cluster.toml").startswith(f"{tmp_path / 'link'} belongs ")
 
 
 @as_root
-def test_a_file_that_is_replaced_under_sudo_keeps_its_owner(
+def test_file_replaced_under_sudo_keeps_its_owner(
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SUDO_UID", str(OTHER))
@@ -145,7 +146,7 @@ def test_a_file_that_is_replaced_under_sudo_keeps_its_owner(
 
 
 @as_root
-def test_what_is_created_under_sudo_belongs_to_the_caller_in_his_directory(
+def test_sudo_user_owns_files_created_in_their_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SUDO_UID", str(OTHER))
@@ -157,19 +158,27 @@ def test_what_is_created_under_sudo_belongs_to_the_caller_in_his_directory(
         directory.write_conf(b"totem {\n}\n")
         write_private(directory.path / "report.html", b"x")
         with directory.lock(), closing(directory.open_database()):
-            made = [parent / "below", *(parent / "below").rglob("*")]
-            assert {path.name for path in made} >= {"lock", "state.db-wal", "corosync.conf", "report.html", "db"}
-            assert {(status.st_uid, status.st_gid) for status in map(Path.lstat, made)} == {owner}
+            created = [parent / "below", *(parent / "below").rglob("*")]
+            assert {path.name for path in created} >= {"lock", "state.db-wal", "corosync.conf", "report.html", "db"}
+            assert {(status.st_uid, status.st_gid) for status in map(Path.lstat, created)} == {owner}
 
 
-def defect_is_recorded(directory: Directory) -> None:
-    said = BackgroundTasks(lambda _: None, directory.state_dir / "console.log").record_defect(ValueError("x"))
-    raise RefusedError(said) if "cannot be written" in said else AssertionError(said)
+def record_internal_error(directory: Directory) -> None:
+    path = directory.state_dir / "console.log"
+    message = BackgroundTasks(lambda _: None, path).record_defect(ValueError("x"))
+    raise_reported_refusal(message, path)
 
 
-def log_is_saved(directory: Directory) -> None:
-    said = Clipboard(lambda _: None, directory.state_dir).copy("x", "x")
-    raise RefusedError(said) if "was not written" in said else AssertionError(said)
+def save_copied_text(directory: Directory) -> None:
+    message = Clipboard(lambda _: None, directory.state_dir).copy("x", "x")
+    raise_reported_refusal(message, directory.state_dir / "yanked.txt")
+
+
+def raise_reported_refusal(message: str, path: Path) -> None:
+    """Raise RefusedError if the message reports a failure and the console did not write its text to `path`."""
+    assert re.search(r"\b(not|cannot|failed)\b", message, re.IGNORECASE), message
+    assert not path.is_file() or path.read_bytes() == PRECIOUS
+    raise RefusedError(message)
 
 
 USES: list[tuple[str, Callable[[Directory], object]]] = [
@@ -183,8 +192,8 @@ USES: list[tuple[str, Callable[[Directory], object]]] = [
     (".corotui/known_hosts", lambda directory: asyncio.run(known_keys(NODE, directory.known_hosts))),
     (".corotui/source/before/a.json", lambda directory: BaselineStore(directory.state_dir / "source/before").load("a")),
     (".corotui/source/packages/k/corosync.deb", lambda directory: save_package(directory)),
-    (".corotui/console.log", defect_is_recorded),
-    (".corotui/yanked.txt", log_is_saved),
+    (".corotui/console.log", record_internal_error),
+    (".corotui/yanked.txt", save_copied_text),
 ]
 
 
@@ -192,7 +201,7 @@ def save_package(directory: Directory) -> None:
     PackageStore(directory.state_dir / "source" / "packages").save("k", [(PACKAGE, b"x")])
 
 
-def give_away(path: Path, target: Path) -> None:
+def chown_to_other_user(path: Path, target: Path) -> None:
     path.write_bytes(PRECIOUS)
     os.chown(path, OTHER, OTHER)
 
@@ -203,14 +212,14 @@ def give_away(path: Path, target: Path) -> None:
     [
         Path.symlink_to,
         Path.hardlink_to,
-        give_away,
+        chown_to_other_user,
         lambda path, target: os.mkfifo(path),
         lambda path, target: path.parent.chmod(0o777),
     ],
     ids=["link", "hard link", "other owner", "pipe", "open folder"],
 )
 @pytest.mark.parametrize(("name", "use"), USES)
-def test_what_another_user_could_have_put_there_is_refused(
+def test_untrusted_file_is_refused_for_every_use(
     directory: Directory,
     target: Path,
     put: Callable[[Path, Path], object],
@@ -227,15 +236,15 @@ def test_what_another_user_could_have_put_there_is_refused(
     assert stat.S_IMODE(target.stat().st_mode) == 0o644
 
 
-@pytest.mark.parametrize("verb", ["status", "apply", "recover"])
-def test_a_verb_refuses_a_folder_that_is_a_link_and_says_why(
-    directory: Directory, tmp_path: Path, verb: str, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize("command", ["status", "apply", "recover"])
+def test_command_refuses_a_symlinked_state_directory(
+    directory: Directory, tmp_path: Path, command: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     directory.state_dir.rmdir()
     directory.state_dir.symlink_to(tmp_path)
     before = sorted(tmp_path.iterdir())
-    assert main([verb, str(directory.path)]) == 4
-    said = capsys.readouterr().err
-    assert f"{directory.state_dir} is a symbolic link" in said
-    assert "rm " in said
+    assert main([command, str(directory.path)]) == 4
+    message = capsys.readouterr().err
+    assert f"{directory.state_dir} is a symbolic link" in message
+    assert "rm " in message
     assert sorted(tmp_path.iterdir()) == before

@@ -1,4 +1,4 @@
-"""One corotui at a time, identified by process id and start time."""
+"""The lock of a cluster directory, and the information about its holder."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ def directory(tmp_path: Path) -> Directory:
 
 
 @pytest.mark.parametrize("content", [b"", b"{}", b"null", b'{"pid": "x", "since": 1}'])
-def test_an_unreadable_holder_is_still_a_holder(directory: Directory, content: bytes) -> None:
+def test_lock_with_unreadable_content_still_blocks(directory: Directory, content: bytes) -> None:
     with directory.lock():
         (directory.state_dir / "lock").write_bytes(content)
-        with pytest.raises(LockedError, match="works on"):
+        with pytest.raises(LockedError):
             directory.lock().__enter__()
 
 
-def held(directory: Directory, step: str = "rollout") -> subprocess.Popen[bytes]:
-    """Another process that holds the lock, at that step."""
+def start_holder(directory: Directory, step: str = "rollout") -> subprocess.Popen[bytes]:
+    """Start another process that holds the lock at this step."""
     script = HOLD.replace(".lock()", f".lock({step!r})")
     holder = subprocess.Popen(
         [sys.executable, "-c", script, str(directory.path)], stdin=subprocess.PIPE, stdout=subprocess.PIPE
@@ -47,18 +47,19 @@ def held(directory: Directory, step: str = "rollout") -> subprocess.Popen[bytes]
     return holder
 
 
-def test_the_second_operator_is_told_who_and_at_which_step(directory: Directory) -> None:
-    with held(directory, "commit") as holder:
+def test_locked_error_reports_holder_and_step(directory: Directory) -> None:
+    with start_holder(directory, "commit") as holder:
         with pytest.raises(LockedError) as caught:
             directory.lock().__enter__()
         holder.kill()
     text = str(caught.value)
-    assert f"@{socket.gethostname()} (process {holder.pid}) works from {directory.path} since" in text
-    assert "at step commit" in text
+    assert f"@{socket.gethostname()} (process {holder.pid})" in text
+    assert f" {directory.path} since" in text
+    assert "commit" in text
     assert "Nothing was changed." in text
 
 
-def test_the_step_can_change_while_it_is_held(directory: Directory) -> None:
+def test_step_can_be_updated_while_the_lock_is_held(directory: Directory) -> None:
     with directory.lock("stage") as lock:
         lock.show_step("a step with a much longer name")
         lock.show_step("start")
@@ -68,7 +69,7 @@ def test_the_step_can_change_while_it_is_held(directory: Directory) -> None:
     assert (directory.state_dir / "lock").read_bytes() == b""
 
 
-def test_work_that_failed_is_no_killed_process(directory: Directory) -> None:
+def test_exception_does_not_leave_a_stale_lock(directory: Directory) -> None:
     events: list[Event] = []
     with pytest.raises(RuntimeError), directory.lock():
         raise RuntimeError
@@ -77,23 +78,22 @@ def test_work_that_failed_is_no_killed_process(directory: Directory) -> None:
     assert not events
 
 
-def test_a_lock_of_a_killed_process_is_taken_over_and_that_is_said(directory: Directory) -> None:
-    with held(directory) as holder:
+def test_stale_lock_of_a_killed_process_is_replaced_and_reported(directory: Directory) -> None:
+    with start_holder(directory) as holder:
         holder.kill()
     events: list[Event] = []
     with directory.lock(report=events.append):
         pass
     (note,) = [event.text for event in events if isinstance(event, Note)]
-    assert note.startswith("An earlier corotui was killed at work (")
-    assert f"(process {holder.pid}) works from {directory.path} since " in note
-    assert note.endswith(", at step rollout). Its lock is taken over.")
+    for value in ("killed", f"({holder.pid})", str(directory.path), "step rollout"):
+        assert value in note
     events.clear()
     with directory.lock(report=events.append):
         pass
     assert not events
 
 
-def test_looking_whether_it_is_locked_leaves_no_trace(directory: Directory) -> None:
+def test_is_locked_does_not_modify_the_lock_file(directory: Directory) -> None:
     seen = [directory.is_locked]
     with directory.lock("commit"):
         before = (directory.state_dir / "lock").read_bytes()

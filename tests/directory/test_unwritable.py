@@ -61,7 +61,7 @@ def directory(tmp_path: Path) -> Iterator[Directory]:
 
 
 def run_script(script: str, directory: Directory) -> str:
-    """Run `script` in its own process, which may die of a signal, and return its output."""
+    """Run `script` in a separate process, since it may be killed by a signal, and return its output."""
     command = [sys.executable, "-c", script, directory.path]
     return subprocess.run(command, cwd=CHECKOUT, stdout=subprocess.PIPE, text=True, check=True).stdout
 

@@ -1,4 +1,4 @@
-"""The one double of a Shell: a handler gets what is asked of the node and answers it, as with httpx's MockTransport."""
+"""The test double for Shell. A handler function answers each request, like httpx's MockTransport."""
 
 from __future__ import annotations
 
@@ -19,23 +19,23 @@ from corotui.ssh.shell import CommandResult, LineSession
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What is asked of a node: a command to run or to stream, or a file to write."""
+    """A request to a node: a command to run or stream, or a file to write."""
 
     node: str
     command: str
     """The command line; `write PATH` for a file."""
     stdin: bytes | None = None
-    """What the command reads, or the content of the file."""
+    """The command's input, or the content of the file."""
     privileged: bool = False
     path: str = ""
-    """Where the file is written; empty for a command."""
+    """The path of the file to write. Empty for a command."""
     mode: int = 0
     purpose: Purpose = Purpose.WORK
 
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What a command prints, and its exit code."""
+    """The output and exit code of a command."""
 
     stdout: bytes = b""
     exit_code: int | None = 0
@@ -46,7 +46,7 @@ Handler = Callable[[Request], Reply | Awaitable[Reply]]
 
 
 class FreeLock:
-    """Answers as the script that holds a node's lock, for a lock that nobody else wants."""
+    """Imitates the lock script of a node whose lock is always available."""
 
     def __init__(self, node: str) -> None:
         self._answers = [f"node {node} {node}"]
@@ -59,16 +59,16 @@ class FreeLock:
 
 
 def mark_of(script: bytes | None) -> str:
-    """The sentinel of a framed script, from its first line."""
+    """Return the sentinel from the first line of a framed script."""
     found = re.match(rb"unset mark; mark='?([^'\n]+)'?\n", script or b"")
-    assert found is not None, "the script begins without its sentinel"
+    assert found is not None, "the script does not start with a sentinel"
     return found[1].decode()
 
 
 class FakeShell:
-    """A Shell whose every request goes to `handler`, a function or a coroutine function that replies or raises.
+    """A Shell that passes every request to `handler`, a function or coroutine function that replies or raises.
 
-    `report` gets the events of commands that run to their end, as those of a real Shell.
+    `report` receives the same events as with a real Shell, for commands that finish.
     """
 
     def __init__(self, handler: Handler, node: str = "node1") -> None:
@@ -79,7 +79,7 @@ class FakeShell:
 
     @property
     def commands(self) -> tuple[str, ...]:
-        """The command lines so far, in their order; `write PATH` for a file."""
+        """The command lines received so far, in order. A file is listed as `write PATH`."""
         return tuple(request.command for request in self.requests)
 
     async def run(
@@ -130,7 +130,7 @@ class FakeShell:
 
     @asynccontextmanager
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[LineSession]:
-        """A session with what holds the node's lock, which is always free. `requests` does not count it."""
+        """Return a session with a lock script that always grants the lock. It is not recorded in `requests`."""
         yield FreeLock(self.node)
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
@@ -151,17 +151,17 @@ class FakeShell:
 
 
 def always(stdout: bytes) -> Handler:
-    """A handler that prints the same for every command."""
+    """Return a handler that gives the same output for every command."""
     return lambda request: Reply(stdout)
 
 
 def local_processes(
     argv: Sequence[str] = ("sh", "-c"), environ: Mapping[str, str] | None = None, *, inherit: bool = True
 ) -> Callable[[Request], Awaitable[Reply]]:
-    """A handler that runs each command as a process of this machine.
+    """Return a handler that runs each command as a local process.
 
-    `argv` takes the command line as its last argument. `environ` is laid over this process's environment, or replaces
-    it where `inherit` is False.
+    The command line is appended to `argv`. `environ` is merged into this process's environment, or replaces it if
+    `inherit` is False.
     """
     env = {**(os.environ if inherit else {}), **(environ or {})}
 

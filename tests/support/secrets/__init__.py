@@ -1,1 +1,1 @@
-"""Secrets that are planted in a cluster, and the search for them in all that a run leaves behind."""
+"""Plants secrets in a cluster, and searches for them in everything that a run leaves behind."""

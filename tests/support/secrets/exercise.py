@@ -1,4 +1,4 @@
-"""Runs the verbs and the console as an operator would, who types sudo's password and the passphrase of a key."""
+"""Runs commands and the console like an operator, typing the sudo password and the key's passphrase."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from tests.support.nodes.console_driver import wait_until_idle
 from tests.support.secrets.ground import Ground
 from tests.support.terminal import Terminal, terminal
 
-_LIMIT = 120.0  # seconds for one verb
-_VERB_SIZE = (160, 48)  # columns and rows: a key is in one line
+_LIMIT = 120.0  # seconds for one command
+_COMMAND_SIZE = (160, 48)  # columns and rows; wide enough for a key to fit on one line
 _CONSOLE_SIZE = (80, 24)
 
 
 def run_verb(ground: Ground, *words: str) -> bytes:
-    """All that the verb writes to its terminal, where each question for a secret is answered."""
+    """Run a command in a terminal, answer its prompts, and return all of its output."""
     answers = {
         b"sudo password of": ground.sudo_password.value.decode(),
         b"Passphrase of": ground.passphrase.value.decode(),
@@ -23,44 +23,44 @@ def run_verb(ground: Ground, *words: str) -> bytes:
     }
     answered = 0
 
-    def question(it: Terminal) -> tuple[int, str] | None:
-        found = [(it.output.find(text, answered), answer) for text, answer in answers.items()]
-        asked = [(at, answer) for at, answer in found if at >= 0]
-        return min(asked, key=lambda each: each[0], default=None)
+    def next_prompt(session: Terminal) -> tuple[int, str] | None:
+        found = [(session.output.find(text, answered), answer) for text, answer in answers.items()]
+        pending = [(offset, answer) for offset, answer in found if offset >= 0]
+        return min(pending, key=lambda prompt: prompt[0], default=None)
 
-    with terminal(*words, size=_VERB_SIZE, environment=ground.environ) as it:
-        while it.read(lambda: question(it) is not None, _LIMIT):
-            asked = question(it)
-            assert asked is not None
-            it.read(lambda: it.output.endswith((b": ", b"] ")), 5)
-            answered = len(it.output)  # a question is written again below what is said while it is open
-            it.press(asked[1], "Enter")
-        it.process.wait(_LIMIT)
-        return it.output
+    with terminal(*words, size=_COMMAND_SIZE, environment=ground.environ) as session:
+        while session.read(lambda: next_prompt(session) is not None, _LIMIT):
+            pending = next_prompt(session)
+            assert pending is not None
+            session.read(lambda: session.output.endswith((b": ", b"] ")), 5)
+            answered = len(session.output)  # an open prompt is printed again after other output
+            session.press(pending[1], "Enter")
+        session.process.wait(_LIMIT)
+        return session.output
 
 
 def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
-    """(screen, bytes) of each screen of the console, and all that it wrote at the end.
+    """Yield (name, content) for each console screen, and finally for the console's complete output.
 
-    The editor is left out: it shows the operator's own file as it is.
+    The editor is skipped, because it shows the operator's own file unredacted.
     """
-    with terminal(directory, size=_CONSOLE_SIZE, environment=ground.environ) as it:
-        asks = "is protected by a passphrase"  # at once where the directory was opened before
-        assert it.read(lambda: "↵" in it.screen.lines[-1] or asks in it.screen.words), it.screen.text
-        if asks not in it.screen.words:
-            it.press("Enter")
+    with terminal(directory, size=_CONSOLE_SIZE, environment=ground.environ) as session:
+        passphrase_prompt = "is protected by a passphrase"  # appears immediately if the directory was opened before
+        assert session.read(lambda: "connect to 3 nodes" in session.screen.words or passphrase_prompt in session.screen.words), session.screen.text
+        if passphrase_prompt not in session.screen.words:
+            session.press("Enter")
         for text, secret in (
             ("is protected by a passphrase", ground.passphrase),
             ("sudo on node", ground.sudo_password),
         ):
-            it.wait_for(text)
-            it.answer(*secret.value.decode(), "Enter")
-        wait_until_idle(it)
+            session.wait_for(text)
+            session.answer(*secret.value.decode(), "Enter")
+        wait_until_idle(session)
         for step in (1, 2, 3, 5, 6):
-            it.press(str(step))
-            wait_until_idle(it)
-            it.read(lambda: False, 0.5)
-            yield f"screen {step}", it.screen.text.encode()
-        it.press("Esc", "q")
-        it.read(lambda: it.process.poll() is not None, 10)
-        yield "all bytes", it.output
+            session.press(str(step))
+            wait_until_idle(session)
+            session.read(lambda: False, 0.5)
+            yield f"screen {step}", session.screen.text.encode()
+        session.press("Esc", "q")
+        session.read(lambda: session.process.poll() is not None, 10)
+        yield "all bytes", session.output

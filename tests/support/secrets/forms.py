@@ -1,4 +1,4 @@
-"""The forms in which a secret may leak, and the search for them."""
+"""The encodings in which a secret could leak, and a search for all of them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from functools import cached_property
 from urllib.parse import quote_from_bytes, quote_plus
 
 PIECE = 16
-"""Bytes of the pieces that are searched for: a piece that leaks counts as the secret."""
-_WORD = 8  # bytes that are compared at once
+"""The size in bytes of the pieces to search for. A leak of any piece counts as a leak of the secret."""
+_WORD = 8  # bytes compared at a time
 
 
 @dataclass(frozen=True)
@@ -22,13 +22,12 @@ class Secret:
     """A planted secret."""
 
     name: str
-    """What it is."""
     value: bytes
-    """Its bytes; at least PIECE."""
+    """At least PIECE bytes."""
 
     @cached_property
     def needles(self) -> tuple[tuple[str, bytes], ...]:
-        """(form, bytes to search for), for each piece of the secret in each form."""
+        """The (form, bytes to search for) pairs for every piece of the secret in every encoding."""
         found: dict[tuple[str, bytes], None] = {}
         for piece in pieces(self.value):
             for form, needle in forms(piece):
@@ -43,20 +42,19 @@ class Hit:
     secret: str
     """Name of the secret."""
     form: str
-    """The form it was in."""
+    """The encoding in which it was found."""
     where: str
-    """Where it was found."""
 
 
 def pieces(value: bytes) -> Iterator[bytes]:
-    """Consecutive pieces of a secret, and its end."""
+    """Yield consecutive pieces of a secret, including a piece that covers its end."""
     yield from (value[start : start + PIECE] for start in range(0, len(value) - PIECE + 1, PIECE))
     if len(value) % PIECE:
         yield value[-PIECE:]
 
 
 def forms(piece: bytes) -> Iterator[tuple[str, bytes]]:
-    """A piece in every form, as it looks in the middle of a longer text of that form."""
+    """Yield a piece in every encoding, as it would appear in the middle of a longer encoded text."""
     yield "raw", piece
     yield "hex", piece.hex().encode()
     yield "hex upper", piece.hex().upper().encode()
@@ -85,7 +83,7 @@ def _texts(piece: bytes) -> Iterator[str]:
 
 
 def _base64(piece: bytes) -> Iterator[bytes]:
-    """The letters that depend on nothing but the piece, for each of the three places it may have in a longer text."""
+    """Yield the base64 characters that depend only on the piece, for each of its three possible alignments."""
     for before in range(3):
         encoded = base64.b64encode(bytes(before) + piece)
         first = -(-before * 8 // 6)
@@ -95,11 +93,11 @@ def _base64(piece: bytes) -> Iterator[bytes]:
 
 
 class Needles:
-    """The pieces of several secrets in every form, ready to be looked for in much data.
+    """An index of the encoded pieces of several secrets, for searching large amounts of data.
 
-    Of 8 bytes at each multiple of 8 in the data, one stands wholly in each needle that is there: needles have at least
-    15 bytes. So one pass over the data finds the few needles that need a closer look: 14 MB/s of random bytes, 36 MB/s
-    of text; to look for each needle by itself takes 1.3 MB/s.
+    A needle has at least 15 bytes, so any occurrence contains an aligned 8-byte word of the data. One pass over these
+    words finds the few needles that need a full search. This scans 14 MB/s of random bytes or 36 MB/s of text, compared
+    with 1.3 MB/s for a separate search per needle.
     """
 
     def __init__(self, secrets: Iterable[Secret]) -> None:
@@ -113,7 +111,7 @@ class Needles:
                     self._by_word[word].add((secret.name, form, needle))
 
     def search(self, data: bytes, where: str) -> list[Hit]:
-        """Each secret and form that is in the data, once; `where` becomes part of the hits."""
+        """Return one hit for each secret and encoding in the data. `where` is copied to the hits."""
         hits: dict[Hit, None] = dict.fromkeys(self._search(data, where))
         if b"\n" in data or b"\r" in data:
             # base64, hex dumps and narrow screens are wrapped
@@ -122,12 +120,12 @@ class Needles:
 
     def _search(self, data: bytes, where: str) -> Iterator[Hit]:
         words = memoryview(data)[: len(data) // _WORD * _WORD].cast("Q")
-        candidates = {each for word in self._by_word.keys() & words for each in self._by_word[word]}
+        candidates = {entry for word in self._by_word.keys() & words for entry in self._by_word[word]}
         for secret, form, needle in sorted(candidates):
             if needle in data:
                 yield Hit(secret, form, where)
 
 
 def search(data: bytes, secrets: Iterable[Secret], where: str) -> list[Hit]:
-    """Each secret and form that is in the data, once. For much data keep a `Needles`."""
+    """Return one hit for each secret and encoding in the data. For repeated searches, reuse a `Needles`."""
     return Needles(secrets).search(data, where)

@@ -1,4 +1,4 @@
-"""Practice nodes and a home of an operator with planted secrets, and what is left there after a run."""
+"""Practice nodes and an operator's home directory with planted secrets, and the files left there after a run."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ from tests.support.secrets.forms import Hit, Needles, Secret
 
 NODE_TOPS = ("etc", "var", "run", "tmp", "dev/shm", "root", "home", "srv", "opt")
 ON_NODES = (AUTHKEY, CONF, f"{CONF}.corotui-previous")
-"""Where a node may hold the keys."""
+"""The files on a node that are allowed to contain keys."""
 JOURNAL = "journalctl --no-pager -a -o export; cat /var/log/auth.log /var/log/syslog /home/*/.*history /root/.*history"
 _MAX_FILE = 64 << 20  # bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Ground:
-    """One practice cluster and one operator, with all secrets planted."""
+    """A practice cluster and an operator's files, with all secrets planted."""
 
     practice: PracticeCluster
     """The nodes; their user needs the planted password for sudo."""
     root: Path
-    """Folder that holds all that the operator has: home, temporary files, cluster directories."""
+    """The directory with all of the operator's files: home, temporary files and cluster directories."""
     authkey: Secret
     """The key in /etc/corosync/authkey of the nodes."""
     inline: Secret
@@ -41,7 +41,7 @@ class Ground:
     passphrase: Secret
     """Passphrase of the ssh key."""
     began: float = field(default_factory=time.time)
-    """When the secrets were planted, Unix seconds."""
+    """When the secrets were planted, as a Unix timestamp."""
 
     @property
     def secrets(self) -> tuple[Secret, ...]:
@@ -50,12 +50,12 @@ class Ground:
 
     @property
     def with_file(self) -> Path:
-        """The cluster directory whose corosync.conf leaves the key in its file."""
+        """The cluster directory whose corosync.conf uses a separate key file."""
         return self.root / "file"
 
     @property
     def with_inline_key(self) -> Path:
-        """The cluster directory whose corosync.conf holds the key."""
+        """The cluster directory whose corosync.conf contains the key."""
         return self.root / "inline"
 
     @property
@@ -65,14 +65,14 @@ class Ground:
 
     @property
     def environ(self) -> dict[str, str]:
-        """What the operator's processes get on top of this process's environment."""
+        """Additional environment variables for the operator's processes."""
         folders = {"HOME": "home", "TMPDIR": "tmp", "XDG_CONFIG_HOME": "home/.config", "XDG_CACHE_HOME": "home/.cache"}
         folders |= {"XDG_STATE_HOME": "home/.state", "XDG_DATA_HOME": "home/.share", "XDG_RUNTIME_DIR": "run"}
         return {name: str(self.root / folder) for name, folder in folders.items()} | {"SSH_AUTH_SOCK": ""}
 
 
 def plant(practice: PracticeCluster, root: Path) -> Ground:
-    """Wipes the nodes and plants the secrets: one key on node1, one in a corosync.conf, password and passphrase."""
+    """Wipe the nodes and plant the secrets: an authkey on node1, an inline key, a password and a passphrase."""
     ground = Ground(
         practice,
         root,
@@ -106,15 +106,15 @@ def _make_directories(ground: Ground) -> None:
         (ground.with_file, text),
         (ground.with_inline_key, text.replace("\tcrypto_hash: sha256", key).replace("_version: 1", "_version: 2")),
     ):
-        left_out = shutil.ignore_patterns("state.db*", "generations", "corosync.conf", "practice_*")
-        shutil.copytree(ground.practice.directory, path, ignore=left_out)
+        excluded = shutil.ignore_patterns("state.db*", "generations", "corosync.conf", "practice_*")
+        shutil.copytree(ground.practice.directory, path, ignore=excluded)
         toml = path / "cluster.toml"
         toml.write_text(toml.read_text().replace('key = "practice_key"', f'key = "{ground.ssh_key}"'))
         (path / "corosync.conf").write_text(conf)
 
 
 def left_on_nodes(ground: Ground) -> Iterator[tuple[str, bytes]]:
-    """(where, content) of each file of a node that changed since the secrets were planted, and of its logs."""
+    """Yield (location, content) for each node's logs, and its files that changed since the secrets were planted."""
     record = instances.load(ground.practice.name)
     assert record is not None
     for node in ground.practice.nodes:
@@ -137,18 +137,18 @@ def _changed_files(folder: Path, node: str, top: str, since: float) -> Iterator[
                 if state.st_ctime >= since and file.is_file() and not file.is_symlink() and state.st_size <= _MAX_FILE:
                     yield f"{node}:/{top}/{file.relative_to(folder)}", file.read_bytes()
             except OSError:
-                continue  # it is gone, or a file of a kind that cannot be read
+                continue  # deleted in the meantime, or not readable
 
 
 def left_at_the_operator(ground: Ground) -> Iterator[tuple[str, bytes]]:
-    """(where, content) of each file below the operator's folder, state.db and its journal included."""
+    """Yield (location, content) for each of the operator's files, including state.db and its journal."""
     for path in sorted(ground.root.rglob("*")):
         if path.is_file():
             yield str(path.relative_to(ground.root)), path.read_bytes()
 
 
 def belongs(ground: Ground, where: str, secret: str) -> bool:
-    """Whether a key may be at that place: a directory keeps each file that it replaced."""
+    """True if the secret is allowed at this location. Cluster directories keep copies of replaced configurations."""
     if any(where.endswith(f":{path}") for path in ON_NODES):
         return secret in (ground.authkey.name, ground.inline.name)
     kept = where == "inline/corosync.conf" or where.startswith(
@@ -158,17 +158,17 @@ def belongs(ground: Ground, where: str, secret: str) -> bool:
 
 
 class Search:
-    """The result of a search through all that is left."""
+    """The accumulated results of searching for the secrets."""
 
     def __init__(self, ground: Ground) -> None:
         self.hits: list[Hit] = []
-        """Secrets where they do not belong."""
+        """Secrets found in locations where they are not allowed."""
         self.expected: list[Hit] = []
-        """Secrets where they belong: that they are found shows that the search works."""
+        """Secrets found in allowed locations, which shows that the search works."""
         self._ground = ground
         self._needles = Needles(ground.secrets)
 
     def add(self, where: str, data: bytes) -> None:
-        """Searches one more place."""
+        """Search one more location."""
         for hit in self._needles.search(data, where):
             (self.expected if belongs(self._ground, where, hit.secret) else self.hits).append(hit)

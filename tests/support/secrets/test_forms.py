@@ -1,4 +1,4 @@
-"""A secret is found in each form, whole or in part, and nowhere else."""
+"""The search finds complete and partial secrets in every encoding, without false positives."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.secrets.forms import PIECE, Hit, Needles, Secret, search
 
 KEY = Secret("key", secrets.token_bytes(256))
 WORD = Secret("word", "Zq'\"$ ü{}%\\ and the rest of this".encode())
-WRITTEN: dict[str, Callable[[bytes], bytes]] = {
+ENCODERS: dict[str, Callable[[bytes], bytes]] = {
     "raw": lambda value: value,
     "hex": lambda value: value.hex().encode(),
     "hex upper": lambda value: value.hex().upper().encode(),
@@ -28,17 +28,17 @@ WRITTEN: dict[str, Callable[[bytes], bytes]] = {
 }
 
 
-@pytest.mark.parametrize("form", WRITTEN)
+@pytest.mark.parametrize("form", ENCODERS)
 @pytest.mark.parametrize("secret", [KEY, WORD], ids=["key", "word"])
-def test_each_form_is_found(form: str, secret: Secret) -> None:
+def test_secret_is_found_in_every_encoding(form: str, secret: Secret) -> None:
     for value in (secret.value, secret.value[: len(secret.value) // 2], secret.value[-PIECE:]):
-        hits = search(b"before " + WRITTEN[form](value) + b" after", [secret], "here")
+        hits = search(b"before " + ENCODERS[form](value) + b" after", [secret], "here")
         assert hits, (form, value)
         assert {hit.secret for hit in hits} == {secret.name}
 
 
 @pytest.mark.parametrize("secret", [KEY, WORD], ids=["key", "word"])
-def test_each_piece_is_found_at_each_place(secret: Secret) -> None:
+def test_piece_is_found_at_every_alignment(secret: Secret) -> None:
     needles = Needles([secret])
     for form, needle in secret.needles:
         for before in range(8):
@@ -47,19 +47,19 @@ def test_each_piece_is_found_at_each_place(secret: Secret) -> None:
 
 
 @pytest.mark.parametrize("secret", [KEY, WORD], ids=["key", "word"])
-def test_a_piece_without_its_first_byte_is_not_taken_for_it(secret: Secret) -> None:
+def test_piece_without_its_first_byte_does_not_match(secret: Secret) -> None:
     needles = Needles([secret])
     for _, needle in secret.needles:
         data = needle[1:]
         hits = {(hit.secret, hit.form) for hit in needles.search(data, "here")}
-        assert hits == {(secret.name, form) for form, each in secret.needles if each in data}
+        assert hits == {(secret.name, form) for form, candidate in secret.needles if candidate in data}
 
 
-def test_a_secret_that_is_wrapped_is_found() -> None:
+def test_secret_wrapped_over_several_lines_is_found() -> None:
     text = KEY.value.hex().encode()
     lines = b"\r\n".join(text[at : at + 10] for at in range(0, len(text), 10))
     assert search(lines, [KEY], "here") == [Hit("key", "hex", "here")]
 
 
-def test_nothing_is_found_where_nothing_is() -> None:
+def test_random_data_has_no_hits() -> None:
     assert search(secrets.token_bytes(1 << 20), [KEY, WORD], "here") == []

@@ -1,17 +1,17 @@
-"""Watches command lines and environments of all processes of this machine, those on practice nodes included."""
+"""Records the command lines and environments of all local processes, including those on practice nodes."""
 
 from __future__ import annotations
 
 import os
 import threading
 
-_PAUSE = 0.02  # seconds between two rounds
-_YOUNG = 10  # rounds in which a new process is looked at each time: it forks, then becomes another program
-_EVERY = 25  # rounds between two looks at an older one
+_PAUSE = 0.02  # seconds between scans
+_YOUNG = 10  # a new process is read in this many consecutive scans, because it first forks and then calls exec
+_EVERY = 25  # an older process is read once in this many scans
 
 
 class ProcessWatcher:
-    """Collects what it sees while it is open."""
+    """Scans the processes in a background thread while the context is active."""
 
     def __init__(self) -> None:
         self._seen: set[bytes] = set()
@@ -35,20 +35,21 @@ class ProcessWatcher:
 
     def _watch(self) -> None:
         while not self._stop.wait(_PAUSE):
-            self._look()
+            self._scan()
 
-    def _look(self) -> None:
-        known, self._age = self._age, {}
-        for pid in os.listdir("/proc"):  # noqa: PTH208 - a path for each of hundreds of names costs more than the look
+    def _scan(self) -> None:
+        known = self._age
+        self._age = {}
+        for pid in os.listdir("/proc"):  # noqa: PTH208 - creating hundreds of Path objects would dominate the scan
             if not pid.isdigit():
                 continue
             self._age[pid] = age = known.get(pid, -1) + 1
             if age < _YOUNG or (age + int(pid)) % _EVERY == 0:
-                self._look_at(pid)
+                self._read_process(pid)
         for pid in known.keys() - self._age.keys():
             self._last.pop(pid, None)
 
-    def _look_at(self, pid: str) -> None:
+    def _read_process(self, pid: str) -> None:
         try:
             command = _content(f"/proc/{pid}/cmdline")
             if self._last.get(pid) != command:
@@ -56,7 +57,7 @@ class ProcessWatcher:
                 self._seen.add(command)
                 self._seen.add(_content(f"/proc/{pid}/environ"))
         except OSError:
-            pass  # it has ended
+            pass  # the process has exited
 
 
 def _content(path: str) -> bytes:

@@ -1,4 +1,4 @@
-"""Connections to a test's sshd, with nothing of this machine's own ssh configuration."""
+"""Connections to a test sshd, isolated from the local machine's ssh configuration."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from corotui.ssh.shell import Shell
 
 
 class ConnectionFactory:
-    """Makes connections, keeps their events, and closes them when the test ends."""
+    """Creates connections, records their events, and tracks them so that they can be closed after the test."""
 
     def __init__(self, folder: Path) -> None:
         self.known_hosts = folder / "state" / "known_hosts"
-        self.config = folder / "config"  # what a test writes in place of the operator's file
+        self.config = folder / "config"  # tests write this file in place of ~/.ssh/config
         self.user_known_hosts = folder / "user_known_hosts"
         self.events: list[Event] = []
         self.opened: list[Connections] = []
@@ -32,7 +32,7 @@ class ConnectionFactory:
         self.known_hosts.write_text("".join(lines))
 
     def states(self, node: str = "") -> list[str]:
-        """The states that were reported so far, of one node or of all."""
+        """Return the connection states reported so far, for one node or for all."""
         return [event.state for event in self.events if isinstance(event, NodeState) and node in ("", event.node)]
 
     def connections(self, *nodes: Node, ask: Prompter | None = None) -> Connections:
@@ -50,12 +50,12 @@ class ConnectionFactory:
         return await self.connections(node, ask=ask).shell(node.name)
 
     async def assert_connects(self, node: Node, ask: Prompter | None = None) -> None:
-        """Fails where the node cannot be logged in to, or runs no command."""
+        """Fail unless corotui can log in to the node and run a command."""
         shell = await self.shell(node, ask)
         assert (await shell.run("true")).ok
 
     async def ssh(self, host: str) -> int:
-        """The exit code of the real ssh, which asks nothing, for a command on a host."""
+        """Run a command on a host with the real ssh in batch mode, and return the exit code."""
         process = await asyncio.create_subprocess_exec(
             *("ssh", "-F", str(self._main), "-o", "BatchMode=yes", host, "true"),
             stdin=asyncio.subprocess.DEVNULL,

@@ -1,4 +1,4 @@
-"""Processes of this machine by their command line."""
+"""Finds local processes by their command line."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def running(word: str) -> list[int]:
-    """Ids of the processes with `word` in their command line, without zombies."""
+    """Return the IDs of the processes with `word` in their command line, excluding zombies."""
     process_ids = []
     for entry in Path("/proc").iterdir():
         if not entry.name.isdigit():
@@ -23,15 +23,15 @@ def running(word: str) -> list[int]:
 
 
 async def wait_until_gone(word: str) -> None:
-    """Returns once no process has `word` in its command line; pytest's time limit is the test's."""
+    """Wait until no process has `word` in its command line. Only pytest's timeout limits the wait."""
     await _until(lambda: not running(word))
 
 
 async def wait_until_running(word: str) -> None:
-    """Returns once a process has `word` in its command line."""
+    """Wait until a process has `word` in its command line."""
     await _until(lambda: bool(running(word)))
 
 
-async def _until(true: Callable[[], bool]) -> None:
-    while not true():  # noqa: ASYNC110 - the kernel gives no notice
+async def _until(condition: Callable[[], bool]) -> None:
+    while not condition():  # noqa: ASYNC110 - there is no event to wait for
         await asyncio.sleep(0.02)

@@ -1,4 +1,4 @@
-"""An operator whose answers a test gives, and who records the questions."""
+"""A simulated operator that gives scripted answers and records the prompts."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from corotui.ssh.prompts import Secret, SudoAnswer
 
 
 class Operator:
-    """A Prompter. Each answer is taken from its list in turn; an empty list declines.
+    """A Prompter that takes its answers from lists, and declines when a list is empty.
 
-    `asked` holds the questions; `at_once` is how many were open at the same time, at most.
+    `asked` records the prompts. `max_concurrent` is the largest number of prompts that were open simultaneously.
     """
 
     def __init__(
@@ -23,14 +23,14 @@ class Operator:
         sudo_passwords: Iterable[str | None] = (),
         shares_sudo: bool = True,
     ) -> None:
-        """`shares_sudo`: whether a password for sudo may be used on the other nodes that the question names."""
+        """`shares_sudo` allows a sudo password to be used on the other nodes that the prompt lists."""
         self._host_keys = host_keys
         self._passwords = list(passwords)
         self._passphrases = list(passphrases)
         self._sudo_passwords = list(sudo_passwords)
         self._shares_sudo = shares_sudo
         self.asked: list[tuple[str, ...]] = []
-        self.at_once = 0
+        self.max_concurrent = 0
         self._open = 0
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
@@ -55,17 +55,17 @@ class Operator:
     async def _record(self, *question: str) -> None:
         self.asked.append(question)
         self._open += 1
-        self.at_once = max(self.at_once, self._open)
+        self.max_concurrent = max(self.max_concurrent, self._open)
         await asyncio.sleep(0.01)
         self._open -= 1
 
 
 def _next(answers: list[str | None]) -> Secret | None:
-    """Takes the next answer out of the list."""
+    """Remove and return the next answer."""
     answer = answers.pop(0) if answers else None
     return None if answer is None else Secret.from_text(answer)
 
 
 def text(secret: Secret | None) -> str | None:
-    """What a secret holds."""
+    """Return the content of a secret."""
     return None if secret is None else secret.text()

@@ -1,4 +1,4 @@
-"""A real sshd on a free port of the loopback, with a folder of its own, that leaves nothing behind."""
+"""A real sshd on a free loopback port, with all its files in its own directory."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ USER = getpass.getuser()
 
 
 class Sshd:
-    """`key` is a private key that is let in; `log` the output of sshd."""
+    """`key` is an authorized private key, and `log` is the file with sshd's output."""
 
     def __init__(self, folder: Path, options: str = "", *, kinds: tuple[str, ...] = ("ed25519",)) -> None:
         self.folder = folder
@@ -30,17 +30,17 @@ class Sshd:
         self.host_keys = [make_key(folder / f"host_{kind}", kind) for kind in kinds]
         self.log = folder / "log"
         self.port = free_port()
-        self.extra = options  # lines of sshd_config before ours: the first one wins
+        self.extra = options  # sshd_config lines that override the defaults in `start`
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
         program = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin:/sbin:" + os.environ.get("PATH", ""))
         assert program, "these tests need sshd: install openssh-server"
         if os.geteuid() == 0:
-            Path("/run/sshd").mkdir(exist_ok=True)  # what the service would make
+            Path("/run/sshd").mkdir(exist_ok=True)  # normally created by the sshd service
         host_keys = "".join(f"HostKey {key}\n" for key in self.host_keys)
         config = self.folder / "sshd_config"
-        # the first line wins
+        # sshd uses the first value for each keyword.
         config.write_text(
             f"{self.extra}\nPort {self.port}\nListenAddress 127.0.0.1\n{host_keys}PidFile none\nStrictModes no\n"
             f"AuthorizedKeysFile {self.folder / 'authorized'}\nPermitRootLogin yes\nUsePAM no\n"
@@ -55,7 +55,7 @@ class Sshd:
                 start_new_session=True,
             )
         deadline = time.monotonic() + 120
-        while not self._answers():
+        while not self._is_listening():
             assert self._process.poll() is None, self.log.read_text()
             assert time.monotonic() < deadline
             time.sleep(0.02)
@@ -66,7 +66,7 @@ class Sshd:
         return self._process.pid
 
     def stop(self) -> None:
-        """Ends the listener and all sessions: they share its process group."""
+        """Terminate the listener and all sessions, which share its process group."""
         if self._process is None:
             return
         os.killpg(self._process.pid, signal.SIGTERM)
@@ -82,7 +82,7 @@ class Sshd:
         return Node(name, "127.0.0.1", Ssh(**values))
 
     def known(self, number: int = 0, *, host: str | None = None) -> str:
-        """The line of known_hosts for the host key of that number."""
+        """Return the known_hosts line for the host key with this index."""
         return f"{host or f'[127.0.0.1]:{self.port}'} {public(self.host_keys[number])}"
 
     def fingerprint(self, number: int = 0) -> str:
@@ -91,7 +91,7 @@ class Sshd:
         )
         return done.stdout.split()[1]
 
-    def _answers(self) -> bool:
+    def _is_listening(self) -> bool:
         try:
             with socket.create_connection(("127.0.0.1", self.port), timeout=1) as probe:
                 return probe.recv(4) == b"SSH-"
