@@ -18,7 +18,8 @@ def test_command_error_shows_output_on_one_line() -> None:
 
 def test_file_error_shows_path_line_and_key() -> None:
     assert (
-        str(FileError("db/cluster.toml", "is not a number", line=7, key="port")) == "db/cluster.toml:7: port: is not a number"
+        str(FileError("db/cluster.toml", "is not a number", line=7, key="port"))
+        == "db/cluster.toml:7: port: is not a number"
     )
 
 

@@ -63,7 +63,7 @@ _NO_LOCAL_DEFAULTS: dict[str, object] = {
     "gss_auth": False,
     "x509_trusted_certs": None,
 }
-"""Arguments that stop asyncssh from using local configuration and credentials. With no configuration, it forwards nothing."""
+"""Arguments that stop asyncssh from using local configuration and credentials, so that it forwards nothing."""
 PORT_TIMEOUT = 5.0
 """Seconds allowed for the TCP connection. TCP retransmits the SYN after 1 and 3 s."""
 _CLOSE_TIMEOUT = 2.0  # seconds allowed for a clean disconnect
@@ -266,7 +266,7 @@ class Connector:
         return sock
 
     async def _verify_host_key(self, login: LoginClient, known: HostKeys, error: Exception) -> None:
-        """Prompt for an unknown host key, and raise HostKeyError unless it is accepted. No credentials were sent yet."""
+        """Prompt for an unknown host key, and raise HostKeyError unless it is accepted. Runs before the login."""
         target = self.target
         key = login.presented
         shown = f"{fingerprint(key)} ({key.partition(' ')[0]})" if key else ""
@@ -318,7 +318,7 @@ class Connector:
         place = f"{self.target.host} port {self.target.port}"
         if self.tunnel and not login.has_connection:
             what = f"the jump host could not connect to {place}: {reason}"
-            step = "Check that the node is running. Check AllowTcpForwarding and PermitOpen in the jump host's sshd_config."
+            step = "Check that the node is running, and check AllowTcpForwarding and PermitOpen on the jump host."
         elif self.target.proxy_command:
             what = f"the ProxyCommand in the ssh configuration did not reach sshd at {place}: {reason}"
             step = "Check that the node is running, and test the ProxyCommand manually."

@@ -53,7 +53,7 @@ class Shells(NodeResults[Shell]):
     """The shell or the connection error of each node."""
 
     def shell(self, node: str) -> Shell:
-        """Return the shell of a node. Raises its connection error, or NodeUnreachableError if it was never connected."""
+        """Return a node's shell. Raises its connection error, or NodeUnreachableError if it was never connected."""
         shell = self._connection(node)
         if isinstance(shell, CorotuiError):
             raise shell

@@ -41,7 +41,7 @@ class LoginClient(asyncssh.SSHClient):
         known: HostKeys,
         on_lost: Callable[[str], None],
     ) -> None:
-        """`clock` is the current stage's timeout. `on_lost` is called with the reason if the connection is lost later."""
+        """`clock` is the stage's timeout. `on_lost` is called with the reason if the connection is lost later."""
         self._node = node
         self._target = target
         self._known = known
@@ -215,7 +215,7 @@ class ClientKeys:
         self._questions: set[asyncio.Future[str | None]] = set()
 
     async def batches(self) -> AsyncIterator[Sequence[asyncssh.SSHKeyPair]]:
-        """Yield the keys in the order to try them. Prompt for a passphrase only after all earlier keys were rejected."""
+        """Yield the keys in the order to try them. Prompt for a passphrase only if all earlier keys were rejected."""
         self._certificates = [cert for path in self._target.certificate_files for cert in self._load_certificates(path)]
         named = {path: key for path in self._target.identity_files if (key := _public_key(path))}
         if agent := await self._agent_keys([key.public_data for key in named.values()]):

@@ -247,7 +247,7 @@ class CachedPrompts:
         self._sudo_accepted.add((node, user))
 
     def _nodes_without_password(self, node: str, user: str, wrong: Secret | None) -> list[str]:
-        """Return the other nodes with this user that have no password yet, or have the password that `node` rejected."""
+        """Return the other nodes with this user that have no password yet, or the password that `node` rejected."""
         if self._sudo_users.get(node) != user:
             return []
         return [

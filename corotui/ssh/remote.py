@@ -28,7 +28,7 @@ class RemoteShell(CommandShell):
 
     @property
     def connected(self) -> bool:
-        """True if the connection is open. This stays true for a broken connection until asyncssh detects the failure."""
+        """True if the connection is open, or is broken but asyncssh has not detected that yet."""
         return self.connection is not None and not self.connection.is_closed()
 
     @cached_property

@@ -207,7 +207,8 @@ def test_encoded_authkey_on_one_line_is_redacted(form: str) -> None:
     for _ in range(5):
         key = secrets.token_bytes(256)
         needles = Needles([Secret("authkey", key)])
-        for text in (KEY_ENCODINGS[form](key), f"node2 says: {KEY_ENCODINGS[form](key)}", f"a\n  {KEY_ENCODINGS[form](key)}\nb"):
+        encoded = KEY_ENCODINGS[form](key)
+        for text in (encoded, f"node2 says: {encoded}", f"a\n  {encoded}\nb"):
             assert needles.search(outgoing_text(text).encode(), "text") == []
             assert needles.search(outgoing_json({"output": text}).encode(), "JSON") == []
 

@@ -61,7 +61,9 @@ def test_text_and_lines_respect_the_limit(text: str, limit: int) -> None:
 
 def test_truncation_is_marked() -> None:
     assert (
-        bounded_text("x" * 50, limit=10) == bounded_text(b"x" * 50, limit=10) == "x" * 10 + "\n[truncated at 10 characters]"
+        bounded_text("x" * 50, limit=10)
+        == bounded_text(b"x" * 50, limit=10)
+        == "x" * 10 + "\n[truncated at 10 characters]"
     )
     assert bounded_text("日" * 10, limit=10) == bounded_text("日".encode() * 10, limit=10) == "日" * 10
     assert one_line("x" * 50, limit=10) == "x" * 9 + "…"

@@ -270,9 +270,7 @@ hosts = st.from_regex(r"[a-z][a-z0-9-]{0,6}[a-z]", fullmatch=True)
     )
 )
 @settings(max_examples=40)
-def test_adding_and_removing_any_nodes_round_trips(
-    tmp_path_factory: pytest.TempPathFactory, nodes: list[Node]
-) -> None:
+def test_adding_and_removing_any_nodes_round_trips(tmp_path_factory: pytest.TempPathFactory, nodes: list[Node]) -> None:
     directory = Directory.create(tmp_path_factory.mktemp("db"), "db")
     empty = directory.cluster_toml.read_text()
     for node in nodes:
@@ -378,9 +376,7 @@ def test_replace_file_is_atomic(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [(None, 0o600), (0o600, 0o600), (0o640, 0o640), (0o644, 0o640)])
-def test_conf_with_an_inline_key_is_not_world_readable(
-    directory: Directory, before: int | None, after: int
-) -> None:
+def test_conf_with_an_inline_key_is_not_world_readable(directory: Directory, before: int | None, after: int) -> None:
     if before is not None:
         directory.write_conf(b"totem {\n}\n")
         directory.corosync_conf.chmod(before)

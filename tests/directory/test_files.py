@@ -133,9 +133,7 @@ def test_symlink_of_another_user_in_the_path_is_refused(tmp_path: Path) -> None:
 
 
 @as_root
-def test_file_replaced_under_sudo_keeps_its_owner(
-    directory: Directory, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_file_replaced_under_sudo_keeps_its_owner(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SUDO_UID", str(OTHER))
     directory.corosync_conf.write_bytes(b"old")
     directory.corosync_conf.chmod(0o600)
@@ -146,9 +144,7 @@ def test_file_replaced_under_sudo_keeps_its_owner(
 
 
 @as_root
-def test_sudo_user_owns_files_created_in_their_directory(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_sudo_user_owns_files_created_in_their_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SUDO_UID", str(OTHER))
     home = tmp_path / "home"
     home.mkdir()

@@ -31,7 +31,9 @@ def test_opened_cluster_is_listed_with_its_siblings(tmp_path: Path) -> None:
     assert known_clusters(here) == (sibling, opened)
 
 
-def test_hint_for_a_missing_directory_lists_clusters_with_that_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hint_for_a_missing_directory_lists_clusters_with_that_name(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     assert "`corotui new web`" in describe_missing("web")
     created = Directory.create(tmp_path / "clusters/prod", "web").path

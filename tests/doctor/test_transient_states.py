@@ -64,7 +64,7 @@ async def early_and_final_findings(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> tuple[list[Finding], list[Finding]]:
     """Return the early findings while node3 hangs, and the final findings."""
-    monkeypatch.setattr("corotui.ssh.connections._PATIENCE_SHARE", 0.01)
+    monkeypatch.setattr("corotui.ssh.connections._GRACE_FRACTION", 0.01)
     hanging = hang(nodes["node3"])
     early: list[Finding] = []
 

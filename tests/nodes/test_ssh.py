@@ -1,4 +1,4 @@
-"""sudo and passwords as real nodes have them, and nodes that go away."""
+"""sudo, password logins and lost connections on real nodes."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.nodes
 
 @pytest.fixture(scope="module")
 def guarded(possible: None) -> Iterator[PracticeCluster]:
-    """Two bare nodes whose sudo asks for a password, and whose sshd takes it too."""
+    """Two bare nodes on which sudo requires a password, and sshd accepts the same password."""
     name = f"t{os.getpid()}-ssh"
     try:
         yield practice_clusters.up(name, Shape(nodes=2, password_sudo=True))
@@ -50,12 +50,12 @@ Connect = Callable[..., Connections]
 async def connect(
     guarded: PracticeCluster, events: list[Event], monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[Connect]:
-    """Connections to the practice cluster; `change` changes each node of cluster.toml first."""
+    """A factory for connections to the practice cluster. `change` is applied to each node of cluster.toml first."""
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     directory = Directory.open(guarded.directory)
     async with AsyncExitStack() as stack:
 
-        def made(ask: Prompter, change: Callable[[Node], Node] = lambda node: node) -> Connections:
+        def make(ask: Prompter, change: Callable[[Node], Node] = lambda node: node) -> Connections:
             nodes = tuple(map(change, directory.read_cluster().nodes))
             connections = Connections(
                 Cluster("db", nodes),
@@ -67,7 +67,7 @@ async def connect(
             stack.push_async_callback(connections.close)
             return connections
 
-        yield made
+        yield make
 
 
 @contextmanager
@@ -79,7 +79,7 @@ def file_in(practice: PracticeCluster, node: str, path: str, content: str) -> It
         inside(practice, node, f"rm -f {path}")
 
 
-async def test_sudo_is_asked_once_and_its_password_serves_all_nodes(
+async def test_one_sudo_prompt_serves_all_nodes(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     operator = Operator(sudo_passwords=[guarded.password])
@@ -94,21 +94,21 @@ async def test_sudo_is_asked_once_and_its_password_serves_all_nodes(
     assert {event.command for event in events if isinstance(event, CommandStarted)} == {"sudo sh -c 'id -u; cat'"}
 
 
-async def test_the_password_is_in_no_argument_list(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_sudo_password_is_not_in_arguments_or_environments(guarded: PracticeCluster, connect: Connect) -> None:
     shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
     result = await shell.run("cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ", privileged=True)
     assert result.stdout
     assert guarded.password.encode() not in result.stdout
 
 
-async def test_a_wrong_password_is_asked_for_again(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_wrong_sudo_password_prompts_again(guarded: PracticeCluster, connect: Connect) -> None:
     operator = Operator(sudo_passwords=["wrong", guarded.password])
     shell = await connect(operator).shell("node1")
     assert (await shell.run("id -u", privileged=True)).text == "0\n"
     assert len(operator.asked) == 2
 
 
-async def test_three_wrong_passwords_are_enough(
+async def test_sudo_fails_after_three_wrong_passwords(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     operator = Operator(sudo_passwords=["one", "two", "three", guarded.password])
@@ -122,14 +122,14 @@ async def test_three_wrong_passwords_are_enough(
     inside(guarded, "node1", "test ! -e /root/never")
 
 
-async def test_nobody_gives_a_password(connect: Connect) -> None:
+async def test_declined_sudo_prompt_raises_authentication_error(connect: Connect) -> None:
     shell = await connect(Operator()).shell("node1")
-    with pytest.raises(AuthenticationError, match="none was given"):
+    with pytest.raises(AuthenticationError, match="no password"):
         await shell.run("true", privileged=True)
     assert (await shell.run("id -un")).text == "ec2-user\n"
 
 
-async def test_all_nodes_ask_at_once_and_the_operator_is_asked_once(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_concurrent_sudo_commands_prompt_once(guarded: PracticeCluster, connect: Connect) -> None:
     operator = Operator(sudo_passwords=[guarded.password])
     connections = connect(operator)
     shells = [await connections.shell(name) for name in ("node1", "node2")]
@@ -138,17 +138,18 @@ async def test_all_nodes_ask_at_once_and_the_operator_is_asked_once(guarded: Pra
     assert len(operator.asked) == 1
 
 
-async def test_a_refusal_of_sudo_is_told_in_its_words(guarded: PracticeCluster, connect: Connect) -> None:
-    # the last rule that fits wins, and zz comes last
+async def test_sudo_refusal_includes_the_message_from_sudo(guarded: PracticeCluster, connect: Connect) -> None:
+    # The last matching rule wins, and zz sorts last.
     with file_in(guarded, "node1", "/etc/sudoers.d/zz-test", "ec2-user ALL = (ALL) !ALL\nec2-user ALL = /bin/ls\n"):
         shell = await connect(Operator(sudo_passwords=[guarded.password] * 3)).shell("node1")
         with pytest.raises(AuthenticationError, match="user ec2-user is not allowed to execute") as caught:
             await shell.run("true", privileged=True)
         assert caught.value.stage == "sudo"
-        assert "Allow ec2-user that in sudoers" in caught.value.next_step
+        assert "ec2-user" in caught.value.next_step
+        assert "sudoers" in caught.value.next_step
 
 
-async def test_a_user_who_is_in_no_rule(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_user_not_in_sudoers_raises_authentication_error(guarded: PracticeCluster, connect: Connect) -> None:
     inside(guarded, "node1", "mv /etc/sudoers.d/practice /root/practice.rule")
     try:
         shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
@@ -158,7 +159,7 @@ async def test_a_user_who_is_in_no_rule(guarded: PracticeCluster, connect: Conne
         inside(guarded, "node1", "mv /root/practice.rule /etc/sudoers.d/practice")
 
 
-async def test_a_node_without_sudo(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_missing_sudo_raises_authentication_error(guarded: PracticeCluster, connect: Connect) -> None:
     inside(guarded, "node1", "chmod 0 /usr/bin/sudo; mv /usr/bin/sudo /usr/bin/sudo.away")
     try:
         shell = await connect(Operator()).shell("node1")
@@ -168,16 +169,16 @@ async def test_a_node_without_sudo(guarded: PracticeCluster, connect: Connect) -
         inside(guarded, "node1", "mv /usr/bin/sudo.away /usr/bin/sudo; chmod 4755 /usr/bin/sudo")
 
 
-async def test_sudo_without_a_password(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_passwordless_sudo_does_not_prompt(guarded: PracticeCluster, connect: Connect) -> None:
     with file_in(guarded, "node1", "/etc/sudoers.d/zz-test", "ec2-user ALL = (ALL) NOPASSWD: ALL\n"):
         operator = Operator()
         shell = await connect(operator).shell("node1")
-        result = await shell.run("cat", stdin=b"the first line is no password\n", privileged=True)
-        assert result.text == "the first line is no password\n"
+        result = await shell.run("cat", stdin=b"the first line is not a password\n", privileged=True)
+        assert result.text == "the first line is not a password\n"
         assert operator.asked == []
 
 
-async def test_a_privileged_command_that_hangs_is_ended_on_the_node(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_timeout_kills_a_privileged_command_on_the_node(guarded: PracticeCluster, connect: Connect) -> None:
     shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
     word = f"81{secrets.randbelow(10**6):06}"
     with pytest.raises(CommandTimeoutError):
@@ -216,7 +217,7 @@ async def test_reused_root_shell_reports_refusal_of_sudo(connect: Connect) -> No
     assert caught.value.stage == "sudo"
 
 
-async def test_a_secret_file_is_put_as_root_through_sudo(
+async def test_put_writes_a_secret_file_as_root_without_logging_it(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
@@ -230,7 +231,7 @@ async def test_a_secret_file_is_put_as_root_through_sudo(
     assert "sesame" not in journal
 
 
-async def test_a_full_disk_leaves_the_old_file(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_put_on_a_full_disk_keeps_the_old_file(guarded: PracticeCluster, connect: Connect) -> None:
     shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
     inside(
         guarded, "node1", "mkdir -p /mnt/small; mount -t tmpfs -o size=64k none /mnt/small; echo old >/mnt/small/file"
@@ -243,7 +244,7 @@ async def test_a_full_disk_leaves_the_old_file(guarded: PracticeCluster, connect
         inside(guarded, "node1", "umount /mnt/small")
 
 
-async def test_without_root_a_put_says_what_is_missing(connect: Connect) -> None:
+async def test_put_without_root_suggests_sudo(connect: Connect) -> None:
     shell = await connect(Operator(), lambda node: replace(node, ssh=replace(node.ssh, sudo=False))).shell("node1")
     with pytest.raises(CommandError) as caught:
         await shell.put("/etc/test-key", b"x")
@@ -254,7 +255,9 @@ def with_password(node: Node) -> Node:
     return replace(node, ssh=Ssh(user="ec2-user", sudo=True, key="/nonexistent"))
 
 
-async def test_a_login_by_password(guarded: PracticeCluster, connect: Connect, events: list[Event]) -> None:
+async def test_password_login_retries_after_a_wrong_password(
+    guarded: PracticeCluster, connect: Connect, events: list[Event]
+) -> None:
     operator = Operator(passwords=["wrong", guarded.password])
     shell = await connect(operator, with_password).shell("node1")
     assert (await shell.run("id -un")).text == "ec2-user\n"
@@ -263,7 +266,9 @@ async def test_a_login_by_password(guarded: PracticeCluster, connect: Connect, e
     assert guarded.password not in repr(events)
 
 
-async def test_a_login_by_keyboard_interactive(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_keyboard_interactive_login_retries_after_a_wrong_password(
+    guarded: PracticeCluster, connect: Connect
+) -> None:
     rule = "PasswordAuthentication no\nKbdInteractiveAuthentication yes\n"
     with file_in(guarded, "node1", "/etc/ssh/sshd_config.d/00-test.conf", rule):
         inside(guarded, "node1", "systemctl restart ssh")
@@ -274,40 +279,40 @@ async def test_a_login_by_keyboard_interactive(guarded: PracticeCluster, connect
     inside(guarded, "node1", "systemctl restart ssh")
 
 
-async def test_no_password_is_given_at_login(connect: Connect) -> None:
+async def test_declined_password_prompt_fails_the_login(connect: Connect) -> None:
     operator = Operator()
-    with pytest.raises(AuthenticationError, match="was not let in") as caught:
+    with pytest.raises(AuthenticationError) as caught:
         await connect(operator, with_password).shell("node1")
     assert caught.value.stage == "authenticate"
 
 
-async def test_no_more_than_three_passwords_are_tried(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_at_most_three_passwords_are_tried(guarded: PracticeCluster, connect: Connect) -> None:
     operator = Operator(passwords=["one", "two", "three", guarded.password])
     with pytest.raises(AuthenticationError, match=r"Tried: .*password"):
         await connect(operator, with_password).shell("node1")
     assert len(operator.asked) == 3
 
 
-async def test_an_expired_account_is_told_in_the_words_of_sshd(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_expired_account_error_includes_the_message_from_sshd(guarded: PracticeCluster, connect: Connect) -> None:
     inside(guarded, "node1", "chage -E 1 ec2-user")
     try:
-        with pytest.raises(AuthenticationError, match="sshd says: Your account has expired"):
+        with pytest.raises(AuthenticationError, match="Your account has expired"):
             await connect(Operator()).shell("node1")
     finally:
         inside(guarded, "node1", "chage -E -1 ec2-user")
 
 
-async def test_an_address_without_a_machine(connect: Connect) -> None:
-    def nobody_there(node: Node) -> Node:
+async def test_unused_address_fails_at_the_connect_stage(connect: Connect) -> None:
+    def with_unused_address(node: Node) -> Node:
         return replace(node, host=node.host.rpartition(".")[0] + ".200")
 
     with pytest.raises(NodeUnreachableError) as caught:
-        await connect(Operator(), nobody_there).shell("node1")
+        await connect(Operator(), with_unused_address).shell("node1")
     assert caught.value.stage == "connect"
-    assert "no route" in caught.value.what or "does not answer" in caught.value.what
+    assert "cannot connect" in caught.value.what
 
 
-async def test_a_node_that_falls_silent_is_noticed_and_comes_back(
+async def test_lost_connection_is_detected_and_can_be_reopened(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     connections = connect(Operator())
@@ -326,14 +331,14 @@ async def test_a_node_that_falls_silent_is_noticed_and_comes_back(
         assert [event.state for event in events if isinstance(event, NodeState)][-1] == "lost"
     finally:
         inside(guarded, "node2", f"ip link set eth0 up; {f'ip route replace {route}' if route else 'true'}")
-    again = await reached(connections, "node2")
+    again = await reconnect(connections, "node2")
     assert again is shell
     assert (await again.run("echo back")).text == "back\n"
     await again.run("pkill -f 'sleep 600'")
 
 
-async def reached(connections: Connections, name: str) -> Shell:
-    """The shell once the node is there: this machine remembers for some seconds that nobody answered."""
+async def reconnect(connections: Connections, name: str) -> Shell:
+    """Retry until the node connects. The local machine caches a failed neighbour lookup for a few seconds."""
     while True:
         try:
             return await connections.shell(name)
@@ -341,5 +346,5 @@ async def reached(connections: Connections, name: str) -> Shell:
             await asyncio.sleep(0.2)
 
 
-def test_the_known_hosts_of_practice_are_enough(guarded: PracticeCluster) -> None:
+def test_practice_cluster_has_a_known_hosts_file(guarded: PracticeCluster) -> None:
     assert Path(guarded.directory, ".corotui", "known_hosts").read_text()

@@ -260,7 +260,7 @@ async def test_rejected_reload_restores_files(formed: Machines) -> None:
 
 async def test_reload_fails_without_running_daemon(formed: Machines) -> None:
     (formed["node1"].root / "proc" / "7" / "comm").write_text("impostor\n")
-    with pytest.raises(CommandError, match="corosync"):
+    with pytest.raises(CommandError, match="as root"):
         await reload(formed["node1"])
     assert "cfgtool -R" not in formed["node1"].log
 

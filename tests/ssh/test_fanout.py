@@ -1,4 +1,4 @@
-"""Work on several nodes: errors stay with their node, and work ends at its safe point."""
+"""Parallel operations on nodes: errors stay with their node, and operations stop at a safe point."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from corotui.ssh.shell import Shell
 from tests.support.fake_shell import FakeShell, Reply
 
 
-async def test_one_node_that_fails_never_stops_the_others() -> None:
+async def test_failure_on_one_node_does_not_stop_the_others() -> None:
     async def hostname(shell: Shell) -> str:
         if shell.node == "a":
             raise WorkError("no", node="a")
@@ -37,7 +37,7 @@ async def test_one_node_that_fails_never_stops_the_others() -> None:
     assert results.failed
 
 
-async def test_an_unforeseen_exception_is_not_taken_for_a_result() -> None:
+async def test_unexpected_exception_is_raised_in_a_group() -> None:
     async def broken(node: str) -> str:
         raise ValueError(node)
 
@@ -46,8 +46,9 @@ async def test_an_unforeseen_exception_is_not_taken_for_a_result() -> None:
     assert raised.group_contains(ValueError)
 
 
-def test_one_error_is_raised_as_it_is_and_several_together() -> None:
-    first, second = WorkError("one", node="a"), WorkError("two", node="b")
+def test_one_error_is_raised_directly_and_several_as_a_group() -> None:
+    first = WorkError("one", node="a")
+    second = WorkError("two", node="b")
     NodeResults({"a": 1}).raise_all()
     NodeResults({"a": 1}).raise_first()
     with pytest.raises(WorkError, match="one"):
@@ -70,7 +71,7 @@ def test_a_node_that_was_never_connected_is_unreachable() -> None:
         assert (raised.value.node, raised.value.stage) == ("b", "connect")
 
 
-async def test_the_first_failure_cancels_the_others_and_comes_alone() -> None:
+async def test_gather_or_raise_cancels_the_rest_after_the_first_error() -> None:
     cancelled = asyncio.Event()
 
     async def slow() -> int:
@@ -89,16 +90,16 @@ async def test_the_first_failure_cancels_the_others_and_comes_alone() -> None:
     assert cancelled.is_set()
 
 
-async def test_a_cancelled_caller_waits_for_the_safe_point_however_often() -> None:
-    began, stopped, release, ended = (asyncio.Event() for _ in range(4))
+async def test_repeated_cancellation_waits_for_the_safe_point() -> None:
+    started, stopped, release, ended = (asyncio.Event() for _ in range(4))
 
     async def work() -> None:
-        began.set()
+        started.set()
         await release.wait()
         ended.set()
 
     task = asyncio.create_task(run_to_safe_point(work(), stopped.set))
-    await began.wait()
+    await started.wait()
     for _ in range(3):
         task.cancel()
         await asyncio.sleep(0)
@@ -111,7 +112,7 @@ async def test_a_cancelled_caller_waits_for_the_safe_point_however_often() -> No
     assert ended.is_set()
 
 
-async def test_result_and_error_of_the_work_come_through() -> None:
+async def test_run_to_safe_point_returns_the_result_or_raises_the_error() -> None:
     async def value() -> int:
         return 3
 
@@ -123,7 +124,7 @@ async def test_result_and_error_of_the_work_come_through() -> None:
         await run_to_safe_point(failing())
 
 
-async def test_the_error_of_cancelled_work_is_the_cause() -> None:
+async def test_error_after_cancellation_becomes_the_cause() -> None:
     stop = StopRequest()
 
     async def work() -> None:
@@ -139,12 +140,13 @@ async def test_the_error_of_cancelled_work_is_the_cause() -> None:
 
 
 @pytest.mark.parametrize("by_stop", [True, False])
-async def test_a_stop_or_a_cancel_lets_the_work_clean_up(by_stop: bool) -> None:
-    began, cleaned = asyncio.Event(), asyncio.Event()
+async def test_stop_or_cancellation_waits_for_cleanup(by_stop: bool) -> None:
+    started = asyncio.Event()
+    cleaned = asyncio.Event()
     stop = StopRequest()
 
     async def work() -> None:
-        began.set()
+        started.set()
         try:
             await asyncio.Event().wait()
         finally:
@@ -152,7 +154,7 @@ async def test_a_stop_or_a_cancel_lets_the_work_clean_up(by_stop: bool) -> None:
             cleaned.set()
 
     task = asyncio.create_task(cancel_on_stop(work(), stop, stopped=WorkError("stopped")))
-    await began.wait()
+    await started.wait()
     if by_stop:
         stop.request()
         with pytest.raises(WorkError, match="stopped"):
@@ -164,7 +166,7 @@ async def test_a_stop_or_a_cancel_lets_the_work_clean_up(by_stop: bool) -> None:
     assert cleaned.is_set()
 
 
-async def test_waiting_for_a_stop_ends_after_its_time() -> None:
+async def test_wait_for_stop_returns_false_after_the_timeout() -> None:
     stop = StopRequest()
     assert not await stop.wait_for(0.01)
     stop.request()

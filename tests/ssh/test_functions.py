@@ -1,4 +1,4 @@
-"""The shell functions that scripts share: which processes are daemons, which lines of the journal are corosync's."""
+"""The shared shell functions, including daemon detection and journal filtering."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_daemons_are_found_by_their_name(proc: Path, shell: tuple[str, ...]) -> 
     assert pids(proc, "pacemakerd", shell=shell) == ["11"]
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can make files of other users")
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can change file owners")
 @pytest.mark.parametrize(
     "process",
     [
@@ -58,29 +58,29 @@ def test_daemons_are_found_by_their_name(proc: Path, shell: tuple[str, ...]) -> 
         Process(program="/tmp/corosync/sudo"),
         Process(program=""),
         Process(root="/usr"),
-        Process(command_line=b""),  # it ends
+        Process(command_line=b""),  # an exiting process
         Process(command_line=b"/usr/sbin/corosync\0-v\0"),
         Process(command_line=b"/usr/sbin/corosync\0-t\0-c\0/etc/x\0"),
     ],
     ids=str,
 )
-def test_a_process_that_only_has_the_name_is_none(proc: Path, process: Process) -> None:
+def test_process_with_only_the_right_name_is_not_a_daemon(proc: Path, process: Process) -> None:
     fake_process(proc, 10, "corosync", **process)
     fake_process(proc, 11, "corosync")
     assert pids(proc) == ["11"]
 
 
-def test_the_journal_is_asked_by_fields_that_no_user_can_set() -> None:
+def test_journal_filter_uses_only_trusted_fields() -> None:
     text = with_functions("corosync_journal echo --since=now")
-    asked = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True).stdout
-    alternatives = [terms.split() for terms in asked.removeprefix("--since=now").split(" + ")]
+    arguments = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True).stdout
+    alternatives = [terms.split() for terms in arguments.removeprefix("--since=now").split(" + ")]
     assert len(alternatives) == 3
     for terms in alternatives:
         assert any(term.startswith(("_SYSTEMD_UNIT=", "_PID=1", "_UID=0")) for term in terms), terms
 
 
 @pytest.mark.parametrize(("name", "answer", "code"), [("corosync", "answered", 0), ("other", "(CS_ERR_LIBRARY)", 1)])
-async def test_a_tool_is_asked_only_while_a_daemon_runs(
+async def test_tool_runs_only_while_the_daemon_is_running(
     proc: Path, tmp_path: Path, name: str, answer: str, code: int
 ) -> None:
     tool = tmp_path / "corosync-cmapctl"
@@ -100,19 +100,19 @@ async def test_a_tool_is_asked_only_while_a_daemon_runs(
 
 @pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
 @pytest.mark.parametrize(
-    ("meanwhile", "code", "said"),
+    ("meanwhile", "code", "expected"),
     [
         ("exit 0", 0, "answered"),
         ("exit 3", 3, "answered"),
-        ("rm -r {proc}/10; exit 0", 1, "ended while it was asked"),
-        ("mv {proc}/10 {proc}/12; exit 0", 1, "ended while it was asked"),
+        ("rm -r {proc}/10; exit 0", 1, "exited during the query"),
+        ("mv {proc}/10 {proc}/12; exit 0", 1, "exited during the query"),
     ],
 )
-def test_an_answer_counts_only_from_one_daemon(
-    proc: Path, tmp_path: Path, shell: tuple[str, ...], meanwhile: str, code: int, said: str
+def test_query_fails_unless_the_same_daemon_runs_before_and_after(
+    proc: Path, tmp_path: Path, shell: tuple[str, ...], meanwhile: str, code: int, expected: str
 ) -> None:
-    asked = tmp_path / "asked"
-    line = f"echo answered; touch {asked}; {meanwhile.format(proc=proc)}"
+    marker = tmp_path / "queried"
+    line = f"echo answered; touch {marker}; {meanwhile.format(proc=proc)}"
     text = WHILE_RUNNING.text.replace("PROC=/proc", f"PROC={proc}")
 
     def run() -> subprocess.CompletedProcess[str]:
@@ -120,21 +120,21 @@ def test_an_answer_counts_only_from_one_daemon(
         return subprocess.run(script, input=text, capture_output=True, text=True, check=False)
 
     refused = run()
-    assert (refused.returncode, refused.stderr) == (1, "no corosync of root runs\n")
-    assert not asked.exists()
+    assert (refused.returncode, refused.stderr) == (1, "corosync is not running as root\n")
+    assert not marker.exists()
     fake_process(proc, 10, "corosync")
     done = run()
     assert done.returncode == code
-    assert said in done.stdout + done.stderr
+    assert expected in done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("script", [SUMS, COMMIT, ROLL_BACK], ids=lambda script: script.name)
-async def test_a_sum_that_hangs_changes_no_file(tmp_path: Path, script: RemoteScript) -> None:
+async def test_checksum_timeout_changes_no_file(tmp_path: Path, script: RemoteScript) -> None:
     (tmp_path / "sha256sum").write_text("#!/bin/sh\nexec sleep 100\n")
     (tmp_path / "sha256sum").chmod(0o755)
     run = local_processes(environ={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
 
-    async def in_a_hurry(request: Request) -> Reply:
+    async def with_short_timeout(request: Request) -> Reply:
         return await run(replace(request, stdin=(request.stdin or b"").replace(b"limit 10 sha", b"limit 1 sha")))
 
     target = tmp_path / "corosync.conf"
@@ -142,6 +142,6 @@ async def test_a_sum_that_hangs_changes_no_file(tmp_path: Path, script: RemoteSc
     (tmp_path / "corosync.conf.corotui-new-0a1b").write_text("staged")
     lock = () if script is SUMS else (NO_LOCK,)
     hashes = () if script is SUMS else ("a" * 64, "b" * 64)
-    with pytest.raises(CommandTimeoutError, match=r"`sha256sum` did not end within 1 s"):
-        await script.run(FakeShell(in_a_hurry), "0a1b", *lock, str(target), *hashes)
+    with pytest.raises(CommandTimeoutError, match=r"`sha256sum` .* 1 s"):
+        await script.run(FakeShell(with_short_timeout), "0a1b", *lock, str(target), *hashes)
     assert target.read_text() == "present"

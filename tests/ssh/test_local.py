@@ -1,4 +1,4 @@
-"""The shell of this machine."""
+"""The local shell."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ def events() -> list[Event]:
 
 @pytest.fixture
 def shell(events: list[Event], monkeypatch: pytest.MonkeyPatch) -> Shell:
-    monkeypatch.setattr("os.geteuid", lambda: 0)  # sudo is not what these tests are about
+    monkeypatch.setattr("os.geteuid", lambda: 0)  # pretend to be root, so that sudo is not used
     return LocalShell(Node("here", "localhost", local=True), report=events.append)
 
 
 class TestLocal(Commands):
-    """All that a Shell must do."""
+    """The Shell contract on the local machine."""
 
 
-async def test_our_own_input_is_never_read(shell: Shell) -> None:
-    """A command that read it would take the keys meant for the console."""
+async def test_command_does_not_inherit_stdin(shell: Shell) -> None:
+    """Otherwise a command could consume key presses meant for the console."""
     result = await shell.run("readlink /proc/self/fd/0")
     assert result.text.startswith("pipe:")
 
 
-def test_asyncssh_comes_with_the_first_connection_and_not_before() -> None:
+def test_asyncssh_is_not_imported_before_the_first_connection() -> None:
     code = "import sys, corotui.ssh, corotui.ssh.local, corotui.ssh.connections; sys.exit('asyncssh' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

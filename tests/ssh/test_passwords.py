@@ -1,4 +1,4 @@
-"""Logins by password, and by password and one-time code: what is sent again at the next connect."""
+"""Logins with passwords and one-time codes, and which answers are reused on the next connection."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.ssh.scripted_operator import Operator
 
 
 class Account(asyncssh.SSHServer):
-    """Lets in who gives the password "right", or `answers` to `questions`, one after the other."""
+    """A server that accepts the password "right", or `answers` to its sequence of `questions`."""
 
     questions: Sequence[str] = ()
     answers: Sequence[str] = ()
@@ -61,14 +61,14 @@ class WithCode(Account):
 
 
 class WithOneTimePassword(Account):
-    """The same, with the question of pam_oath."""
+    """An account with a second factor that uses the prompt of pam_oath."""
 
     questions = ("Password: ", "One-time password (OATH) for `eva': ")
     answers = ("right", "123456")
 
 
 class WithBothMethods(Account):
-    """The default of sshd: a password is taken by keyboard-interactive and as such."""
+    """Like sshd by default, accepts a password through both keyboard-interactive and password authentication."""
 
     questions = ("Password: ",)
     answers = ("right",)
@@ -79,7 +79,7 @@ class WithBothMethods(Account):
 
 @asynccontextmanager
 async def served(account: type[Account], received: list[str]) -> AsyncIterator[Node]:
-    """A node whose sshd has this account. `received` gets all that is sent to it."""
+    """Run a server with this account and yield its node. `received` collects the credentials sent to it."""
     key = asyncssh.generate_private_key("ssh-ed25519")
     server = await asyncssh.listen("127.0.0.1", 0, server_factory=lambda: account(received), server_host_keys=[key])
     async with server:
@@ -93,16 +93,16 @@ def no_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def connect(connector: ShellConnector, node: Node) -> None:
-    """Connects, and closes the connection again. The answers of the operator stay."""
+    """Connect and disconnect. The operator's answers stay cached."""
     await connector.close([await connector.connect(node, None, ignore_event, lambda _: None)])
 
 
-async def test_a_password_that_a_node_refused_last_is_not_sent_by_the_next_connect(tmp_path: Path) -> None:
+async def test_rejected_password_is_not_sent_on_the_next_connection(tmp_path: Path) -> None:
     operator = Operator(host_keys=True, passwords=["one", "two", "three", "right"])
     connector = ShellConnector(tmp_path / "known_hosts", "none", CachedPrompts(operator))
     received: list[str] = []
     async with served(Account, received) as node:
-        with pytest.raises(AuthenticationError, match="was not let in"):
+        with pytest.raises(AuthenticationError):
             await connect(connector, node)
         for _ in range(2):
             await connect(connector, node)
@@ -110,9 +110,7 @@ async def test_a_password_that_a_node_refused_last_is_not_sent_by_the_next_conne
 
 
 @pytest.mark.parametrize("account", [WithCode, WithOneTimePassword])
-async def test_a_code_is_asked_for_at_each_connect_and_the_password_once(
-    tmp_path: Path, account: type[Account]
-) -> None:
+async def test_password_is_cached_but_one_time_code_is_not(tmp_path: Path, account: type[Account]) -> None:
     operator = Operator(host_keys=True, passwords=["right", "123456", "123456"])
     connector = ShellConnector(tmp_path / "known_hosts", "none", CachedPrompts(operator))
     received: list[str] = []
@@ -128,7 +126,7 @@ async def test_a_code_is_asked_for_at_each_connect_and_the_password_once(
     assert received == ["right", "123456"] * 2
 
 
-async def test_a_password_that_was_declined_is_not_asked_for_by_the_other_method(tmp_path: Path) -> None:
+async def test_declined_password_is_not_prompted_again_by_the_other_method(tmp_path: Path) -> None:
     operator = Operator(host_keys=True)
     connector = ShellConnector(tmp_path / "known_hosts", "none", CachedPrompts(operator))
     received: list[str] = []

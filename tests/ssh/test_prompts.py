@@ -1,4 +1,4 @@
-"""One question at a time, the same one only once."""
+"""Prompts appear one at a time, and their answers are cached."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from tests.support.ssh.sshd import free_port
 
 
 def target(*jumps: SshTarget, **settings: str) -> SshTarget:
-    """eva@10.0.0.11 with some settings changed, behind jump hosts."""
+    """Return the target eva@10.0.0.11, with optional jump hosts and changed settings."""
     values = {"user": "eva", "hostname": "10.0.0.11", "port": "22", **settings}
     return SshTarget("a", tuple(values.items()), jumps, None)
 
 
 def prompts_for(operator: Operator, nodes: int, user: str = "eva") -> CachedPrompts:
-    """Prompts that know n1, n2, ... whose sudo may ask for a password of `user`."""
+    """Return prompts on which the nodes n1, n2, ... are registered for sudo as `user`."""
     prompts = CachedPrompts(operator)
     for number in range(1, nodes + 1):
         prompts.register_sudo(f"n{number}", user)
@@ -38,11 +38,11 @@ def prompts_for(operator: Operator, nodes: int, user: str = "eva") -> CachedProm
 
 
 async def sudo(prompts: CachedPrompts, node: str, wrong: Secret | None = None) -> str | None:
-    """The password that sudo gets for eva on a node."""
+    """Return the sudo password for eva on a node."""
     return text(await prompts.sudo_password(node, "eva", wrong=wrong))
 
 
-async def test_one_question_at_a_time() -> None:
+async def test_concurrent_prompts_appear_one_at_a_time() -> None:
     operator = Operator(passwords=["x"] * 5, sudo_passwords=["y"], passphrases=["z"])
     prompts = prompts_for(operator, 5)
     await asyncio.gather(
@@ -51,12 +51,12 @@ async def test_one_question_at_a_time() -> None:
         *(prompts.passphrase("id") for _ in range(5)),
         prompts.host_key("n1", "n1", 22, "ssh-ed25519", "SHA256:x"),
     )
-    assert operator.at_once == 1
+    assert operator.max_concurrent == 1
     kinds = [question[0] for question in operator.asked]
     assert {kind: kinds.count(kind) for kind in kinds} == {"password": 5, "sudo": 1, "passphrase": 1, "host key": 1}
 
 
-async def test_an_accepted_host_key_is_asked_once_and_a_refused_one_again() -> None:
+async def test_accepted_host_key_is_cached_and_a_different_key_prompts_again() -> None:
     operator = Operator(host_keys=True)
     prompts = CachedPrompts(operator)
     for _ in range(2):
@@ -66,7 +66,7 @@ async def test_an_accepted_host_key_is_asked_once_and_a_refused_one_again() -> N
     assert len(operator.asked) == 2
 
 
-async def test_a_password_goes_to_no_node_that_the_question_did_not_name() -> None:
+async def test_sudo_password_is_not_sent_to_a_node_that_the_prompt_did_not_list() -> None:
     operator = Operator(sudo_passwords=["one", "late"])
     prompts = prompts_for(operator, 2)
     assert await sudo(prompts, "n1") == "one"
@@ -76,14 +76,14 @@ async def test_a_password_goes_to_no_node_that_the_question_did_not_name() -> No
     assert operator.asked == [("sudo", "n1", "eva", "n2"), ("sudo", "n3", "eva")]
 
 
-async def test_a_password_that_is_meant_for_one_node_stays_there() -> None:
+async def test_unshared_sudo_password_is_used_on_one_node_only() -> None:
     operator = Operator(sudo_passwords=["one", "two", "three"], shares_sudo=False)
     prompts = prompts_for(operator, 3)
     assert [await sudo(prompts, node) for node in ("n1", "n2", "n3") * 2] == ["one", "two", "three"] * 2
     assert operator.asked == [("sudo", "n1", "eva", "n2", "n3"), ("sudo", "n2", "eva", "n3"), ("sudo", "n3", "eva")]
 
 
-async def test_another_machine_of_the_same_name_gets_no_earlier_password() -> None:
+async def test_forget_sudo_discards_the_cached_password() -> None:
     prompts = prompts_for(Operator(sudo_passwords=["one", "two"]), 1)
     assert await sudo(prompts, "n1") == "one"
     prompts.forget_sudo("n1")
@@ -91,7 +91,7 @@ async def test_another_machine_of_the_same_name_gets_no_earlier_password() -> No
     assert await sudo(prompts, "n1") == "two"
 
 
-async def test_this_machine_shares_no_password_with_the_nodes() -> None:
+async def test_local_sudo_password_is_not_shared_with_nodes() -> None:
     operator = Operator(sudo_passwords=["of this machine", "of the nodes"])
     prompts = prompts_for(operator, 2)
     assert await sudo(prompts, "here") == "of this machine"
@@ -100,7 +100,7 @@ async def test_this_machine_shares_no_password_with_the_nodes() -> None:
     assert operator.asked == [("sudo", "here", "eva"), ("sudo", "n1", "eva", "n2")]
 
 
-async def test_nodes_with_other_sudo_passwords_do_not_disturb_each_other() -> None:
+async def test_nodes_keep_their_own_sudo_passwords() -> None:
     operator = Operator(sudo_passwords=["one", "two"])
     prompts = prompts_for(operator, 2)
     one = await prompts.sudo_password("n1", "eva", wrong=None)
@@ -113,7 +113,7 @@ async def test_nodes_with_other_sudo_passwords_do_not_disturb_each_other() -> No
     assert operator.asked == [("sudo", "n1", "eva", "n2"), ("sudo", "n2", "eva")]
 
 
-async def test_a_node_whose_password_sudo_took_waits_for_no_other_question() -> None:
+async def test_accepted_sudo_password_does_not_wait_for_another_prompt() -> None:
     class Away(Operator):
         async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
             asked.set()
@@ -132,7 +132,7 @@ async def test_a_node_whose_password_sudo_took_waits_for_no_other_question() -> 
     question.cancel()
 
 
-async def test_a_typing_error_is_asked_again_once_for_all() -> None:
+async def test_mistyped_password_prompts_once_more_for_all_nodes() -> None:
     operator = Operator(sudo_passwords=["typo", "right"])
     prompts = prompts_for(operator, 4)
     names = [f"n{number}" for number in range(1, 5)]
@@ -145,11 +145,15 @@ async def test_a_typing_error_is_asked_again_once_for_all() -> None:
 
 @given(
     users=st.lists(st.sampled_from(["eva", "tom"]), min_size=1, max_size=5),
-    steps=st.lists(st.tuples(st.integers(0, 4), st.booleans(), st.sampled_from(["new", "wrong", "took"])), max_size=15),
+    steps=st.lists(
+        st.tuples(st.integers(0, 4), st.booleans(), st.sampled_from(["new", "wrong", "accepted"])), max_size=15
+    ),
 )
-def test_no_node_gets_what_was_not_agreed_for_it(users: list[str], steps: list[tuple[int, bool, str]]) -> None:
+def test_node_receives_only_passwords_that_were_allowed_for_it(
+    users: list[str], steps: list[tuple[int, bool, str]]
+) -> None:
     class Careful(Operator):
-        """Types another password each time, and remembers for whom."""
+        """Enters a new password each time, and records the nodes that may receive it."""
 
         shares = False
         agreed: ClassVar[dict[str, tuple[str, ...]]] = {}
@@ -168,8 +172,9 @@ def test_no_node_gets_what_was_not_agreed_for_it(users: list[str], steps: list[t
             prompts.register_sudo(str(number), user)
         last: dict[str, Secret] = {}
         for number, operator.shares, step in steps:
-            node, user = str(number % len(users)), users[number % len(users)]
-            if step == "took" and node in last:
+            node = str(number % len(users))
+            user = users[number % len(users)]
+            if step == "accepted" and node in last:
                 prompts.sudo_accepted(node, user, last[node])
             answer = await prompts.sudo_password(node, user, wrong=last.get(node) if step == "wrong" else None)
             assert answer is not None
@@ -180,7 +185,7 @@ def test_no_node_gets_what_was_not_agreed_for_it(users: list[str], steps: list[t
     asyncio.run(run())
 
 
-async def test_a_login_password_belongs_to_an_address_and_the_way_there() -> None:
+async def test_login_password_is_cached_per_address_and_route() -> None:
     operator = Operator(passwords=["one", "two"])
     prompts = CachedPrompts(operator)
     scopes = [target(target(hostname=name)).password_scope for name in ("bastion-a", "bastion-b")]
@@ -190,8 +195,9 @@ async def test_a_login_password_belongs_to_an_address_and_the_way_there() -> Non
     assert len(operator.asked) == 2
 
 
-def test_what_makes_an_address_another_machine() -> None:
-    bastion, inner = target(hostname="bastion"), target(hostname="inner")
+def test_password_scope_depends_on_user_host_port_and_route() -> None:
+    bastion = target(hostname="bastion")
+    inner = target(hostname="inner")
     targets = [
         target(),
         target(user="tom"),
@@ -204,7 +210,7 @@ def test_what_makes_an_address_another_machine() -> None:
         target(bastion, inner),
         target(inner, bastion),
     ]
-    assert len({each.password_scope for each in targets}) == len(targets)
+    assert len({variant.password_scope for variant in targets}) == len(targets)
     assert target(identitiesonly="yes").password_scope == target().password_scope
     assert target(bastion, target(user="tom", hostname="::1", port="2222")).destination_and_route == (
         "eva@10.0.0.11 through eva@bastion and tom@[::1]:2222"
@@ -212,7 +218,7 @@ def test_what_makes_an_address_another_machine() -> None:
     assert target().destination_and_route == "eva@10.0.0.11"
 
 
-async def test_the_question_for_a_login_password_names_the_way() -> None:
+async def test_password_prompt_shows_the_route() -> None:
     operator = Operator(passwords=["one"])
     through = target(target(hostname="bastion"))
     async with asyncio.timeout(5) as clock:
@@ -221,8 +227,8 @@ async def test_the_question_for_a_login_password_names_the_way() -> None:
     assert operator.asked == [("password", "n1", "Password of eva@10.0.0.11 through eva@bastion")]
 
 
-async def test_nodes_are_registered_when_their_user_is_known(tmp_path: Path) -> None:
-    """Before they are connected: one that is switched off is named, too."""
+async def test_nodes_are_registered_for_sudo_before_connecting(tmp_path: Path) -> None:
+    """The prompt then also lists nodes that are powered off."""
     operator = Operator(sudo_passwords=["x"])
     prompts = CachedPrompts(operator)
     connector = ShellConnector(tmp_path / "known_hosts", "none", prompts)
@@ -240,7 +246,7 @@ async def test_nodes_are_registered_when_their_user_is_known(tmp_path: Path) -> 
     assert operator.asked == [("sudo", "n1", "eva", "n2")]
 
 
-async def test_a_no_is_no_answer_and_is_asked_again() -> None:
+async def test_declined_prompt_is_not_cached() -> None:
     operator = Operator(sudo_passwords=[None, "yes"])
     prompts = CachedPrompts(operator)
     assert await prompts.sudo_password("n1", "eva", wrong=None) is None

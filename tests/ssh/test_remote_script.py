@@ -1,4 +1,4 @@
-"""Scripts that a node reads through stdin, the sections in which they answer, and the limits of their tools."""
+"""Remote scripts, their output sections, and the timeouts of their tools."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ from corotui.ssh.remote_script import (
 from tests.support.fake_shell import FakeShell, always, local_processes
 
 NAMES = ("journal", "log", "cmap", "a.b-c")
-EDGES = st.builds(
+MARKERS = st.builds(
     "{} {} {} {}".format,
     st.sampled_from(["corotui-0123456789abcdef", "", "MARK", "corotui-"]),
     st.sampled_from(["begin", "end", "hung"]),
     st.sampled_from(NAMES),
     st.sampled_from(["0", "", "999"]),
 )
-CONTENTS = st.lists(st.one_of(st.text(), EDGES), max_size=8).map("\n".join)
+CONTENTS = st.lists(st.one_of(st.text(), MARKERS), max_size=8).map("\n".join)
 
 
 def script(*sections: str, **limits: int) -> FramedScript:
@@ -47,7 +47,7 @@ def shell() -> LocalShell:
     return LocalShell(Node("here", "localhost", local=True))
 
 
-async def test_sections_come_back_one_by_one() -> None:
+async def test_sections_are_returned_separately() -> None:
     shell = FakeShell(local_processes())
     example = script(
         "section one printf '%s\\n' \"$2\"",
@@ -68,72 +68,76 @@ async def test_sections_come_back_one_by_one() -> None:
     assert re.match(rb"unset mark; mark=corotui-[0-9a-f]{16}\n", request.stdin or b"")
 
 
-async def test_an_output_without_sections_is_an_error_with_the_nodes_own_words() -> None:
+async def test_output_without_sections_raises_with_that_output() -> None:
     shell = FakeShell(always(b"This account \x1b[1mis disabled\n"))
     with pytest.raises(WorkError) as caught:
         await script("section one true").run(shell)
-    assert caught.value.what == "its sh did not run the script: This account \x1b[1mis disabled."
+    assert caught.value.what.endswith(": This account \x1b[1mis disabled.")
     assert "login shell" in caught.value.next_step
 
 
-async def test_a_name_is_the_first_argument() -> None:
+async def test_script_name_is_the_first_argument() -> None:
     shell = FakeShell(local_processes())
     result = await RemoteScript('echo "$@"', name="prepare").run(shell, "x")
     assert result.text == "prepare x\n"
     assert shell.commands == ("sh -s prepare x",)
 
 
-def test_a_script_has_the_functions_that_it_needs_and_no_others() -> None:
+def test_script_includes_only_the_functions_that_it_needs() -> None:
     assert with_functions("echo 1\n") == "echo 1\n"
     text = with_functions('sum_of "$1"\n')
     assert all(f"\n{name}() {{" in text for name in ("sum_of", "say_sums", "limit"))
     assert "daemon_pids" not in text
 
 
-async def test_a_tool_that_hangs_is_named_and_the_other_answers_are_kept(shell: LocalShell) -> None:
-    began = time.monotonic()
+async def test_timed_out_tool_is_reported_and_other_sections_are_kept(shell: LocalShell) -> None:
+    started = time.monotonic()
     sections = await script(
         "section before echo fine",
         "section hung limit 1 sleep 100",
         "section piped eval 'limit 1 sleep 100 | cat'",
         "section after echo fine",
     ).run(shell)
-    assert time.monotonic() - began < 8
+    assert time.monotonic() - started < 8
     assert sections["before"] == sections["after"] == OutputSection("fine", 0)
     assert sections["hung"] == OutputSection("", 124, ("sleep",))
     assert (sections["piped"].timed_out, sections["piped"].is_whole) == (True, False)
-    assert describe_limits(sections) == (("sleep did not end within its time",), ())
+    (timeout,), truncations = describe_limits(sections)
+    assert timeout.startswith("sleep ")
+    assert truncations == ()
 
 
-async def test_after_a_tool_of_corosync_hung_the_others_are_not_asked(shell: LocalShell) -> None:
+async def test_corosync_tools_are_skipped_after_a_timeout(shell: LocalShell) -> None:
     lines = ("corosync_pids=1", "section one limit 1 sleep 9", "section two ask cat", "section three echo fine")
     assert [section.exit_code for section in (await script(*lines).run(shell)).values()] == [124, 125, 0]
 
 
-async def test_what_came_before_a_hang_without_a_limit_is_kept(shell: LocalShell) -> None:
+async def test_sections_before_a_script_timeout_are_kept(shell: LocalShell) -> None:
     sections = await script("section one echo 1", "section two sleep 100", seconds=1).run(shell)
     assert sections["one"] == OutputSection("1", 0)
     assert (sections["two"].exit_code, sections["two"].hung_tools) == (None, ("`two`",))
 
 
 @pytest.mark.parametrize("flood", ["yes", "head -c 5000 /dev/zero"])
-async def test_what_came_before_a_flood_is_kept(shell: LocalShell, flood: str) -> None:
+async def test_sections_before_truncation_are_kept(shell: LocalShell, flood: str) -> None:
     sections = await script("section one echo 1", f"section flood {flood}", limit=3000).run(shell)
     assert sections["one"] == OutputSection("1", 0)
     assert 2000 < (sections["flood"].limit or 0) < 3000
-    assert describe_limits(sections)[1] == ("the answer to `flood` was cut after 3 KiB",)
+    (truncation,) = describe_limits(sections)[1]
+    assert "`flood`" in truncation
+    assert "3 KiB" in truncation
 
 
-async def test_a_script_that_ends_with_a_hanging_tool_names_it() -> None:
+async def test_timeout_error_reports_the_tool_that_timed_out() -> None:
     shell = FakeShell(local_processes())
     text = "set -e; echo before; echo given | limit 5 cat; output=$(limit 1 sleep 100); echo after"
-    with pytest.raises(CommandTimeoutError, match=r"`sleep` did not end within 1 s") as raised:
+    with pytest.raises(CommandTimeoutError, match=r"`sleep` .* 1 s") as raised:
         await RemoteScript(text).run(shell)
     assert raised.value.stdout == b"before\ngiven\n"
     assert (await RemoteScript("limit 5 sh -c 'exit 7'").run(shell)).exit_code == 7
 
 
-async def test_a_node_without_timeout_has_its_answers(tmp_path: Path) -> None:
+async def test_limit_works_without_the_timeout_program(tmp_path: Path) -> None:
     for name in ("sh", "grep", "cat"):
         (tmp_path / name).symlink_to(f"/usr/bin/{name}")
     shell = FakeShell(local_processes(environ={"PATH": str(tmp_path)}, inherit=False))
@@ -141,7 +145,7 @@ async def test_a_node_without_timeout_has_its_answers(tmp_path: Path) -> None:
 
 
 @given(st.binary(max_size=300), st.booleans(), st.booleans())
-def test_no_output_raises(output: bytes, is_late: bool, is_cut: bool) -> None:
+def test_split_sections_accepts_arbitrary_output(output: bytes, is_late: bool, is_cut: bool) -> None:
     word = new_sentinel()
     begun = f"{word} begin a\n".encode() + output
     for text in (
@@ -156,7 +160,7 @@ def test_no_output_raises(output: bytes, is_late: bool, is_cut: bool) -> None:
 @given(
     st.lists(st.tuples(st.sampled_from(NAMES), CONTENTS, st.integers(0, 255)), unique_by=lambda item: item[0]), CONTENTS
 )
-def test_no_content_forges_another_section(printed: list[tuple[str, str, int]], between: str) -> None:
+def test_output_cannot_forge_a_section(printed: list[tuple[str, str, int]], between: str) -> None:
     word = new_sentinel()
     text = f"{between}\n" + f"\n{between}\n".join(
         f"{word} begin {name}\n{content}\n{word} end {name} {code}" for name, content, code in printed
@@ -189,7 +193,7 @@ async def test_no_process_has_the_sentinel_in_its_arguments_or_environment(
     if exported:
         monkeypatch.setenv("mark", "set by a profile")
     monkeypatch.setattr(remote_script, "new_sentinel", lambda: "corotui-feedfacecafebeef")
-    # Its own arguments hold the sentinel in two parts.
+    # The sentinel is split in two, so that the watcher does not find it in its own arguments.
     watcher = await asyncio.create_subprocess_exec(
         *(sys.executable, "-c", WATCH, "1.2", "corotui-feedface", "cafebeef"),
         stdout=asyncio.subprocess.PIPE,

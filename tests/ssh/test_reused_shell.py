@@ -1,4 +1,4 @@
-"""Where the output of one command ends in a stream that goes on."""
+"""Finding the end of a command's output in the stream of a reused shell."""
 
 from __future__ import annotations
 

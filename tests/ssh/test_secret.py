@@ -1,4 +1,4 @@
-"""A password in memory: where it is, that it is gone afterwards, and that no core dump has it."""
+"""Passwords are wiped from memory after use, and never reach a core dump."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from tests.support.ssh.scripted_operator import Operator, text
 from tests.support.terminal import Terminal, terminal
 
 SUDO = """#!/bin/sh
-# a sudo that asks: sudo -S -k -p PROMPT -- COMMAND
+# a fake sudo that prompts for a password: sudo -S -k -p PROMPT -- COMMAND
 printf %s "$4" >&2
 IFS= read -r password
 shift 5
 [ "${#password}" = 1000 ] || exit 1
 exec "$@"
 """
-"""1000: the length of the planted password, which the script does not know. A short one is written over by chance."""
+"""The script checks only the password's length. A short password could be overwritten in memory by chance."""
 
 USE = """
 import asyncio, os, sys
@@ -57,7 +57,7 @@ asyncio.run(main())
 
 
 @given(st.text())
-def test_it_holds_what_was_typed(typed: str) -> None:
+def test_secret_returns_its_text_and_hides_it_in_repr(typed: str) -> None:
     secret = Secret.from_text(typed)
     expected = typed.encode("utf-8", "replace")
     assert secret.text().encode() == expected
@@ -69,11 +69,11 @@ def test_it_holds_what_was_typed(typed: str) -> None:
 
 
 @given(st.binary())
-def test_any_bytes_of_a_terminal_become_text(typed: bytes) -> None:
+def test_invalid_utf8_is_decoded_without_an_error(typed: bytes) -> None:
     assert len(Secret(bytearray(typed)).text()) <= len(typed)
 
 
-def test_it_is_overwritten_where_it_is() -> None:
+def test_wipe_overwrites_the_buffer_in_place() -> None:
     data = bytearray(b"geheim")
     buffer = (ctypes.c_char * len(data)).from_buffer(data)
     secret = Secret(data)
@@ -84,14 +84,14 @@ def test_it_is_overwritten_where_it_is() -> None:
     secret.wipe()
 
 
-def test_it_is_overwritten_with_its_last_reference() -> None:
+def test_secret_is_wiped_when_its_last_reference_is_dropped() -> None:
     data = bytearray(b"geheim")
     secret = Secret(data)
     del secret
     assert data == bytes(6)
 
 
-async def test_closing_overwrites_every_answer() -> None:
+async def test_close_wipes_all_answers() -> None:
     operator = Operator(passwords=["a"], passphrases=["b"], sudo_passwords=["c", "new"])
     prompts = CachedPrompts(operator)
     answers = [
@@ -105,7 +105,7 @@ async def test_closing_overwrites_every_answer() -> None:
     assert text(await prompts.sudo_password("n1", "eva", wrong=None)) == "new"
 
 
-async def test_a_refused_password_is_dropped() -> None:
+async def test_rejected_sudo_password_is_removed_from_the_cache() -> None:
     prompts = CachedPrompts(Operator(sudo_passwords=["wrong"]))
     wrong = await prompts.sudo_password("n1", "eva", wrong=None)
     assert wrong is not None
@@ -115,8 +115,8 @@ async def test_a_refused_password_is_dropped() -> None:
     assert await prompts.sudo_password("n1", "eva", wrong=None, may_prompt=False) is None
 
 
-def places(pid: int, secret: str) -> Counter[str]:
-    """How often the memory of a process holds each part of the secret: as bytes, or as a wider string of Python."""
+def count_copies(pid: int, secret: str) -> Counter[str]:
+    """Count the copies of each part of the secret in a process's memory, as bytes or as a wide Python string."""
     parts = [secret[start : start + 40] for start in range(0, len(secret), 100)]
     found: Counter[str] = Counter()
     with Path(f"/proc/{pid}/mem").open("rb", buffering=0) as memory:
@@ -128,7 +128,7 @@ def places(pid: int, secret: str) -> Counter[str]:
             memory.seek(int(start, 16))
             try:
                 data = memory.read(int(end, 16) - int(start, 16))
-            except OSError:  # it has been given back since
+            except OSError:  # unmapped in the meantime
                 continue
             for part in parts:
                 found[part] += sum(data.count(part.encode(form)) for form in ("ascii", "utf-16-le", "utf-32-le"))
@@ -136,27 +136,27 @@ def places(pid: int, secret: str) -> Counter[str]:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may read the memory of a process that is not dumpable")
-def test_no_password_of_the_command_line_stays_in_memory(tmp_path: Path) -> None:
-    """From the terminal to sudo's input and the end of the connections."""
+def test_cli_password_is_not_left_in_memory(tmp_path: Path) -> None:
+    """Follows the password from the terminal to sudo's input, and until the connections are closed."""
     sudo = tmp_path / "sudo"
     sudo.write_text(SUDO)
     sudo.chmod(0o755)
     password = secrets.token_hex(500)
     path = f"{tmp_path}:{os.environ['PATH']}"
-    with terminal(program=("-c", USE), PATH=path, LOGNAME="eva") as it:
-        ask(it, b"sudo password of")
-        it.press(password, "Enter")
-        ask(it, b"in use")
-        assert password.encode() not in it.output
-        assert set(places(it.process.pid, password).values()) == {1}  # the one buffer where it must be
-        it.press("Enter")
-        ask(it, b"closed")
-        assert not places(it.process.pid, password)
+    with terminal(program=("-c", USE), PATH=path, LOGNAME="eva") as session:
+        wait_for_output(session, b"sudo password of")
+        session.press(password, "Enter")
+        wait_for_output(session, b"in use")
+        assert password.encode() not in session.output
+        assert set(count_copies(session.process.pid, password).values()) == {1}  # only the buffer of the Secret
+        session.press("Enter")
+        wait_for_output(session, b"closed")
+        assert not count_copies(session.process.pid, password)
 
 
-def ask(it: Terminal, output: bytes) -> None:
-    """Waits for bytes of output."""
-    assert it.read(lambda: output in it.output), it.output
+def wait_for_output(session: Terminal, output: bytes) -> None:
+    """Wait until these bytes appear in the terminal's output."""
+    assert session.read(lambda: output in session.output), session.output
 
 
 STATE = """
@@ -173,12 +173,12 @@ print("state", resource.getrlimit(resource.RLIMIT_CORE)[0], ctypes.CDLL(None).pr
 """
 
 
-def test_the_command_line_turns_core_dumps_off_before_anything_else() -> None:
+def test_cli_disables_core_dumps_at_startup() -> None:
     done = subprocess.run([sys.executable, "-c", STATE], capture_output=True, text=True, check=True, timeout=60)
     assert done.stdout.splitlines()[-1] == "state 0 0"
 
 
-def test_an_abort_leaves_no_core(tmp_path: Path) -> None:
+def test_abort_leaves_no_core_file(tmp_path: Path) -> None:
     script = STATE + "import os; os.abort()"
     process = subprocess.Popen([sys.executable, "-c", script], cwd=tmp_path, stdout=subprocess.DEVNULL)
     _, status = os.waitpid(process.pid, 0)

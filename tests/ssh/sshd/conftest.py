@@ -1,4 +1,4 @@
-"""One sshd for the module; connections to it with nothing of this machine's own ssh configuration."""
+"""One sshd per test module, and connections that ignore the local machine's ssh configuration."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.ssh.sshd import Sshd, running
 
 
 @pytest.fixture(autouse=True)
-def no_ssh_of_this_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def isolated_ssh_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ssh.openssh.home_folder", lambda: str(tmp_path / "home"))
     (tmp_path / "home" / ".ssh").mkdir(parents=True)
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
@@ -27,19 +27,19 @@ def sshd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sshd]:
 
 
 @pytest.fixture
-async def reach(tmp_path: Path) -> AsyncIterator[ConnectionFactory]:
-    factory = ConnectionFactory(tmp_path)
+async def factory(tmp_path: Path) -> AsyncIterator[ConnectionFactory]:
+    connection_factory = ConnectionFactory(tmp_path)
     try:
-        yield factory
+        yield connection_factory
     finally:
-        for connections in factory.opened:
+        for connections in connection_factory.opened:
             await connections.close()
 
 
 @pytest.fixture
-async def shell(reach: ConnectionFactory, sshd: Sshd) -> Shell:
-    reach.know(sshd.known())
-    return await reach.shell(sshd.node())
+async def shell(factory: ConnectionFactory, sshd: Sshd) -> Shell:
+    factory.know(sshd.known())
+    return await factory.shell(sshd.node())
 
 
 @pytest.fixture
@@ -50,7 +50,7 @@ def agent(tmp_path: Path) -> Iterator[Path]:
     socket = Path(os.fspath(tmp_path)) / "agent"
     process = subprocess.Popen(["ssh-agent", "-D", "-a", str(socket)], stdout=subprocess.DEVNULL)
     try:
-        # the socket is there before it listens
+        # The socket file appears before the agent is listening.
         while subprocess.run(["ssh-add", "-l"], env={"SSH_AUTH_SOCK": str(socket)}, capture_output=True).returncode > 1:
             assert process.poll() is None
         yield socket

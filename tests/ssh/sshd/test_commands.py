@@ -1,4 +1,4 @@
-"""The shell of a node, over a real sshd."""
+"""The remote shell, tested against a real sshd."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def events(reach: ConnectionFactory) -> list[Event]:
-    return reach.events
+def events(factory: ConnectionFactory) -> list[Event]:
+    return factory.events
 
 
 class TestRemote(Commands):
-    """All that a Shell must do."""
+    """The Shell contract over ssh."""
 
 
-def cut(sshd: Sshd) -> None:
-    """Ends all sessions of sshd at once, as a node that loses its power would; the listener stays."""
+def kill_sessions(sshd: Sshd) -> None:
+    """Kill all sessions of the sshd, as a power failure would, but keep the listener."""
     assert sshd.log
     children = Path(f"/proc/{sshd.pid}/task/{sshd.pid}/children").read_text().split()
     for child in children:
@@ -40,24 +40,22 @@ def cut(sshd: Sshd) -> None:
 
 
 @pytest.fixture
-async def own(reach: ConnectionFactory, tmp_path: Path) -> Sshd:
+async def own_sshd(factory: ConnectionFactory, tmp_path: Path) -> Sshd:
     server = Sshd(tmp_path / "own")
-    reach.know(server.known())
+    factory.know(server.known())
     return server
 
 
-async def test_a_lost_connection_is_reported_and_the_next_shell_is_a_new_one(
-    reach: ConnectionFactory, own: Sshd
-) -> None:
-    with running_sshd(own):
-        connections = reach.connections(own.node())
+async def test_lost_connection_is_reported_and_can_be_reopened(factory: ConnectionFactory, own_sshd: Sshd) -> None:
+    with running_sshd(own_sshd):
+        connections = factory.connections(own_sshd.node())
         shell = await connections.shell("a")
         word = f"71{secrets.randbelow(10**6):06}"
 
         async def follow() -> None:
             async with shell.stream(f"echo up; sleep {word}") as lines:
                 async for _ in lines:
-                    cut(own)
+                    kill_sessions(own_sshd)
 
         with pytest.raises(NodeUnreachableError) as caught:
             await follow()
@@ -66,37 +64,39 @@ async def test_a_lost_connection_is_reported_and_the_next_shell_is_a_new_one(
         error = caught.value
         assert (error.node, error.stage, error.exit_code) == ("a", "run", 3)
         assert "connection was lost" in error.what
-        assert "not known" in error.changed
+        assert "may or may not" in error.changed
         assert "power and network" in error.next_step
-        ended = [event for event in reach.events if isinstance(event, CommandEnded)][-1]
+        ended = [event for event in factory.events if isinstance(event, CommandEnded)][-1]
         assert ended.exit_code is None
         assert "lost" in ended.error
-        assert reach.states()[-1] == "lost"
-        with pytest.raises(NodeUnreachableError, match=r"no connection.*power and network"):
+        assert factory.states()[-1] == "lost"
+        with pytest.raises(NodeUnreachableError, match=r"not connected.*power and network"):
             await shell.run("true")
         assert await connections.shell("a") is shell
         assert (await shell.run("echo again")).text == "again\n"
 
 
-async def test_a_command_in_a_connection_that_is_lost(reach: ConnectionFactory, own: Sshd) -> None:
-    with running_sshd(own):
-        shell = await reach.shell(own.node())
+async def test_lost_connection_fails_a_running_command(factory: ConnectionFactory, own_sshd: Sshd) -> None:
+    with running_sshd(own_sshd):
+        shell = await factory.shell(own_sshd.node())
         word = f"72{secrets.randbelow(10**6):06}"
         task = asyncio.create_task(shell.run(f"sleep {word}", timeout=20))
         await wait_until_running(f"sleep\0{word}")
-        cut(own)
+        kill_sessions(own_sshd)
         with pytest.raises(NodeUnreachableError, match="connection was lost"):
             await task
-        # without us the node's own time limit would end it, in half a minute
+        # Otherwise the command would run until its timeout on the node, in 30 s.
         for process in running(f"sleep\0{word}"):
             os.kill(process, signal.SIGKILL)
 
 
-async def test_what_start_up_files_print_is_no_output(reach: ConnectionFactory, own: Sshd) -> None:
-    """A greeting in .bashrc breaks scp and rsync; not us."""
-    own.extra = 'SetEnv BASH_ENV=/dev/null\nForceCommand echo Welcome; echo Careful >&2; eval "$SSH_ORIGINAL_COMMAND"\n'
-    with running_sshd(own):
-        shell = await reach.shell(own.node())
+async def test_output_of_shell_startup_files_is_ignored(factory: ConnectionFactory, own_sshd: Sshd) -> None:
+    """A greeting in .bashrc breaks scp and rsync, but must not break corotui."""
+    own_sshd.extra = (
+        'SetEnv BASH_ENV=/dev/null\nForceCommand echo Welcome; echo Careful >&2; eval "$SSH_ORIGINAL_COMMAND"\n'
+    )
+    with running_sshd(own_sshd):
+        shell = await factory.shell(own_sshd.node())
         result = await shell.run("echo out; echo err >&2")
         assert (result.stdout, result.stderr) == (b"out\n", b"err\n")
         async with shell.stream("echo line") as lines:
@@ -104,30 +104,30 @@ async def test_what_start_up_files_print_is_no_output(reach: ConnectionFactory, 
 
 
 @pytest.mark.parametrize(("allowed", "sessions"), [(2, 6), (10, 30)])
-async def test_a_session_waits_until_the_node_has_room_for_it(
-    reach: ConnectionFactory, own: Sshd, allowed: int, sessions: int
+async def test_commands_wait_for_a_free_session_at_max_sessions(
+    factory: ConnectionFactory, own_sshd: Sshd, allowed: int, sessions: int
 ) -> None:
-    own.extra = f"MaxSessions {allowed}\n"
-    with running_sshd(own):
-        shell = await reach.shell(own.node())
+    own_sshd.extra = f"MaxSessions {allowed}\n"
+    with running_sshd(own_sshd):
+        shell = await factory.shell(own_sshd.node())
         results = await asyncio.gather(*(shell.run("sleep 0.2") for _ in range(sessions)))
         assert all(result.ok for result in results)
 
 
-async def test_a_login_that_runs_nothing_is_reported(reach: ConnectionFactory, own: Sshd) -> None:
-    own.extra = "ForceCommand echo This account is not available. >&2; exit 1\n"
-    with running_sshd(own):
-        shell = await reach.shell(own.node())
-        with pytest.raises(
-            NodeUnreachableError, match="ran no command, and said: This account is not available"
-        ) as caught:
+async def test_login_shell_that_runs_no_command_is_reported(factory: ConnectionFactory, own_sshd: Sshd) -> None:
+    own_sshd.extra = "ForceCommand echo This account is not available. >&2; exit 1\n"
+    with running_sshd(own_sshd):
+        shell = await factory.shell(own_sshd.node())
+        with pytest.raises(NodeUnreachableError, match="This account is not available") as caught:
             await shell.run("true")
         assert caught.value.stage == "run"
 
 
-async def test_closing_ends_what_runs_and_leaves_nothing(reach: ConnectionFactory, own: Sshd) -> None:
-    with running_sshd(own):
-        connections = reach.connections(own.node())
+async def test_close_interrupts_commands_without_reporting_a_lost_connection(
+    factory: ConnectionFactory, own_sshd: Sshd
+) -> None:
+    with running_sshd(own_sshd):
+        connections = factory.connections(own_sshd.node())
         shell = await connections.shell("a")
 
         async def follow() -> None:
@@ -137,11 +137,11 @@ async def test_closing_ends_what_runs_and_leaves_nothing(reach: ConnectionFactor
 
         with pytest.raises(NodeUnreachableError):
             await follow()
-        assert "lost" not in reach.states()
+        assert "lost" not in factory.states()
 
 
-async def test_a_start_that_is_given_up_leaves_no_session_and_runs_nothing(shell: Shell, tmp_path: Path) -> None:
-    """sshd allows ten sessions. Each round gives up a little later: before and after the command was sent."""
+async def test_cancelled_start_leaks_no_session_and_runs_nothing(shell: Shell, tmp_path: Path) -> None:
+    """sshd allows ten sessions. Each round cancels slightly later, first before and then after the command is sent."""
     for turns in range(2, 18):
         task = asyncio.create_task(shell.run(f"sleep 0.3; touch {tmp_path}/ran"))
         for _ in range(turns):
@@ -154,7 +154,7 @@ async def test_a_start_that_is_given_up_leaves_no_session_and_runs_nothing(shell
     assert not (tmp_path / "ran").exists()
 
 
-async def test_a_slow_node_ends_the_command_all_the_same(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_slow_kill_continues_in_the_background(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ssh.commands._KILL_WAIT", 0.001)
     word = f"72{secrets.randbelow(10**6):06}"
     async with shell.stream(f"sleep {word}"):

@@ -1,4 +1,4 @@
-"""Whose key is trusted, and that nothing is sent to anyone else."""
+"""Host key verification. No credentials are sent to an untrusted host."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ def other_key(tmp_path: Path) -> str:
 
 
 def keygen(*arguments: str) -> bytes:
-    """ssh-keygen, which has to be content."""
+    """Run ssh-keygen, which must succeed, and return its output."""
     return subprocess.run(["ssh-keygen", "-q", *arguments], check=True, capture_output=True).stdout
 
 
 def nothing_was_sent(sshd: Sshd) -> bool:
-    """sshd names the user as soon as it has heard one."""
+    """True if sshd's log shows no login attempt."""
     log = sshd.log.read_text()
     return (
         "Accepted" not in log and "for invalid user" not in log and "Failed" not in log and "Connection from" not in log
@@ -51,167 +51,173 @@ def certified(tmp_path: Path) -> Iterator[Sshd]:
         yield server
 
 
-async def test_first_contact_is_refused_without_consent(reach: ConnectionFactory, fresh: Sshd) -> None:
+async def test_unknown_host_key_is_refused_unless_accepted(factory: ConnectionFactory, fresh: Sshd) -> None:
     with pytest.raises(HostKeyError) as caught:
-        await reach.shell(fresh.node())
+        await factory.shell(fresh.node())
     assert caught.value.exit_code == 4
     assert caught.value.fingerprint == fresh.fingerprint()
     assert caught.value.known_fingerprints is None
     assert "Nothing was sent." in str(caught.value)
     assert nothing_was_sent(fresh)
-    assert not reach.known_hosts.exists()
+    assert not factory.known_hosts.exists()
 
 
-async def test_first_contact_shows_the_fingerprint_and_is_remembered(reach: ConnectionFactory, fresh: Sshd) -> None:
+async def test_accepted_host_key_is_stored_in_known_hosts(factory: ConnectionFactory, fresh: Sshd) -> None:
     operator = Operator(host_keys=True)
-    await reach.assert_connects(fresh.node(), operator)
+    await factory.assert_connects(fresh.node(), operator)
     assert operator.asked == [
         ("host key", "a", "127.0.0.1", str(fresh.port), "ssh-ed25519", fresh.fingerprint()),
     ]
-    assert reach.known_hosts.read_text() == fresh.known().replace(" \n", "\n")
-    assert stat.S_IMODE(reach.known_hosts.stat().st_mode) == 0o600
-    await reach.assert_connects(fresh.node(), Operator())
+    assert factory.known_hosts.read_text() == fresh.known().replace(" \n", "\n")
+    assert stat.S_IMODE(factory.known_hosts.stat().st_mode) == 0o600
+    await factory.assert_connects(fresh.node(), Operator())
     assert len(operator.asked) == 1
 
 
-async def test_ssh_itself_reads_what_was_remembered(reach: ConnectionFactory, fresh: Sshd) -> None:
-    await reach.assert_connects(fresh.node(), NonInteractive(accept_new_host_keys=True))
-    assert keygen("-F", f"[127.0.0.1]:{fresh.port}", "-f", str(reach.known_hosts))
+async def test_stored_host_key_is_readable_by_ssh_keygen(factory: ConnectionFactory, fresh: Sshd) -> None:
+    await factory.assert_connects(fresh.node(), NonInteractive(accept_new_host_keys=True))
+    assert keygen("-F", f"[127.0.0.1]:{fresh.port}", "-f", str(factory.known_hosts))
 
 
 @pytest.mark.parametrize("answer", [False, True])
-async def test_a_changed_key_is_refused_whatever_the_operator_says(
-    reach: ConnectionFactory, fresh: Sshd, other_key: str, answer: bool
+async def test_changed_host_key_is_refused_without_a_prompt(
+    factory: ConnectionFactory, fresh: Sshd, other_key: str, answer: bool
 ) -> None:
     before = f"[127.0.0.1]:{fresh.port} {other_key}"
-    reach.know(before)
+    factory.know(before)
     operator = Operator(host_keys=answer)
     with pytest.raises(HostKeyError, match="has changed") as caught:
-        await reach.shell(fresh.node(), operator)
+        await factory.shell(fresh.node(), operator)
     assert caught.value.fingerprint == fresh.fingerprint()
     assert caught.value.known_fingerprints
     assert caught.value.known_fingerprints in str(caught.value)
     assert caught.value.known_fingerprints != caught.value.fingerprint
     assert "ssh-keygen -R" in caught.value.next_step
-    assert str(reach.known_hosts) in caught.value.next_step
+    assert str(factory.known_hosts) in caught.value.next_step
     assert operator.asked == []
     assert nothing_was_sent(fresh)
-    assert reach.known_hosts.read_text() == before
+    assert factory.known_hosts.read_text() == before
 
 
-async def test_another_kind_of_key_than_the_known_one_is_a_changed_key(
-    reach: ConnectionFactory, fresh: Sshd, tmp_path: Path
+async def test_different_key_type_counts_as_a_changed_key(
+    factory: ConnectionFactory, fresh: Sshd, tmp_path: Path
 ) -> None:
     ecdsa = public(make_key(tmp_path / "ecdsa", "ecdsa"))
-    reach.know(f"[127.0.0.1]:{fresh.port} {ecdsa}")
+    factory.know(f"[127.0.0.1]:{fresh.port} {ecdsa}")
     with pytest.raises(HostKeyError, match="has changed") as caught:
-        await reach.shell(fresh.node(), Operator(host_keys=True))
+        await factory.shell(fresh.node(), Operator(host_keys=True))
     assert caught.value.fingerprint == fresh.fingerprint()
     assert nothing_was_sent(fresh)
 
 
-async def test_the_known_kind_is_preferred(reach: ConnectionFactory, tmp_path: Path) -> None:
+async def test_known_key_type_is_preferred(factory: ConnectionFactory, tmp_path: Path) -> None:
     with running(Sshd(tmp_path / "two", kinds=("ed25519", "ecdsa"))) as server:
-        reach.know(server.known(1))
-        await reach.assert_connects(server.node())
+        factory.know(server.known(1))
+        await factory.assert_connects(server.node())
 
 
 @pytest.mark.parametrize("hashed", [False, True])
-async def test_the_operators_own_known_hosts_count(reach: ConnectionFactory, sshd: Sshd, hashed: bool) -> None:
-    reach.user_known_hosts.write_text(sshd.known())
+async def test_user_known_hosts_file_is_used(factory: ConnectionFactory, sshd: Sshd, hashed: bool) -> None:
+    factory.user_known_hosts.write_text(sshd.known())
     if hashed:
-        keygen("-H", "-f", str(reach.user_known_hosts))
-        assert "127.0.0.1" not in reach.user_known_hosts.read_text()
-    reach.user_known_hosts.write_text(
-        "# a comment\nnot a line\n" + reach.user_known_hosts.read_text() + "@what x y\n|1|x|y z\n"
+        keygen("-H", "-f", str(factory.user_known_hosts))
+        assert "127.0.0.1" not in factory.user_known_hosts.read_text()
+    factory.user_known_hosts.write_text(
+        "# a comment\nnot a line\n" + factory.user_known_hosts.read_text() + "@what x y\n|1|x|y z\n"
     )
-    await reach.assert_connects(sshd.node())
-    assert not reach.known_hosts.exists()
+    await factory.assert_connects(sshd.node())
+    assert not factory.known_hosts.exists()
 
 
-async def test_another_key_by_name_at_the_standard_port_is_no_change(
-    reach: ConnectionFactory, sshd: Sshd, other_key: str
+async def test_different_key_for_port_22_is_not_a_changed_key(
+    factory: ConnectionFactory, sshd: Sshd, other_key: str
 ) -> None:
-    reach.know(f"127.0.0.1 {other_key}")
+    factory.know(f"127.0.0.1 {other_key}")
     operator = Operator(host_keys=True)
-    await reach.assert_connects(sshd.node(), operator)
+    await factory.assert_connects(sshd.node(), operator)
     assert len(operator.asked) == 1
 
 
-async def test_an_authority_vouches_for_a_host(reach: ConnectionFactory, certified: Sshd, tmp_path: Path) -> None:
-    reach.know(f"@cert-authority * {public(tmp_path / 'ca')}")
-    await reach.assert_connects(certified.node())
-    # without the authority the key behind the certificate is shown, as for any host
-    reach.know("")
+async def test_host_certificate_from_a_known_ca_is_accepted(
+    factory: ConnectionFactory, certified: Sshd, tmp_path: Path
+) -> None:
+    factory.know(f"@cert-authority * {public(tmp_path / 'ca')}")
+    await factory.assert_connects(certified.node())
+    # Without the CA, the operator is prompted for the plain host key.
+    factory.know("")
     operator = Operator(host_keys=True)
-    await reach.assert_connects(certified.node(), operator)
+    await factory.assert_connects(certified.node(), operator)
     assert operator.asked[0][-1] == certified.fingerprint()
 
 
-async def test_configuration_cannot_turn_the_check_off(reach: ConnectionFactory, fresh: Sshd, other_key: str) -> None:
-    reach.config.write_text("StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nGlobalKnownHostsFile /dev/null\n")
-    with pytest.raises(HostKeyError, match="not known"):
-        await reach.shell(fresh.node())
-    reach.know(f"[127.0.0.1]:{fresh.port} {other_key}")
+async def test_ssh_configuration_cannot_disable_host_key_checks(
+    factory: ConnectionFactory, fresh: Sshd, other_key: str
+) -> None:
+    factory.config.write_text(
+        "StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nGlobalKnownHostsFile /dev/null\n"
+    )
+    with pytest.raises(HostKeyError, match="unknown"):
+        await factory.shell(fresh.node())
+    factory.know(f"[127.0.0.1]:{fresh.port} {other_key}")
     with pytest.raises(HostKeyError, match="has changed"):
-        await reach.shell(fresh.node())
+        await factory.shell(fresh.node())
     assert nothing_was_sent(fresh)
 
 
-async def test_questions_come_one_after_the_other(reach: ConnectionFactory, sshd: Sshd, fresh: Sshd) -> None:
+async def test_host_key_prompts_appear_one_at_a_time(factory: ConnectionFactory, sshd: Sshd, fresh: Sshd) -> None:
     operator = Operator(host_keys=True)
     nodes = [sshd.node("a"), fresh.node("b"), sshd.node("c")]
-    opened = await reach.connections(*nodes, ask=operator).open()
+    opened = await factory.connections(*nodes, ask=operator).open()
     assert [type(shell).__name__ for shell in opened.by_node.values()] == ["RemoteShell"] * 3
-    assert operator.at_once == 1
+    assert operator.max_concurrent == 1
     assert sorted(question[-1] for question in operator.asked) == sorted([sshd.fingerprint(), fresh.fingerprint()])
 
 
-async def test_an_alias_that_was_written_with_its_port_is_still_known(
-    reach: ConnectionFactory, sshd: Sshd, other_key: str
+async def test_alias_stored_with_a_port_by_older_versions_is_recognized(
+    factory: ConnectionFactory, sshd: Sshd, other_key: str
 ) -> None:
-    reach.config.write_text("HostKeyAlias ring-a\n")
-    reach.know(sshd.known(host=f"[ring-a]:{sshd.port}"))
-    await reach.assert_connects(sshd.node())
-    reach.know(f"[ring-a]:{sshd.port} {other_key}")
+    factory.config.write_text("HostKeyAlias ring-a\n")
+    factory.know(sshd.known(host=f"[ring-a]:{sshd.port}"))
+    await factory.assert_connects(sshd.node())
+    factory.know(f"[ring-a]:{sshd.port} {other_key}")
     with pytest.raises(HostKeyError, match="has changed") as caught:
-        await reach.shell(sshd.node(), Operator(host_keys=True))
+        await factory.shell(sshd.node(), Operator(host_keys=True))
     assert f"ssh-keygen -R '[ring-a]:{sshd.port}'" in caught.value.next_step
 
 
-async def test_an_alias_is_remembered_as_ssh_would(reach: ConnectionFactory, sshd: Sshd) -> None:
-    reach.config.write_text("HostKeyAlias Ring-A\n")
-    await reach.assert_connects(sshd.node(), NonInteractive(accept_new_host_keys=True))
-    assert reach.known_hosts.read_text().startswith("ring-a ssh-ed25519 ")
-    await reach.assert_connects(sshd.node())
+async def test_alias_is_stored_in_the_same_form_as_by_ssh(factory: ConnectionFactory, sshd: Sshd) -> None:
+    factory.config.write_text("HostKeyAlias Ring-A\n")
+    await factory.assert_connects(sshd.node(), NonInteractive(accept_new_host_keys=True))
+    assert factory.known_hosts.read_text().startswith("ring-a ssh-ed25519 ")
+    await factory.assert_connects(sshd.node())
 
 
-async def test_strict_checking_never_asks(reach: ConnectionFactory, fresh: Sshd) -> None:
-    reach.config.write_text("StrictHostKeyChecking yes\n")
+async def test_strict_host_key_checking_refuses_without_a_prompt(factory: ConnectionFactory, fresh: Sshd) -> None:
+    factory.config.write_text("StrictHostKeyChecking yes\n")
     operator = Operator(host_keys=True)
     with pytest.raises(HostKeyError, match="StrictHostKeyChecking yes"):
-        await reach.shell(fresh.node(), operator)
+        await factory.shell(fresh.node(), operator)
     with pytest.raises(HostKeyError, match="StrictHostKeyChecking yes"):
-        await reach.shell(fresh.node(), NonInteractive(accept_new_host_keys=True))
+        await factory.shell(fresh.node(), NonInteractive(accept_new_host_keys=True))
     assert operator.asked == []
-    assert not reach.known_hosts.exists()
+    assert not factory.known_hosts.exists()
     assert nothing_was_sent(fresh)
 
 
 @pytest.mark.parametrize("rule", ["no", "off", "accept-new", "ask"])
-async def test_no_rule_is_weaker_than_asking(reach: ConnectionFactory, fresh: Sshd, rule: str) -> None:
-    reach.config.write_text(f"StrictHostKeyChecking {rule}\n")
+async def test_lenient_host_key_settings_still_prompt(factory: ConnectionFactory, fresh: Sshd, rule: str) -> None:
+    factory.config.write_text(f"StrictHostKeyChecking {rule}\n")
     operator = Operator()
     with pytest.raises(HostKeyError, match="not accepted"):
-        await reach.shell(fresh.node(), operator)
+        await factory.shell(fresh.node(), operator)
     assert len(operator.asked) == 1
 
 
-async def test_a_certificate_of_another_authority_leaves_the_plain_key(
-    reach: ConnectionFactory, certified: Sshd, other_key: str
+async def test_certificate_from_an_unknown_ca_falls_back_to_the_plain_key(
+    factory: ConnectionFactory, certified: Sshd, other_key: str
 ) -> None:
-    reach.know(f"@cert-authority * {other_key}", certified.known())
-    await reach.assert_connects(certified.node())
-    reach.know(f"@cert-authority * {other_key}", f"[127.0.0.1]:{certified.port} {other_key}")
+    factory.know(f"@cert-authority * {other_key}", certified.known())
+    await factory.assert_connects(certified.node())
+    factory.know(f"@cert-authority * {other_key}", f"[127.0.0.1]:{certified.port} {other_key}")
     with pytest.raises(HostKeyError, match="has changed"):
-        await reach.shell(certified.node(), Operator(host_keys=True))
+        await factory.shell(certified.node(), Operator(host_keys=True))

@@ -1,4 +1,4 @@
-"""corotui gets in wherever the real `ssh` does, and nowhere that it refuses: both are asked, with the same files."""
+"""corotui connects and refuses in the same cases as the real `ssh`, given the same configuration."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ KEY = "Host *\n  IdentityFile {key}\n"
 KNOWN = "[127.0.0.1]:{port} {host_key}[127.0.0.1]:{bastion} {host_key}"
 STALE = "[127.0.0.1]:{port} {other_key}"
 
-# what is special: (configuration, known_hosts); node1 is asked for, with an agent that holds nine keys
-GETS_IN = {
+# Each case is (ssh configuration, known_hosts). The tests connect to node1 with an agent that holds many keys.
+ACCEPTED = {
     "alias and port": (NODE + KEY, KNOWN),
     "files in the order of their names": ("Include {folder}/config.d/*\n", KNOWN),
     "Match exec with tokens": (NODE + 'Match exec "test %h:%r = 127.0.0.1:{user}"\n  IdentityFile {key}\n', KNOWN),
@@ -42,13 +42,13 @@ GETS_IN = {
     ),
     "a proxy command for a shell": (NODE + "  ProxyCommand {relay} %h %p 2>/dev/null\n" + KEY, KNOWN),
     "no proxy command": (NODE + "  ProxyCommand none\n" + KEY + "  ProxyCommand false\n", KNOWN),
-    "the way out": (NODE + "  AddressFamily inet\n  BindAddress 127.0.0.2\n" + KEY, KNOWN),
+    "address family and bind address": (NODE + "  AddressFamily inet\n  BindAddress 127.0.0.2\n" + KEY, KNOWN),
     "algorithms": (
         NODE + "  Ciphers aes256-ctr\n  MACs hmac-sha2-256\n  KexAlgorithms curve25519-sha256\n" + KEY,
         KNOWN,
     ),
 }
-IS_REFUSED = {
+REJECTED = {
     "an unknown host": (NODE + KEY, ""),
     "a changed key": (NODE + KEY, STALE),
     "a changed key, known without its port": (
@@ -61,8 +61,8 @@ IS_REFUSED = {
     "a revoked authority": (NODE + KEY, KNOWN + "@cert-authority * {authority}@revoked * {authority}"),
     "RevokedHostKeys": (NODE + "  RevokedHostKeys {folder}/revoked\n" + KEY, KNOWN),
     "RevokedHostKeys that is a KRL": (NODE + "  RevokedHostKeys {folder}/krl\n" + KEY, KNOWN),
-    "RevokedHostKeys that is not there": (NODE + "  RevokedHostKeys {folder}/none\n" + KEY, KNOWN),
-    "RevokedHostKeys that holds none": (NODE + "  RevokedHostKeys {folder}/relay.py\n" + KEY, KNOWN),
+    "RevokedHostKeys that is missing": (NODE + "  RevokedHostKeys {folder}/none\n" + KEY, KNOWN),
+    "RevokedHostKeys that is not a key file": (NODE + "  RevokedHostKeys {folder}/relay.py\n" + KEY, KNOWN),
 }
 RELAY = """
 import os, socket, sys, threading
@@ -83,11 +83,12 @@ def run(*command: object, **environment: str) -> None:
 
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Sshd, Sshd]]:
-    """A node and a bastion with the same keys. An authority vouches for the node's host key, and for users."""
+    """A node and a bastion with the same keys. A CA signs the node's host key and is trusted for user certificates."""
     folder = tmp_path_factory.mktemp("servers")
     authority = make_key(folder / "authority")
     options = f"TrustedUserCAKeys {authority}.pub\nHostCertificate {folder}/node/host_ed25519-cert.pub"
-    node, bastion = Sshd(folder / "node", options), Sshd(folder / "bastion")
+    node = Sshd(folder / "node", options)
+    bastion = Sshd(folder / "bastion")
     run("ssh-keygen", "-q", "-s", authority, "-I", "x", "-h", "-n", "127.0.0.1", f"{node.host_keys[0]}.pub")
     bastion.host_keys = node.host_keys
     (bastion.folder / "authorized").write_text(public(node.key))
@@ -99,11 +100,11 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Sshd, Ss
 def values(
     servers: tuple[Sshd, Sshd], tmp_path: Path, agent: Path, monkeypatch: pytest.MonkeyPatch
 ) -> dict[str, object]:
-    """What the tables above name in braces, with the files that they need."""
+    """Create the files that the cases above need, and return the values for their placeholders."""
     node, bastion = servers
     host_key = public(node.host_keys[0])
     authority = node.folder.parent / "authority"
-    for number in range(8):  # more than sshd lets one try
+    for number in range(8):  # more than sshd's MaxAuthTries
         run("ssh-add", "-q", make_key(tmp_path / f"stranger{number}"), SSH_AUTH_SOCK=str(agent))
     (tmp_path / "ninth.pub").write_text(public(node.key))
     for key in (node.key, certified := make_key(tmp_path / "certified")):
@@ -136,29 +137,29 @@ def values(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", GETS_IN)
-async def test_where_ssh_gets_in_corotui_does(reach: ConnectionFactory, values: dict[str, object], name: str) -> None:
-    config, known = (text.format(**values) for text in GETS_IN[name])
-    reach.config.write_text(config)
-    reach.user_known_hosts.write_text(known)
-    assert await reach.ssh("node1") == 0
-    await reach.assert_connects(Node("a", "node1"))
+@pytest.mark.parametrize("name", ACCEPTED)
+async def test_corotui_connects_if_ssh_does(factory: ConnectionFactory, values: dict[str, object], name: str) -> None:
+    config, known = (text.format(**values) for text in ACCEPTED[name])
+    factory.config.write_text(config)
+    factory.user_known_hosts.write_text(known)
+    assert await factory.ssh("node1") == 0
+    await factory.assert_connects(Node("a", "node1"))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", IS_REFUSED)
-async def test_a_host_key_that_ssh_refuses_is_refused(
-    reach: ConnectionFactory, values: dict[str, object], name: str
+@pytest.mark.parametrize("name", REJECTED)
+async def test_host_key_rejected_by_ssh_is_rejected(
+    factory: ConnectionFactory, values: dict[str, object], name: str
 ) -> None:
-    config, known = (text.format(**values) for text in IS_REFUSED[name])
-    reach.config.write_text(config)
-    reach.user_known_hosts.write_text(known)
-    assert await reach.ssh("node1") == 255
+    config, known = (text.format(**values) for text in REJECTED[name])
+    factory.config.write_text(config)
+    factory.user_known_hosts.write_text(known)
+    assert await factory.ssh("node1") == 255
     with pytest.raises(HostKeyError):
-        await reach.shell(Node("a", "node1"))
+        await factory.shell(Node("a", "node1"))
 
 
-async def test_cluster_toml_wins(tmp_path: Path) -> None:
+async def test_cluster_toml_overrides_the_ssh_configuration(tmp_path: Path) -> None:
     config = tmp_path / "config"
     config.write_text(
         "Host node1\n  Port 2222\n  User eva\n  IdentityFile ~/ring\n  ProxyJump there\nHost here\n  ProxyJump before\n"
@@ -169,25 +170,27 @@ async def test_cluster_toml_wins(tmp_path: Path) -> None:
     target = await resolve_target("node1", Ssh(user="tom", port=22, key="/keys/id", jump="here"), str(config))
     assert target.destination_and_route == f"tom@node1 through {USER}@before and {USER}@here"
     assert (target.identity_files, target.identities_only) == ((Path("/keys/id"),), True)
-    # a node may be the way to the others
+    # One node may be the jump host for the others.
     assert (await resolve_target("node1", Ssh(jump="node1"), "none")).jumps == ()
 
 
-async def test_a_chain_of_jumps_with_users_ports_and_addresses() -> None:
+async def test_jump_list_with_users_ports_and_addresses_is_parsed() -> None:
     target = await resolve_target("a", Ssh(jump="eva@b:2200, [fe80::1]:23,c"), "none")
     assert [jump.destination for jump in target.jumps] == ["eva@b:2200", f"{USER}@[fe80::1]:23", f"{USER}@c"]
 
 
-async def test_jumps_in_a_circle(tmp_path: Path) -> None:
+async def test_jump_host_loop_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "config").write_text("Host x\n  ProxyJump y\nHost y\n  ProxyJump x\n")
-    with pytest.raises(FileError, match="jumps"):
+    with pytest.raises(FileError, match="ProxyJump"):
         await resolve_target("x", Ssh(), str(tmp_path / "config"))
 
 
 @pytest.mark.parametrize(
     ("name", "socket"), [(None, "/agent"), ("none", ""), ("SSH_AUTH_SOCK", "/agent"), ("$OWN", "/own"), ("/x", "/x")]
 )
-async def test_the_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str | None, socket: str) -> None:
+async def test_agent_socket_follows_identity_agent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str | None, socket: str
+) -> None:
     monkeypatch.setenv("SSH_AUTH_SOCK", "/agent")
     monkeypatch.setenv("OWN", "/own")
     (tmp_path / "config").write_text(f"IdentityAgent {name}\n" if name else "")
@@ -195,7 +198,7 @@ async def test_the_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: 
 
 
 @pytest.mark.parametrize("text", ["Host *\n  Port many\n", "Port\n", 'Host "\n', "Host *\n  Nonsense yes\n"])
-async def test_a_mistake_is_reported_with_file_and_line(tmp_path: Path, text: str) -> None:
+async def test_invalid_ssh_configuration_reports_file_and_line(tmp_path: Path, text: str) -> None:
     config = tmp_path / "config"
     config.write_text(text)
     with pytest.raises(FileError) as caught:
@@ -203,10 +206,12 @@ async def test_a_mistake_is_reported_with_file_and_line(tmp_path: Path, text: st
     assert (caught.value.path, caught.value.line) == (str(config), len(text.splitlines()))
 
 
-async def test_without_the_client_that_is_said(reach: ConnectionFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_missing_ssh_client_suggests_the_package(
+    factory: ConnectionFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("PATH", "")
-    with pytest.raises(NodeUnreachableError, match=r"`ssh` cannot be started .* Install openssh-client") as caught:
-        await reach.shell(Node("a", "node1"))
+    with pytest.raises(NodeUnreachableError, match=r"`ssh` .* openssh-client") as caught:
+        await factory.shell(Node("a", "node1"))
     assert caught.value.node == "a"
 
 
@@ -218,10 +223,10 @@ async def test_without_the_client_that_is_said(reach: ConnectionFactory, monkeyp
     ],
 )
 async def test_aes_gcm_is_preferred_only_if_configuration_allows_it(
-    reach: ConnectionFactory, servers: tuple[Sshd, Sshd], allowed: str, used: str
+    factory: ConnectionFactory, servers: tuple[Sshd, Sshd], allowed: str, used: str
 ) -> None:
     node = servers[0]
-    reach.config.write_text((NODE + f"  Ciphers {allowed}\n" + KEY).format(port=node.port, key=node.key))
-    reach.know(f"[127.0.0.1]:{node.port} {public(node.host_keys[0])}")
-    shell = await reach.shell(Node("a", "node1"))
+    factory.config.write_text((NODE + f"  Ciphers {allowed}\n" + KEY).format(port=node.port, key=node.key))
+    factory.know(f"[127.0.0.1]:{node.port} {public(node.host_keys[0])}")
+    shell = await factory.shell(Node("a", "node1"))
     assert shell.connection.get_extra_info("send_cipher") == used

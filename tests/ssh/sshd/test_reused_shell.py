@@ -1,4 +1,4 @@
-"""Commands that share one shell of a node, over a real sshd."""
+"""Commands that share one shell on a node, tested against a real sshd."""
 
 from __future__ import annotations
 
@@ -121,9 +121,9 @@ async def test_frozen_shell_is_reported_as_unreachable(shell: Shell, monkeypatch
     assert caught.value.stage == "run"
 
 
-async def test_closed_connection_raises_in_running_command(reach: ConnectionFactory, sshd: Sshd) -> None:
-    reach.know(sshd.known())
-    connections = reach.connections(sshd.node())
+async def test_closed_connection_raises_in_running_command(factory: ConnectionFactory, sshd: Sshd) -> None:
+    factory.know(sshd.known())
+    connections = factory.connections(sshd.node())
     seconds = f"3.{secrets.randbelow(10**9):09}"
     task = asyncio.create_task(run(await connections.shell("a"), f"sleep {seconds}"))
     await wait_until_running(f"sleep\0{seconds}")
@@ -132,10 +132,10 @@ async def test_closed_connection_raises_in_running_command(reach: ConnectionFact
         await task
 
 
-async def test_idle_shell_gives_way_if_sshd_allows_one_session(reach: ConnectionFactory, tmp_path: Path) -> None:
+async def test_idle_shell_gives_way_if_sshd_allows_one_session(factory: ConnectionFactory, tmp_path: Path) -> None:
     server = Sshd(tmp_path / "own", "MaxSessions 1\n")
-    reach.know(server.known())
+    factory.know(server.known())
     with running_sshd(server):
-        shell = await reach.shell(server.node())
+        shell = await factory.shell(server.node())
         assert (await run(shell, "true")).ok
         assert (await shell.run("true")).ok

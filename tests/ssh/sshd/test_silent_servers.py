@@ -1,4 +1,4 @@
-"""Servers in sshd's place that accept a connection and keep it waiting: each is left within the time of one stage."""
+"""Servers that accept a connection and then stall. corotui gives up after the timeout of one stage."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from tests.support.ssh.sshd import Sshd
 pytestmark = pytest.mark.slow
 
 STAGE = 1.0
-"""Seconds for a stage in these tests."""
+"""The stage timeout in these tests, in seconds."""
 Write = Callable[[bytes], Awaitable[None]]
 VERSION = b"SSH-2.0-OpenSSH_9.2\r\n"
 
 
-async def nothing(write: Write) -> None:
+async def send_nothing(write: Write) -> None:
     await asyncio.sleep(600)
 
 
@@ -32,7 +32,7 @@ async def lines_before_the_version(write: Write) -> None:
         await asyncio.sleep(0.1)
 
 
-async def drip_of_the_key_exchange(write: Write) -> None:
+async def slow_key_exchange(write: Write) -> None:
     await write(VERSION + (1500).to_bytes(4) + b"\x08\x14")
     while True:
         await write(b"x")
@@ -41,7 +41,7 @@ async def drip_of_the_key_exchange(write: Write) -> None:
 
 @asynccontextmanager
 async def serving(behave: Callable[[Write], Awaitable[None]]) -> AsyncIterator[int]:
-    """The port of a server that behaves so towards each connection."""
+    """Run a server that handles each connection with `behave`, and yield its port."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         async def write(data: bytes) -> None:
@@ -61,48 +61,48 @@ async def serving(behave: Callable[[Write], Awaitable[None]]) -> AsyncIterator[i
 
 @pytest.mark.parametrize(
     "behave",
-    [nothing, lines_before_the_version, drip_of_the_key_exchange],
+    [send_nothing, lines_before_the_version, slow_key_exchange],
     ids=lambda behave: behave.__name__,
 )
-async def test_a_server_that_keeps_waiting_is_left(
-    reach: ConnectionFactory, sshd: Sshd, monkeypatch: pytest.MonkeyPatch, behave: Callable[[Write], Awaitable[None]]
+async def test_stalling_server_times_out_without_blocking_other_nodes(
+    factory: ConnectionFactory, sshd: Sshd, monkeypatch: pytest.MonkeyPatch, behave: Callable[[Write], Awaitable[None]]
 ) -> None:
-    reach.know(sshd.known())
+    factory.know(sshd.known())
     for module in ("connect", "login"):
         monkeypatch.setattr(f"corotui.ssh.{module}.STAGE_TIMEOUT", STAGE)
     async with serving(behave) as port:
-        began = time.monotonic()
-        opened = await reach.connections(Node("bad", "127.0.0.1", Ssh(port=port)), sshd.node("good")).open()
-        took = time.monotonic() - began
+        started = time.monotonic()
+        opened = await factory.connections(Node("bad", "127.0.0.1", Ssh(port=port)), sshd.node("good")).open()
+        elapsed = time.monotonic() - started
     error = opened.errors["bad"]
     assert isinstance(error, NodeUnreachableError)
     assert error.stage == "connect"
     assert f"127.0.0.1 port {port}" in error.what
     assert "good" in opened.ok
-    assert took < 6 * STAGE, error.what
+    assert elapsed < 6 * STAGE, error.what
 
 
 @asynccontextmanager
 async def counting(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[tuple[int, list[Write]]]:
-    """A server that says nothing: its port, and who has tried it."""
+    """Run a server that never responds. Yield its port and the list of connections to it."""
     for module in ("connect", "login"):
         monkeypatch.setattr(f"corotui.ssh.{module}.STAGE_TIMEOUT", STAGE)
     attempts: list[Write] = []
 
     async def note(write: Write) -> None:
         attempts.append(write)
-        await nothing(write)
+        await send_nothing(write)
 
     async with serving(note) as port:
         yield port, attempts
 
 
 async def test_a_silent_jump_host_is_tried_once_for_all_nodes(
-    reach: ConnectionFactory, monkeypatch: pytest.MonkeyPatch
+    factory: ConnectionFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with counting(monkeypatch) as (port, attempts):
         behind = Ssh(jump=f"127.0.0.1:{port}")
-        connections = reach.connections(*(Node(name, f"node-{name}", behind) for name in "abc"))
+        connections = factory.connections(*(Node(name, f"node-{name}", behind) for name in "abc"))
         errors = (await connections.open()).errors
         assert len(attempts) == 1
         assert [(name, error.node) for name, error in errors.items()] == [(name, name) for name in "abc"]
@@ -111,11 +111,11 @@ async def test_a_silent_jump_host_is_tried_once_for_all_nodes(
         assert len(attempts) == 2
 
 
-async def test_who_calls_meanwhile_shares_the_attempt(
-    reach: ConnectionFactory, monkeypatch: pytest.MonkeyPatch
+async def test_concurrent_callers_share_one_connection_attempt(
+    factory: ConnectionFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with counting(monkeypatch) as (port, attempts):
-        connections = reach.connections(Node("bad", "127.0.0.1", Ssh(port=port)))
+        connections = factory.connections(Node("bad", "127.0.0.1", Ssh(port=port)))
         first, second = await asyncio.gather(*(connections.shell("bad") for _ in range(2)), return_exceptions=True)
         assert isinstance(first, NodeUnreachableError)
         assert isinstance(second, NodeUnreachableError)

@@ -95,9 +95,7 @@ class Commands:
         assert caught.value.stdout == b""
 
     @pytest.mark.parametrize("line", ["yes WORD", "yes WORD | tr -d '\\n'"])
-    async def test_endless_stream_is_terminated(
-        self, shell: Shell, monkeypatch: pytest.MonkeyPatch, line: str
-    ) -> None:
+    async def test_endless_stream_is_terminated(self, shell: Shell, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
         monkeypatch.setattr("corotui.ssh.commands.MAX_OUTPUT", 1 << 20)
         word = secrets.token_hex(8)
         with pytest.raises(OutputLimitError):
@@ -273,9 +271,7 @@ class Commands:
         assert (tmp_path / "link").is_symlink()
         assert (tmp_path / "real").read_bytes() == b"new"
 
-    async def test_put_event_omits_the_content(
-        self, shell: Shell, events: list[Event], tmp_path: Path
-    ) -> None:
+    async def test_put_event_omits_the_content(self, shell: Shell, events: list[Event], tmp_path: Path) -> None:
         events.clear()
         await self._put(shell, tmp_path / "authkey", b"sesame")
         assert "sesame" not in repr(events)
