@@ -58,10 +58,10 @@ def describe_missing(name: str) -> str:
     """Return advice for a missing cluster directory: open a known cluster with this name, or create one."""
     named = [f"`{command('corotui', str(path))}`" for path in clusters_named(name)]
     if not named:
-        return f"create a cluster with `{command('corotui', 'new', name)}`"
+        return f"`{command('corotui', 'new', name)}` creates a new cluster"
     if len(named) == 1:
-        return f"open the cluster {name} with {named[0]}"
-    return f"several clusters have this name; open them with {format_list(named, most=5)}"
+        return f"{named[0]} opens the cluster named {name}"
+    return f"{format_list(named, most=5)} open the clusters named {name}"
 
 
 def _name_of(path: Path) -> str:

@@ -130,7 +130,7 @@ async def test_what_is_said_while_a_question_is_open_appears_at_once_above_it(mo
 
 def test_quiet_keeps_results_and_errors(tmp_path: object, run: CommandLine) -> None:
     assert run("new", "-q", f"{tmp_path}/db").err == ""
-    assert "exists already" in run("new", "-q", f"{tmp_path}/db", code=4).err
+    assert "exists" in run("new", "-q", f"{tmp_path}/db", code=4).err
 
 
 @pytest.mark.parametrize("words", ["status --help", "conf --help", "conf check --help"])

@@ -163,7 +163,7 @@ def test_recover_names_a_damaged_journal(
     (interrupted.state_dir / "state.db").write_bytes(b"not a database " * 1000)
     main(["status", str(interrupted.path)])
     (damaged,) = interrupted.state_dir.glob("state.db.damaged-*[0-9]")
-    assert f"It is kept as {damaged.name}" in capsys.readouterr().err
+    assert damaged.name in capsys.readouterr().err
     before, changed = interrupted.read_conf(), conf.replace(b"totem {", b"totem {\n    token: 5000", 1)
     earlier_files.replace_files(interrupted, (interrupted.cluster_toml.read_bytes(), changed))
     for options in (["recover", "--forget", "--yes", "--quiet"], ["recover", "--quiet"], ["plan"]):

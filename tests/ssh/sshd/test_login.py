@@ -118,7 +118,7 @@ async def test_declined_passphrase_fails_the_login(factory: ConnectionFactory, s
 
 async def test_login_fails_after_three_wrong_passphrases(factory: ConnectionFactory, sshd: Sshd, locked: Path) -> None:
     operator = Operator(passphrases=["one", "two", "three", "open sesame"])
-    with pytest.raises(AuthenticationError, match="passphrase .* 3 times"):
+    with pytest.raises(AuthenticationError, match=r"passphrase .* 3 times"):
         await factory.shell(sshd.node(key=str(locked)), operator)
     assert len(operator.asked) == 3
 

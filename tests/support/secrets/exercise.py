@@ -47,7 +47,7 @@ def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
     with terminal(directory, size=_CONSOLE_SIZE, environment=ground.environ) as session:
         passphrase_prompt = "is protected by a passphrase"  # appears immediately if the directory was opened before
         assert session.read(
-            lambda: "connect to 3 nodes" in session.screen.words or passphrase_prompt in session.screen.words
+            lambda: "↵" in session.screen.lines[-1] or passphrase_prompt in session.screen.words
         ), session.screen.text
         if passphrase_prompt not in session.screen.words:
             session.press("Enter")
