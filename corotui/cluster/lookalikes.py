@@ -83,4 +83,4 @@ def _with_code_points(name: str, group: tuple[str, ...]) -> str:
     own = dict.fromkeys(char for char in name if any(char not in other for other in group))
     if not own:
         return name
-    return f"{name} (with {' '.join(f'U+{ord(each):04X}' for each in own)})"
+    return f"{name} (with {' '.join(f'U+{ord(char):04X}' for char in own)})"

@@ -77,7 +77,7 @@ class StateDatabase:
 
     def _open_file(self) -> sqlite3.Connection:
         if not is_writable(self._path):
-            raise PermissionError("the file or its folder is read-only")
+            raise PermissionError("the file or its directory is read-only")
         _create(self._path)
         connection = _open_migrated(self._path, self._tables, durable=self._durable)
         self._reader = _open_reader(self._path)
@@ -264,7 +264,7 @@ def _open_reader(path: Path) -> sqlite3.Connection:
 
 
 def _create(path: Path) -> None:
-    """Create the folder and an empty file if they are missing. SQLite would create the file with the umask's mode."""
+    """Create the directory and an empty file if they are missing. SQLite would use the umask for the file's mode."""
     make_folder(path.parent, mode=0o700)
     if not _check_files(path):
         os.close(open_file(path, os.O_RDWR | os.O_CREAT))
@@ -278,7 +278,7 @@ def _check_files(path: Path) -> bool:
 
 
 def _read_only_copy(path: Path, tables: Tables) -> sqlite3.Connection:
-    """Return the database as a copy in memory, without writing to its folder. A missing file is an empty database."""
+    """Return an in-memory copy of the database, without writing to its directory. A missing file counts as empty."""
     copy = sqlite3.connect(":memory:", check_same_thread=False)
     if os.path.lexists(path.parent):
         check_folder(path.parent)

@@ -231,7 +231,7 @@ def test_invalid_replacement_node_changes_nothing(directory: Directory, name: st
     assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_a_node_in_an_inline_table_can_be_replaced(directory: Directory) -> None:
+def test_node_in_an_inline_table_can_be_replaced(directory: Directory) -> None:
     text = 'cluster = { name = "x" }\nnode = [\n  { name = "a", host = "h" }, # one\n]\n'
     directory.cluster_toml.write_text(text)
     replace_node(directory, "a", Node("b", "i", Ssh(user="root")))

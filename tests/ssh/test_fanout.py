@@ -60,7 +60,7 @@ def test_one_error_is_raised_directly_and_several_as_a_group() -> None:
     assert raised.value.exceptions == (first, second)
 
 
-def test_a_node_that_was_never_connected_is_unreachable() -> None:
+def test_node_that_was_never_connected_is_unreachable() -> None:
     shell = FakeShell(lambda _: Reply(), "a")
     shells = Shells({"a": shell}).for_nodes(["b", "a"])
     assert list(shells.by_node) == ["b", "a"]

@@ -276,16 +276,14 @@ async def test_connect_through_a_chain_of_jump_hosts(
         assert "Accepted publickey" in second.log.read_text()
 
 
-async def test_the_host_key_of_a_jump_host_is_verified(factory: ConnectionFactory, sshd: Sshd, bastion: Sshd) -> None:
+async def test_host_key_of_a_jump_host_is_verified(factory: ConnectionFactory, sshd: Sshd, bastion: Sshd) -> None:
     operator = Operator()
     with pytest.raises(HostKeyError, match=r"the jump host .* unknown"):
         await factory.shell(sshd.node(jump=f"127.0.0.1:{bastion.port}"), operator)
     assert operator.asked[0][-1] == bastion.fingerprint()
 
 
-async def test_the_host_key_behind_a_jump_host_is_verified(
-    factory: ConnectionFactory, sshd: Sshd, bastion: Sshd
-) -> None:
+async def test_host_key_behind_a_jump_host_is_verified(factory: ConnectionFactory, sshd: Sshd, bastion: Sshd) -> None:
     factory.know(bastion.known())
     factory.config.write_text(f"Host *\n  IdentityFile {bastion.key}\n")
     with pytest.raises(HostKeyError, match="unknown") as caught:

@@ -97,7 +97,7 @@ async def counting(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[tuple[int, 
         yield port, attempts
 
 
-async def test_a_silent_jump_host_is_tried_once_for_all_nodes(
+async def test_silent_jump_host_is_tried_once_for_all_nodes(
     factory: ConnectionFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with counting(monkeypatch) as (port, attempts):
