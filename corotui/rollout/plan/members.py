@@ -197,7 +197,7 @@ class MemberPlanner:
             error = self.former.errors.get(name)
             reason = error.what.rstrip(".") if error else "it was not contacted"
             yield Refusal(
-                "leaving-only_in_conf",
+                "leaving-unreached",
                 f"corosync must be stopped before the node is removed, but the node is unreachable ({reason}).",
                 node=name,
                 next_step=f"Power the node on. If it is permanently dead, run `corotui member remove {name} --dead` "

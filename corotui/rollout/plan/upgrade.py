@@ -208,7 +208,7 @@ def _refuse_series(present: Mapping[str, str], target: str) -> Iterator[Refusal]
     ]
     if incompatible:
         yield Refusal(
-            "series-incompatible",
+            "series-apart",
             f"A rolling upgrade is not possible, because corosync {present[incompatible[0]]} on "
             f"{', '.join(incompatible)} cannot communicate with corosync {target}.",
             next_step="Run `corotui stop`, install the new version on all nodes, convert corosync.conf with `corotui "
