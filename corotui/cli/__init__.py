@@ -1,1 +1,1 @@
-"""The command line: one verb per job, on the same workflow as the console."""
+"""The command-line interface. It uses the same workflow as the console."""

@@ -1,4 +1,5 @@
-# Completion of corotui for bash: `eval "$(corotui completion bash)"` in ~/.bashrc, or a file in bash-completion's folder.
+# bash completion for corotui. Add `eval "$(corotui completion bash)"` to ~/.bashrc,
+# or save this file in the completions directory of bash-completion.
 _corotui() {
     local current=${COMP_WORDS[COMP_CWORD]} word help
     [[ $current == '=' ]] && current=

@@ -1,4 +1,4 @@
-# Completion of corotui for fish: `corotui completion fish > ~/.config/fish/completions/corotui.fish`.
+# fish completion for corotui. Install it with `corotui completion fish > ~/.config/fish/completions/corotui.fish`.
 function __corotui_complete
     set -l words (commandline -opc) (commandline -ct)
     for line in (command $words[1] __complete $words[2..-1] 2>/dev/null)

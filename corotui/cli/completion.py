@@ -1,6 +1,6 @@
-"""Completes command lines: with the arguments that the parsers know, and the names in the cluster directory.
+"""Shell completion, based on the argument parsers and the node names in the cluster directory.
 
-The shell scripts beside this module call `corotui __complete WORD…`. The last word is the one under the cursor.
+The shell scripts next to this module call `corotui __complete WORD…`. The last word is the one under the cursor.
 """
 
 from __future__ import annotations
@@ -14,21 +14,21 @@ from pathlib import Path
 from corotui.cli.definitions import COMMANDS, console_parser
 from corotui.cli.parser import CURSOR, CursorReached, Parser, is_cluster, subcommands
 from corotui.cluster.model import name_fault
-from corotui.errors import UsageError
+from corotui.errors import FileError, UsageError
 
 Candidate = tuple[str, str]
-"""A word and what it means. A word that begins with a colon asks the shell to complete names of files itself."""
+"""A completion and its description. ":file" and ":directory" tell the shell to complete paths itself."""
 SHELLS = ("bash", "zsh", "fish")
 DIRECTORY: Candidate = (":directory", "")
 
 
 def shell_script(shell: str) -> str:
-    """The script that teaches a shell to complete corotui's command lines."""
+    """Return the completion script for a shell."""
     return Path(__file__).with_name(f"completion.{shell}").read_text(encoding="utf-8")
 
 
 def print_candidates(words: Sequence[str]) -> int:
-    """Prints what may stand in place of the last word: a candidate a line, its meaning behind a tab."""
+    """Print the completions of the last word, one per line, with the description after a tab."""
     for word, meaning in candidates(words):
         sys.stdout.write(f"{word}\t{meaning}\n" if meaning else f"{word}\n")
     sys.stdout.flush()
@@ -36,15 +36,15 @@ def print_candidates(words: Sequence[str]) -> int:
 
 
 def candidates(words: Sequence[str]) -> list[Candidate]:
-    """What may stand in place of the last of the words after `corotui`."""
+    """Return the completions of the last word. `words` are the words after `corotui`."""
     if not words:
         return []
-    before = [word for word in words[:-1] if word != "="]  # bash makes three words of --without=a
+    before = [word for word in words[:-1] if word != "="]  # bash splits --without=a into three words
     option, equals, current = ("" if words[-1] == "=" else words[-1]).rpartition("=")
     if before and before[0] in COMMANDS:
-        found = _after(COMMANDS[before[0]].parser(), before[1:], option + equals, current)
+        found = _next_word_candidates(COMMANDS[before[0]].parser(), before[1:], option + equals, current)
     else:
-        found = _after(console_parser(), before, option + equals, current)
+        found = _next_word_candidates(console_parser(), before, option + equals, current)
         if not before and not current.startswith("-"):
             found = [*((name, command.help.summary) for name, command in COMMANDS.items()), *found]
     return [
@@ -54,26 +54,27 @@ def candidates(words: Sequence[str]) -> list[Candidate]:
     ]
 
 
-def _after(parser: Parser, words: Sequence[str], option: str, current: str) -> list[Candidate]:
-    """What may follow the words. `option`: the "--without=" of a word such as "--without=node1"."""
-    arguments = list(dict.fromkeys(_expected(parser, words, option)))
+def _next_word_candidates(parser: Parser, words: Sequence[str], option: str, current: str) -> list[Candidate]:
+    """Return the candidates for the next word. `option` is the prefix "--without=" of "--without=node1", or ""."""
+    arguments = list(dict.fromkeys(_possible_arguments(parser, words, option)))
     if current.startswith("-") and not any(argument.option_strings for argument in arguments):
         for word in words:
-            parser = next((subcommands(each)[word] for each in parser.positionals if word in subcommands(each)), parser)
+            parser = parser.subparsers.get(word, parser)
         return [
-            (name, each.help or "")
-            for each in parser.options
-            for name in each.option_strings
-            if name.startswith("--") and (name not in words or isinstance(each.default, list))
+            (name, action.help or "")
+            for action in parser.options
+            for name in action.option_strings
+            if name.startswith("--") and (name not in words or isinstance(action.default, list))
         ]
-    directory = next((word for word in (each.rpartition("=")[2] for each in words) if is_cluster(word)), ".")
+    values = (word.rpartition("=")[2] for word in words)
+    directory = next(filter(is_cluster, values), ".")
     return list(dict.fromkeys(value for argument in arguments for value in _values(argument, directory)))
 
 
-def _expected(parser: Parser, words: Sequence[str], option: str) -> Iterator[argparse.Action]:
-    """The arguments that the next word may belong to.
+def _possible_arguments(parser: Parser, words: Sequence[str], option: str) -> Iterator[argparse.Action]:
+    """Yield the arguments that the next word could belong to.
 
-    That can depend on the number of words after it, as with optional arguments. So up to two more words are tried.
+    With optional arguments this depends on how many words follow, so up to two extra words are tried.
     """
     for count in (2, 1, 0):
         with suppress(UsageError):
@@ -85,7 +86,7 @@ def _expected(parser: Parser, words: Sequence[str], option: str) -> Iterator[arg
 
 def _values(argument: argparse.Action, directory: str) -> list[Candidate]:
     if subcommands(argument):
-        return [(each.dest, each.help or "") for each in getattr(argument, "_choices_actions", ())]
+        return [(choice.dest, choice.help or "") for choice in getattr(argument, "_choices_actions", ())]
     if argument.choices:
         return [(str(choice), "") for choice in argument.choices]
     kinds = str(argument.metavar).replace("|", " ").split()
@@ -93,19 +94,20 @@ def _values(argument: argparse.Action, directory: str) -> list[Candidate]:
 
 
 def _nodes(directory: str) -> list[Candidate]:
-    """The nodes of a cluster.toml. Anybody may have written the file, so only names that are safe in a shell count."""
-    import tomllib
+    """Return the nodes in cluster.toml. The file is untrusted, so names that are unsafe in a shell are omitted."""
+    from corotui.directory.files import read_toml
 
     try:
-        tables = tomllib.loads((Path(directory).expanduser() / "cluster.toml").read_text(encoding="utf-8"))["node"]
+        document = read_toml(Path(directory).expanduser() / "cluster.toml", check_owner=False) or {}
+        tables = document["node"]
         names = [(str(table["name"]), str(table.get("host", ""))) for table in tables]
-    except (OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except (FileError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return []
     return [(name, host if host.isprintable() else "") for name, host in names if not name_fault(name)]
 
 
 def _values_of(kind: str, directory: str) -> list[Candidate]:
-    """The candidates for a word of the help, such as NODE. Only what that word needs is imported."""
+    """Return the candidates for a metavar such as NODE. Imports are local so that completion stays fast."""
     match kind:
         case "DIR":
             return [DIRECTORY]
@@ -125,5 +127,5 @@ def _values_of(kind: str, directory: str) -> list[Candidate]:
             from corotui.messages.glossary import load_finding_codes, load_glossary
 
             known = load_finding_codes() if kind == "CODE" else load_glossary()
-            return [(word, means) for word, means in known.items() if " " not in word]
+            return [(word, meaning) for word, meaning in known.items() if " " not in word]
     return []

@@ -1,5 +1,6 @@
 #compdef corotui
-# Completion of corotui for zsh: `source <(corotui completion zsh)` in ~/.zshrc after compinit, or a file _corotui in $fpath.
+# zsh completion for corotui. Add `source <(corotui completion zsh)` to ~/.zshrc after compinit,
+# or save this file as _corotui in a directory of $fpath.
 _corotui() {
     local line
     local -a described

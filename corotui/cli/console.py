@@ -1,4 +1,4 @@
-"""`corotui [DIR]`: opens the console on a cluster, or without DIR on the list of clusters."""
+"""`corotui [DIR]`: opens the console on a cluster, or, without DIR, on the list of clusters."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from corotui.errors import UsageError
 
 
 def open_console(args: argparse.Namespace) -> int:
-    """Runs the console until the operator leaves it. Returns the exit code."""
+    """Run the console until the operator quits, and return the exit code."""
     if not has_terminal():
         raise UsageError(
-            "The console needs a terminal.",
+            "The console requires a terminal.",
             changed="",
-            next_step="`corotui status`, `plan` and `apply` do the same work without one; see `corotui --help`.",
+            next_step="Without a terminal, use commands such as `status`, `plan` and `apply`. See `corotui --help`.",
         )
     if not os.environ.get("NO_COLOR"):
-        os.environ.pop("NO_COLOR", None)  # an empty one counts as none (no-color.org), but not for Textual
+        os.environ.pop("NO_COLOR", None)  # empty means unset (no-color.org), but Textual treats it as set
     style = {"readonly": args.readonly, "ascii": args.ascii, "slow": args.slow, "mouse": not args.no_mouse}
     if args.directory is None:
         return _open_list(args, style)
@@ -36,7 +36,7 @@ def open_console(args: argparse.Namespace) -> int:
     if args.tour:
         from corotui.practice.instances import name_of_directory
 
-        name_of_directory(args.directory)  # raises an error for any other ring: the tour breaks the ring
+        name_of_directory(args.directory)  # only practice clusters pass, because the tour injects faults
     return run(args.directory, tour=args.tour, **style)
 
 
@@ -44,7 +44,7 @@ def _open_list(args: argparse.Namespace, style: Mapping[str, bool]) -> int:
     from corotui.console.clusters import run_list
 
     if args.tour:
-        raise UsageError("The tour needs its practice cluster.", next_step="Start the tour: corotui practice tour")
+        raise UsageError("The tour requires a practice cluster.", next_step="Run `corotui practice tour`.")
     code, practice = run_list(Path.cwd(), **style)
     if practice:
         exec_corotui(*practice)
@@ -52,6 +52,6 @@ def _open_list(args: argparse.Namespace, style: Mapping[str, bool]) -> int:
 
 
 def exec_corotui(*arguments: str) -> NoReturn:
-    """Replaces this process by corotui with other arguments, started in the same way: by -m, a script or a zipapp."""
+    """Replace this process with `corotui ARGUMENTS`, launched in the same way (-m, script or zipapp)."""
     start = sys.orig_argv[1 : len(sys.orig_argv) - len(sys.argv) + 1]
-    os.execv(sys.executable, [sys.executable, *start, *arguments])  # noqa: S606 - no shell is the point
+    os.execv(sys.executable, [sys.executable, *start, *arguments])  # noqa: S606 - deliberately without a shell

@@ -1,4 +1,4 @@
-"""`corotui [DIR]` and `corotui VERB …`: finds the verb, imports only its module, prints errors as sentences."""
+"""The entry point: dispatches to a command or the console, and turns errors into messages and exit codes."""
 
 from __future__ import annotations
 
@@ -24,23 +24,23 @@ from corotui.errors import CorotuiError, UsageError, WorkError, leaves
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs one command line and returns its exit code."""
+    """Run a command line and return its exit code."""
     out = Output(json="--json" in arguments)
     try:
         return _run_guarded(arguments, out)
     except (BrokenPipeError, OutputError) as error:
         code = report_lost_output(error)
-        own = _said_by_verb(arguments, str(error), out)
-        return code if own is None else own
+        handler_code = _call_error_handler(arguments, str(error), out)
+        return code if handler_code is None else handler_code
 
 
-def _said_by_verb(arguments: Sequence[str], what: str, out: Output) -> int | None:
-    """Lets the module of the verb print an error in its own way, by its function `on_error`. Returns its exit code.
+def _call_error_handler(arguments: Sequence[str], what: str, out: Output) -> int | None:
+    """Pass an error message to the `on_error` function of the command's module, and return the resulting exit code.
 
-    None: the module has no such function, or leaves the error to the caller.
+    Return None if the module has no such function or does not handle the error.
     """
-    verb = COMMANDS.get(arguments[0]) if arguments else None
-    on_error = getattr(verb.load(), "on_error", None) if verb else None
+    command = COMMANDS.get(arguments[0]) if arguments else None
+    on_error = getattr(command.load(), "on_error", None) if command else None
     if on_error is None:
         return None
     code: int | None = on_error(arguments, what, out)
@@ -49,17 +49,17 @@ def _said_by_verb(arguments: Sequence[str], what: str, out: Output) -> int | Non
 
 
 def report_lost_output(error: OSError) -> int:
-    """Says why nothing more can be written to stdout, unless its reader went away. Returns the exit code."""
+    """Report a failed write to stdout and return the exit code. A broken pipe is not reported."""
     out = Output(json=False)
     out.discard_data()
     if isinstance(error, BrokenPipeError):
         return exit_codes.BROKEN_PIPE
-    out.important(f"The output could not be written: {error.strerror}.")
+    out.important(f"Cannot write to standard output: {error.strerror}.")
     return exit_codes.FAILED
 
 
 def _run_guarded(arguments: Sequence[str], out: Output) -> int:
-    """Runs the command line; errors become sentences on stderr and exit codes."""
+    """Run a command line. Print any error on stderr and return the matching exit code."""
     try:
         with print_uncaught(out):
             code = _run(arguments, out)
@@ -69,25 +69,29 @@ def _run_guarded(arguments: Sequence[str], out: Output) -> int:
         return exit_codes.INTERRUPTED
     except Exception as error:
         errors = list(leaves(error)) if isinstance(error, ExceptionGroup) else [error]
-        for each in errors:
-            if isinstance(each, BrokenPipeError | OutputError):  # `main` reports these
-                raise each from None
-        known = [each for each in errors if isinstance(each, CorotuiError)]
-        defects = [report_defect(error, out)] if len(known) < len(errors) else []
-        own = _said_by_verb(arguments, " ".join([*map(str, known), *defects]), out)
-        if own is not None:
-            return own
-        for each in known:
-            out.error(each)
-        return max([*(each.exit_code for each in known), *(exit_codes.FAILED for _ in defects)])
+        for leaf in errors:
+            if isinstance(leaf, BrokenPipeError | OutputError):  # `main` reports these
+                raise leaf from None
+        known = [leaf for leaf in errors if isinstance(leaf, CorotuiError)]
+        messages = [str(leaf) for leaf in known]
+        codes = [leaf.exit_code for leaf in known]
+        if len(known) < len(errors):
+            messages.append(report_internal_error(error, out))
+            codes.append(exit_codes.FAILED)
+        handler_code = _call_error_handler(arguments, " ".join(messages), out)
+        if handler_code is not None:
+            return handler_code
+        for leaf in known:
+            out.error(leaf)
+        return max(codes)
     return code
 
 
 def _run(arguments: Sequence[str], out: Output) -> int:
     try:
-        os.getcwd()  # noqa: PTH109 - Path would do the same
+        os.getcwd()  # noqa: PTH109 - Path.cwd() calls this function
     except FileNotFoundError:
-        step = "Change to one that exists."
+        step = "Change to an existing directory."
         raise UsageError("The working directory was deleted.", changed="", next_step=step) from None
     if arguments and arguments[0] in COMMANDS:
         return _run_command(arguments, out)
@@ -95,22 +99,22 @@ def _run(arguments: Sequence[str], out: Output) -> int:
         help_parser().print_help()
         return exit_codes.DONE
     arguments = _find_named_cluster(arguments)
-    from corotui.cli.console import open_console  # verbs do without Textual
+    from corotui.cli.console import open_console  # imported late, because commands do not need Textual
 
     return open_console(console_parser().parse_args(arguments))
 
 
 def _run_command(arguments: Sequence[str], out: Output) -> int:
-    verb = COMMANDS[arguments[0]]
-    args = verb.parser().parse_words(arguments[1:])
+    command = COMMANDS[arguments[0]]
+    args = command.parser().parse_words(arguments[1:])
     out.json, out.quiet = "json" in args, "quiet" in args
-    return asyncio.run(verb.run(args, out))
+    return asyncio.run(command.run(args, out))
 
 
 def _find_named_cluster(arguments: Sequence[str]) -> Sequence[str]:
-    """The arguments with the directory of a known cluster in the place of its name.
+    """Return the arguments with the name of a known cluster replaced by its directory.
 
-    Raises UsageError where the first word is no verb, no directory and not the name of one cluster.
+    Raises UsageError if the first argument is not a command, a directory or the name of exactly one cluster.
     """
     word = next((argument for argument in arguments if not argument.startswith("-")), "")
     if not word or os.path.lexists(word):
@@ -119,18 +123,19 @@ def _find_named_cluster(arguments: Sequence[str]) -> Sequence[str]:
 
     if len(named := clusters_named(word)) == 1:
         return [str(named[0]) if argument == word else argument for argument in arguments]
-    near = get_close_matches(word, COMMANDS, 1)
-    step = (
-        f"Did you mean `corotui {near[0]}`?" if near else f"{describe_missing(word)}; `corotui --help` names the verbs."
-    )
-    raise UsageError(f"{word!r} is no verb, and there is no such directory.", changed="", next_step=step)
+    similar = get_close_matches(word, COMMANDS, 1)
+    if similar:
+        step = f"Did you mean `corotui {similar[0]}`?"
+    else:
+        step = f"{describe_missing(word).removesuffix('.')}. Run `corotui --help` to list the commands."
+    raise UsageError(f"{word!r} is not a command or an existing directory.", changed="", next_step=step)
 
 
 @contextmanager
 def print_uncaught(out: Output) -> Iterator[None]:
-    """While this is open, logged warnings and errors go through Output.
+    """Send logged warnings and errors through Output within this context.
 
-    asyncio and asyncssh log failures of tasks that nobody waits for.
+    asyncio and asyncssh log the failures of tasks that are never awaited.
     """
 
     class Handler(logging.Handler):
@@ -145,21 +150,21 @@ def print_uncaught(out: Output) -> Iterator[None]:
         logging.getLogger().removeHandler(handler)
 
 
-def report_defect(error: BaseException, out: Output) -> str:
-    """Keeps the traceback in a file for a bug report. Returns what happened and where the file is, as a sentence.
+def report_internal_error(error: BaseException, out: Output) -> str:
+    """Save the traceback to a file for a bug report, print a message that refers to the file, and return the message.
 
-    A later defect replaces the file: monitoring may meet the same defect each minute.
+    The file is overwritten each time, because a monitoring system may hit the same bug every minute.
     """
     details = outgoing_text("".join(traceback.format_exception(error)))
     path = Path(tempfile.gettempdir(), f"corotui-defect-{os.geteuid()}.txt")
-    head = f"corotui {__version__}, Python {sys.version}, {time.ctime()}"
+    header = f"corotui {__version__}, Python {sys.version}, {time.ctime()}"
     try:
-        write_private(path, f"{head}\n{details}".encode(errors="replace"))
-        kept = f" (details in {path})"
+        write_private(path, f"{header}\n{details}".encode(errors="replace"))
+        location = f" (details in {path})"
     except (OSError, WorkError):
         out.info_block(details)
-        kept = ""
-    what = f"This is a defect of corotui{kept}: {type(error).__name__}: {error}"
+        location = ""
+    what = f"Internal error in corotui{location}: {type(error).__name__}: {error}"
     out.important(what)
-    out.important("Please report it with its details. `corotui status` shows the state of the cluster.")
+    out.important("Please report this bug and include the details. Run `corotui status` to check the cluster.")
     return what

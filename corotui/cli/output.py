@@ -1,9 +1,9 @@
-"""Output of the command line: data on stdout, messages on stderr; with --json one document, or a line per event.
+"""Command-line output: results on stdout, messages and prompts on stderr.
 
-A verb gives its result both as a document and as text. This module writes the one that the operator asked for.
+A command passes its result both as a JSON document and as text, and this module writes the format that was requested.
 
-Nothing else below cli/ writes, prints or asks. Texts come here as a node, a mirror or a file gave them: secrets are
-left out, and control characters are made visible (`corotui.cluster.text`).
+No other module in cli/ prints or prompts. Text arrives here unmodified from nodes, mirrors and files, so this module
+redacts secrets and escapes control characters (`corotui.cluster.text`).
 """
 
 from __future__ import annotations
@@ -29,36 +29,41 @@ from corotui.errors import CorotuiError
 from corotui.ssh.prompts import Secret, overwrite
 
 VERSION = 1
-"""The number that each JSON document has as "schema". It is raised when a document loses a key."""
+"""The "schema" value of every JSON document. It increases when a key is removed."""
 
 
 class OutputError(OSError):
-    """The result could not be written to stdout, as on a full disk. A reader that went away is a BrokenPipeError."""
+    """Writing to stdout failed, for example because the disk is full. A closed pipe raises BrokenPipeError instead."""
 
 
 class Output:
-    """Where a verb writes and asks. `json`: stdout has only JSON. `quiet`: stderr has only errors and questions."""
+    """The output streams and prompts of a command.
+
+    With `json`, stdout contains only JSON. With `quiet`, stderr omits informational messages.
+    """
 
     def __init__(self, *, json: bool, quiet: bool = False) -> None:
         self.json = json
         self.quiet = quiet
         self._status = ""
-        self._question = ""  # the open question, which stays the last line of the terminal
+        self._question = ""  # the active prompt, which is kept on the last line of the terminal
         self.prompts_cancelled = False
-        """Whether the open question and all later ones end as if the input had, because the work was asked to stop. An
-        undo has the passwords that were given before; if it needs another one, `corotui recover` asks for it."""
+        """True after a stop request: the active prompt and all later prompts end as if the input were closed.
+
+        A rollback uses the passwords that were already entered. If it needs another, `corotui recover` prompts for it.
+        """
         self.ignore_write_errors = False
-        """Whether a lost terminal or pipe ends only the output. Work on nodes must not end half way."""
+        """True if a lost terminal or closed pipe only ends the output, so that a change is not aborted halfway."""
 
     def context(self, now: float = 0.0) -> RenderContext:
-        """How the rows of the console are drawn on stdout. `now`: Unix seconds, for ages."""
+        """Return the context for rendering console rows on stdout. `now` is the Unix time for computing ages."""
         return RenderContext(shutil.get_terminal_size().columns, now)
 
     def document(self, value: Mapping[str, object]) -> None:
-        """One JSON document on one line of stdout, flushed. Control and invisible characters are escaped in it.
+        """With --json, write one JSON document on one line of stdout and flush it.
 
-        The document names the number of its schema; see `corotui schema`. Objects in it have a `to_json`. Without
-        --json nothing is written.
+        The schema version is added (see `corotui schema`), and control and invisible characters are escaped. Objects in
+        `value` must have a `to_json` method.
         """
         if not self.json:
             return
@@ -69,12 +74,12 @@ class Output:
         self.flush()
 
     def data(self, line: str = "") -> None:
-        """A line of the result, on stdout. With --json nothing is written."""
+        """Write one line of the result to stdout, unless --json is set."""
         if not self.json:
             self._write_data(outgoing_line(line))
 
     def lines(self, *groups: Sequence[str]) -> None:
-        """Lines of the result, with an empty line between groups."""
+        """Write groups of result lines, separated by empty lines."""
         for number, group in enumerate(filter(None, groups)):
             if number:
                 self.data()
@@ -82,11 +87,11 @@ class Output:
                 self.data(line)
 
     def block(self, text: str) -> None:
-        """Several lines of the result in one text, on stdout: a diff, a file."""
+        """Write multi-line text, such as a diff or a file, to stdout."""
         self._write_data(outgoing_text(text))
 
     def file(self, data: bytes) -> None:
-        """A file as the result: byte for byte into a pipe or a file, made visible on a terminal. Not with --json."""
+        """Write a file to stdout, unless --json is set. The bytes are unchanged in a pipe and escaped on a terminal."""
         if self.json:
             return
         if sys.stdout.isatty():
@@ -98,43 +103,43 @@ class Output:
             sys.stdout.buffer.flush()
 
     def flush(self) -> None:
-        """Hands what was written to stdout to its reader."""
         with self._to_stdout():
             sys.stdout.flush()
 
     def discard_data(self) -> None:
-        """Drops what is still to be written to stdout, once writing there has failed."""
+        """Discard all pending and future output to stdout. Call this after a write has failed."""
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
     def info(self, line: str) -> None:
-        """A message on stderr, on one line."""
+        """Write a one-line message to stderr, unless --quiet is set."""
         if not self.quiet:
             self.important(line)
 
     def important(self, line: str) -> None:
-        """A message on stderr that --quiet does not hide: what a question is about, or why something failed."""
+        """Write a one-line message to stderr, even with --quiet. Use this for errors and prompt context."""
         self._write_message(outgoing_line(line))
 
     def info_block(self, text: str) -> None:
-        """A message of several lines on stderr."""
+        """Write a multi-line message to stderr, unless --quiet is set."""
         if not self.quiet:
             self._write_message(outgoing_text(text))
 
     async def prompt(self, question: str) -> str | None:
-        """Asks on the terminal. Returns the line that is typed, None where the input has ended."""
-        answer = await self._ask(question, is_hidden=False)
+        """Prompt on the terminal and return the answer, or None at the end of input."""
+        answer = await self._prompt(question, is_hidden=False)
         return None if answer is None else answer.text()
 
     async def prompt_secret(self, prompt: str) -> Secret | None:
-        """Asks on the terminal without showing what is typed."""
-        return await self._ask(prompt, is_hidden=True)
+        """Prompt on the terminal with echo disabled."""
+        return await self._prompt(prompt, is_hidden=True)
 
-    async def _ask(self, question: str, *, is_hidden: bool) -> Secret | None:
-        """Asks without blocking the event loop. Messages that come before the answer are written above the question."""
+    async def _prompt(self, question: str, *, is_hidden: bool) -> Secret | None:
+        """Prompt without blocking the event loop. Messages that arrive in the meantime appear above the prompt."""
         if self.prompts_cancelled:
             return None
         self.show_status("")
-        self._question, answer = outgoing_line(question), None
+        self._question = outgoing_line(question)
+        answer = None
         with hidden_typing() if is_hidden else nullcontext():
             try:
                 sys.stderr.write(self._question)
@@ -142,14 +147,14 @@ class Output:
                 answer = await read_line(lambda: self.prompts_cancelled)
             finally:
                 self._question = ""
-                if answer is None or is_hidden:  # no Enter was shown
+                if answer is None or is_hidden:  # the terminal did not echo a newline
                     with suppress(OSError):
                         sys.stderr.write("\n")
                         sys.stderr.flush()
         return answer
 
     def prompt_blocking(self, question: str) -> str:
-        """For work without an event loop: asks on stderr and returns the line that is typed, "" at its end."""
+        """Prompt on stderr without an event loop. Return the answer, or "" at the end of input."""
         self.show_status("")
         sys.stderr.write(outgoing_line(question))
         sys.stderr.flush()
@@ -172,52 +177,52 @@ class Output:
                 raise OutputError(error.errno, error.strerror) from error
 
     def _write_message(self, text: str) -> None:
-        with suppress(OSError):  # the terminal may be lost while the work goes on to its safe point
+        with suppress(OSError):  # the terminal may be gone while the change continues to a safe point
             self._write_lines(text, sys.stderr)
             sys.stderr.flush()
 
     def _write_lines(self, text: str, stream: TextIO) -> None:
-        """Writes lines in place of the status line, and on a terminal above an open question."""
+        """Write lines over the status line. On a terminal, they appear above an active prompt."""
         self.show_status("")
         text = text if can_encode(text, stream.encoding) else to_ascii(text)
         lines = colour_marks(text, stream) + "\n"
         if self._question and stream.isatty():
-            lines = f"\r{' ' * _last_column()}\r{lines}{self._question}"
-            with suppress(termios.error):  # of a terminal that is lost
-                is_answered = bool(select.select([_TERMINAL], [], [], 0)[0])
-                if not is_answered:  # the new lines hide what was typed so far, so it must not count either
-                    termios.tcflush(_TERMINAL, termios.TCIFLUSH)
+            lines = f"\r{' ' * _line_width()}\r{lines}{self._question}"
+            with suppress(termios.error):  # the terminal is gone
+                is_answered = bool(select.select([_STDIN], [], [], 0)[0])
+                if not is_answered:  # the new lines hide the partial answer, so discard it
+                    termios.tcflush(_STDIN, termios.TCIFLUSH)
         stream.write(lines)
 
     def error(self, error: CorotuiError) -> None:
-        """An error as a sentence on stderr; with --json also as a document on stdout."""
+        """Write an error to stderr and, with --json, also to stdout as a document."""
         self.document(error.to_json())
         self.important(str(error))
 
     def event(self, event: Event) -> None:
-        """One event as a JSON line on stdout."""
+        """With --json, write an event to stdout as one line."""
         self.document(events.to_json(event))
 
     def show_status(self, text: str) -> None:
-        """Shows what is going on in the last line of the terminal. The next output replaces it; "" clears it.
+        """Show progress on the last line of the terminal until the next output replaces it. "" clears the line.
 
-        Nothing without a terminal on stderr, with --json and with --quiet, and while a question is open.
+        Does nothing with --json or --quiet, during a prompt, or if stderr is not a terminal.
         """
         if text == self._status or self.json or self.quiet or self._question or not sys.stderr.isatty():
             return
         with suppress(OSError):
-            sys.stderr.write(f"\r{StyledLine(text).pad(_last_column()).plain}\r")
+            sys.stderr.write(f"\r{StyledLine(text).pad(_line_width()).plain}\r")
             sys.stderr.flush()
         self._status = text
 
     def findings(self, findings: Sequence[Finding], *, certainty: bool = False, title: str | None = None) -> None:
-        """Findings on stdout: what is wrong, why, the evidence, and the exact commands that fix it.
+        """Write findings to stdout, with an empty line around each multi-line finding.
 
-        An empty line separates findings of several lines. `title`: a line before the findings, after an empty line.
+        If there are findings and `title` is not None, an empty line and the title come first.
         """
         if findings and title is not None:
             self.lines(["", title] if title else [""])
-        previous = 0  # lines of the finding before
+        previous = 0  # number of lines of the previous finding
         for finding in findings:
             lines = list(finding_lines(finding, self.mark(finding.severity), certainty=certainty))
             if previous and max(previous, len(lines)) > 1:
@@ -226,44 +231,44 @@ class Output:
             previous = len(lines)
 
     def mark(self, severity: str) -> str:
-        """The character that stands for a severity."""
+        """Return the symbol for a severity."""
         return GLYPHS[severity][0]
 
 
 def encode(value: object) -> str:
-    """A value as JSON, with the objects in it as their `to_json` says."""
-    return json.dumps(value, default=lambda each: each.to_json())
+    """Serialize a value as JSON, using the `to_json` method of any object in it."""
+    return json.dumps(value, default=lambda item: item.to_json())
 
 
-def _last_column() -> int:
-    """The number of characters to write on a line. Some terminals begin a new line once the last column is filled."""
+def _line_width() -> int:
+    """Return the usable line width. Some terminals wrap as soon as the last column is filled."""
     return shutil.get_terminal_size().columns - 1
 
 
 def has_terminal() -> bool:
-    """Whether an operator can be asked: stdin and stderr are a terminal."""
+    """True if both stdin and stderr are terminals, so that a prompt is possible."""
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
-_TERMINAL = 0  # the standard input: without a terminal there nothing is asked
-_LONGEST = 4096  # bytes; Linux cuts a line of a terminal there (N_TTY_BUF_SIZE)
-_PAUSE = 0.05  # seconds between two looks; the event loop's own notice fails for /dev/tty on macOS
+_STDIN = 0  # file descriptor of stdin; prompts are shown only if it is a terminal
+_MAX_LINE_BYTES = 4096  # Linux truncates terminal input lines at this length (N_TTY_BUF_SIZE)
+_POLL_SECONDS = 0.05  # polling is needed because asyncio cannot watch /dev/tty on macOS
 
 
-async def read_line(is_declined: Callable[[], bool]) -> Secret | None:
-    """Returns the line that is typed, without its end; None where the input has ended or the question is declined."""
-    buffer = bytearray(_LONGEST)
+async def read_line(is_cancelled: Callable[[], bool]) -> Secret | None:
+    """Read a line from the terminal, without its newline. Return None at the end of input or if cancelled."""
+    buffer = bytearray(_MAX_LINE_BYTES)
     try:
         end = 0
         with memoryview(buffer) as view:
-            while end < _LONGEST:
-                while not select.select([_TERMINAL], [], [], 0)[0]:
-                    if is_declined():
+            while end < _MAX_LINE_BYTES:
+                while not select.select([_STDIN], [], [], 0)[0]:
+                    if is_cancelled():
                         return None
-                    await asyncio.sleep(_PAUSE)
+                    await asyncio.sleep(_POLL_SECONDS)
                 try:
-                    count = os.readv(_TERMINAL, [view[end:]])
-                except OSError:  # the terminal is lost
+                    count = os.readv(_STDIN, [view[end:]])
+                except OSError:  # the terminal is gone
                     return None
                 if not count:
                     break
@@ -277,23 +282,23 @@ async def read_line(is_declined: Callable[[], bool]) -> Secret | None:
 
 @contextmanager
 def hidden_typing() -> Iterator[None]:
-    """While this is open, the terminal does not show what is typed.
+    """Disable terminal echo within this context.
 
-    getpass would leave copies in the buffers of its streams, in a string and in its encoded form.
+    getpass is not used, because it leaves copies of the password in stream buffers, a string and an encoded string.
     """
-    before = termios.tcgetattr(_TERMINAL)
-    silent = termios.tcgetattr(_TERMINAL)
+    before = termios.tcgetattr(_STDIN)
+    silent = termios.tcgetattr(_STDIN)
     silent[3] &= ~termios.ECHO
     try:
-        termios.tcsetattr(_TERMINAL, termios.TCSAFLUSH, silent)
+        termios.tcsetattr(_STDIN, termios.TCSAFLUSH, silent)
         yield
     finally:
-        with suppress(termios.error):  # of a terminal that is lost
-            termios.tcsetattr(_TERMINAL, termios.TCSAFLUSH, before)
+        with suppress(termios.error):  # the terminal is gone
+            termios.tcsetattr(_STDIN, termios.TCSAFLUSH, before)
 
 
 def can_encode(text: str, encoding: str | None) -> bool:
-    """Whether the encoding has every character of the text; an unknown encoding has those of ASCII."""
+    """True if the encoding can represent the text. If `encoding` is None, ASCII is assumed."""
     try:
         text.encode(encoding or "ascii")
     except (UnicodeEncodeError, LookupError):
@@ -302,28 +307,31 @@ def can_encode(text: str, encoding: str | None) -> bool:
 
 
 def finding_lines(finding: Finding, mark: str, *, certainty: bool = False) -> Iterator[str]:
-    """What is wrong, the reason, the evidence, what it is not, and the exact commands that fix it.
+    """Yield the lines of a finding: the problem, its explanation, the evidence, ruled-out causes and the fixes.
 
-    Commands are not shortened, unlike in the console: operators copy them from here. `certainty` adds whether the
+    Unlike in the console, commands are not shortened, because operators copy them. `certainty` adds whether the
     diagnosis is certain or likely.
     """
     node = finding.node if finding.node and finding.node not in finding.what else ""
     location = " ".join(part for part in (node, finding.place) if part)
-    label = f"{finding.code}, {'certain' if finding.certain else 'likely'}" if certainty else finding.code
-    yield f"{mark} {location + ': ' if location else ''}{finding.what}  [{label}]"
+    prefix = f"{location}: " if location else ""
+    label = finding.code
+    if certainty:
+        label += ", certain" if finding.certain else ", likely"
+    yield f"{mark} {prefix}{finding.what}  [{label}]"
     if finding.why:
         yield f"    {finding.why}"
     for item in finding.evidence:
         source = ", ".join(part for part in (item.node, item.source) if part)
-        yield f"    - {item.text}{f'  ({source})' if source else ''}"
+        yield f"    - {item.text}  ({source})" if source else f"    - {item.text}"
     for cause in finding.ruled_out:
-        yield f"    not: {cause}"
+        yield f"    ruled out: {cause}"
     for remedy in finding.remedies:
         yield from _remedy_lines(remedy)
 
 
 def _remedy_lines(remedy: Remedy) -> Iterator[str]:
-    """The remedy, its risk and its commands: those that run as root after a "#", the others after a "$"."""
+    """Yield the title, impact and commands of a remedy. "#" marks commands that run as root, and "$" all others."""
     node = f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title else ""
     yield f"    fix: {remedy.title}{node}"
     if remedy.consequence:
@@ -338,22 +346,22 @@ def _remedy_lines(remedy: Remedy) -> Iterator[str]:
 
 
 def action_text(action: RemedyAction) -> str:
-    """What a remedy's action does, as a verb phrase."""
+    """Describe the action of a remedy in the imperative."""
     match action:
         case CopyAuthkey(source):
-            return f"takes the authkey of {source}"
+            return f"copy the authkey from {source}"
         case CopyConf(source):
-            return f"takes the corosync.conf of {source or 'the cluster directory'}"
+            return f"copy corosync.conf from {source or 'the cluster directory'}"
         case RollOut():
-            return "rolls out the directory's corosync.conf, as `corotui apply` does"
+            return "roll out the cluster directory's corosync.conf, as `corotui apply` does"
 
 
-_COLOURS = {"✗": "31", "!": "33", "✓": "32"}  # red, yellow, green: the terminal's own
+_COLOURS = {"✗": "31", "!": "33", "✓": "32"}  # red, yellow and green from the terminal's palette
 _MARK = f"(?m)^([{''.join(_COLOURS)}])(?= )"
 
 
 def colour_marks(text: str, stream: TextIO) -> str:
-    """The text with coloured marks, where the stream is a terminal and NO_COLOR is not set (no-color.org)."""
+    """Colour the severity symbols if the stream is a terminal and NO_COLOR is not set (no-color.org)."""
     if not stream.isatty() or os.environ.get("NO_COLOR") or os.environ.get("TERM", "dumb") == "dumb":
         return text
     return re.sub(_MARK, lambda mark: f"\x1b[{_COLOURS[mark[1]]}m{mark[1]}\x1b[0m", text)

@@ -1,4 +1,4 @@
-"""Questions on the operator's terminal, for the command line."""
+"""Terminal prompts for confirmations, host keys and passwords."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from corotui.ssh.prompts import Secret, SudoAnswer
 
 
 async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> None:
-    """Returns if `yes` is set or the operator answers y. Otherwise raises RefusedError with `refusal`.
+    """Prompt for confirmation unless `yes` is set. Raises RefusedError with `refusal` if it is not given.
 
-    With --json nothing is asked: a program reads the output, and no operator sees what the question is about.
+    There is no prompt with --json, because the plan goes to a program and the operator has not seen it.
     """
     if yes:
         return
     if out.json:
-        raise RefusedError(refusal, next_step="With --json no question is asked; --yes answers for you.")
+        raise RefusedError(refusal, next_step="corotui does not prompt with --json. Use --yes to proceed.")
     if not has_terminal():
-        raise RefusedError(refusal, next_step="There is no terminal to ask on; --yes answers for you.")
-    out.flush()  # the plan may still be on its way into a pipe, as to `tee`
+        raise RefusedError(refusal, next_step="corotui cannot prompt without a terminal. Use --yes to proceed.")
+    out.flush()  # the plan may still be buffered if stdout is a pipe, for example to `tee`
     if not _is_yes(await out.prompt(f"{question} [y/N] ")):
         raise RefusedError(refusal)
 
 
 def prompt_yes_no(out: Output, question: str) -> bool:
-    """Asks on the terminal and blocks until it is answered; False without a terminal."""
+    """Prompt for yes or no, blocking until the answer arrives. Return False if there is no terminal."""
     return has_terminal() and _is_yes(out.prompt_blocking(f"{question} [y/N] "))
 
 
@@ -37,7 +37,7 @@ def _is_yes(answer: str | None) -> bool:
 
 
 class TerminalPrompter:
-    """A Prompter on stdin and stderr. Asks one question at a time; without a terminal it declines every request."""
+    """A Prompter on stdin and stderr that shows one prompt at a time. Without a terminal it declines every request."""
 
     def __init__(self, out: Output, *, accept_new_host_keys: bool = False) -> None:
         self._out = out
@@ -48,43 +48,41 @@ class TerminalPrompter:
         if self._accept_new_host_keys:
             self._out.info(f"{node}: accepting the {key_type} host key {fingerprint} of {host} port {port}.")
             return True
-        if not self._can_ask():
+        if not self._can_prompt():
             return False
         async with self._lock:
-            self._out.important(f"{node}: the host key of {host} port {port} is not known yet.")
+            self._out.important(f"{node}: the host key of {host} port {port} is unknown.")
             self._out.important(f"  {key_type} {fingerprint}")
-            answer = await self._out.prompt(f"Is this the right key of {node}? [yes/N] ")
+            answer = await self._out.prompt(f"Trust this host key for {node}? [yes/N] ")
         return answer is not None and answer.strip().lower() == "yes"
 
     async def password(self, node: str, prompt: str) -> Secret | None:
         return await self._secret(f"{node}: {prompt.strip() or 'Password:'} ")
 
     async def passphrase(self, path: str) -> Secret | None:
-        return await self._secret(f"Passphrase of {path}: ")
+        return await self._secret(f"Passphrase for {path}: ")
 
     async def sudo_password(self, node: str, user: str, others: Sequence[str]) -> SudoAnswer | None:
-        if not self._can_ask():
+        if not self._can_prompt():
             return None
         names = format_list(others)
         async with self._lock:
-            # The question about other nodes comes after the password. Some operators type the password at once, and an
-            # answer to a plain question is visible.
+            # Prompt for the password first. Some operators type it immediately, and it would be echoed at the
+            # yes/no prompt about the other nodes.
             if others:
-                self._out.important(
-                    f"{node}: sudo asks {user} for a password. It can serve {names} too; you are asked."
-                )
-            password = await self._out.prompt_secret(f"{node}: sudo password of {user}: ")
+                self._out.important(f"{node}: sudo requires a password for {user}. You can then reuse it on {names}.")
+            password = await self._out.prompt_secret(f"{node}: sudo password for {user}: ")
             if password is None:
                 return None
-            answer = await self._out.prompt(f"Use it on {names} too? [Y/n] ") if others else None
-        serves_all = answer is not None and answer.strip().lower() in ("", "y", "yes")
-        return SudoAnswer(password, (node, *others) if serves_all else (node,))
+            answer = await self._out.prompt(f"Use the same password on {names}? [Y/n] ") if others else None
+        is_shared = answer is not None and answer.strip().lower() in ("", "y", "yes")
+        return SudoAnswer(password, (node, *others) if is_shared else (node,))
 
-    def _can_ask(self) -> bool:
+    def _can_prompt(self) -> bool:
         return has_terminal() and not self._out.prompts_cancelled
 
     async def _secret(self, prompt: str) -> Secret | None:
-        if not self._can_ask():
+        if not self._can_prompt():
             return None
         async with self._lock:
             return await self._out.prompt_secret(prompt)

@@ -1,4 +1,4 @@
-"""How verbs use a workflow: they open it, show its steps, stop it at a safe point, and print its outcome."""
+"""Workflow support for commands: open a workflow, report its steps, stop it on a signal and print its outcome."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ from corotui.workflow.workflow import Workflow
 async def open_workflow(
     args: argparse.Namespace, out: Output, *, show_waiting: bool = False, evaluate: bool = True
 ) -> AsyncIterator[Workflow]:
-    """The loaded workflow of `args.directory`; its connections are closed at the end.
+    """Load the workflow of `args.directory`, and close its connections on exit.
 
-    `evaluate`: whether links and findings are derived from what is known. The ring can be shown without them.
-    `show_waiting`: for verbs that ask the nodes. Their steps are then shown on stderr, and never in JSON.
+    `evaluate` derives links and findings from the stored facts. Showing the cluster state does not need them.
+    `show_waiting` is for commands that query the nodes. It prints their steps on stderr, except with --json.
 
-    Raises FileError where the directory holds no usable cluster.toml, and UsageError where no node can be asked.
+    Raises FileError if cluster.toml is missing or invalid, and UsageError if there is no node to query.
     """
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     workflow = Workflow(Directory.open(args.directory), prompter=prompter)
@@ -61,14 +61,14 @@ async def open_workflow(
 
 
 def print_note(out: Output, event: Event) -> None:
-    """Prints a Note for the operator; other events are not printed."""
+    """Print the event if it is a Note."""
     if isinstance(event, Note):
         out.info(f"{event.node}: {event.text}" if event.node else event.text)
 
 
 @contextmanager
 def report_steps(workflow: Workflow, args: argparse.Namespace, out: Output) -> Iterator[None]:
-    """While this is open, prints the steps of the workflow, with --verbose also the commands."""
+    """Print the steps of the workflow within this context. With --verbose, also print the commands."""
     reporter = StepReporter(out, verbose=args.verbose)
     unsubscribe = workflow.subscribe(lambda state: reporter.activity(state.busy), reporter.event)
     try:
@@ -79,30 +79,31 @@ def report_steps(workflow: Workflow, args: argparse.Namespace, out: Output) -> I
 
 
 _COLUMN = 10  # width of the column with the name of a step or a node
-_MAX_NAMES = 4  # of more nodes than these, only the number is told
+_MAX_NAMES = 4  # further nodes are only counted
 _ENDED = {
     ProgressState.DONE: ("ok", ""),
     ProgressState.SKIPPED: ("info", "nothing to do"),
     ProgressState.FAILED: ("error", ""),
 }
-"""State in which a step has ended -> its mark, and what the state means if the mark does not say it."""
+"""Maps each final state of a step to its symbol and, if the symbol is not enough, a label."""
 
 
 class StepReporter:
-    """Writes the events of a verb: JSON lines with --json, else a line on stderr for each step that has ended.
+    """Prints the events of a command: one line on stderr per finished step, or every event as JSON with --json.
 
-    A step has ended when an event about the whole step says so. Some steps have no such event: they have ended when all
-    their nodes have, and the next step begins. On a terminal the running step is shown in the status line.
+    A step normally finishes with an event that has no node. A step without such an event finishes when all its nodes
+    have finished and the next step begins. On a terminal, the running step is shown in the status line.
     """
 
     def __init__(self, out: Output, *, verbose: bool) -> None:
         self._out = out
         self._verbose = verbose
-        self._steps: dict[str, dict[str, ProgressCell]] = {}  # steps not yet written -> node -> cell; "": whole step
+        # Progress of the steps that have not been printed yet, by step and node. The node "" is the step itself.
+        self._steps: dict[str, dict[str, ProgressCell]] = {}
         self._written: set[str] = set()
 
     def event(self, event: Event) -> None:
-        """An EventSink."""
+        """Handle one event. This method is an EventSink."""
         if self._out.json:
             self._out.event(event)
             return
@@ -110,30 +111,30 @@ class StepReporter:
             case StepChanged():
                 self._change_step(event)
             case NodeState(state=Connection.LOST):
-                self._say(event.node, f"connection lost: {event.detail}")
+                self._print_node_line(event.node, f"connection lost: {event.detail}")
             case CommandStarted() if self._verbose:
                 script = f"  (+{format_count(len(lines_of(event.script)), 'line')})" if event.script else ""
-                self._say(event.node, f"$ {lines_of(event.command)[0]}{script}")
+                self._print_node_line(event.node, f"$ {lines_of(event.command)[0]}{script}")
             case CommandOutput() if self._verbose:
-                self._say(event.node, f"  {event.text}")
+                self._print_node_line(event.node, f"  {event.text}")
             case CommandOutput():
                 self._show_running(f"{event.node}: {event.text}")
             case CommandEnded() if self._verbose and event.exit_code != 0:
-                ended = event.error or f"returned {event.exit_code}"
-                self._say(event.node, f"  {lines_of(event.command)[0]}: {ended}")
+                ended = event.error or f"exit code {event.exit_code}"
+                self._print_node_line(event.node, f"  {lines_of(event.command)[0]}: {ended}")
 
     def activity(self, text: str) -> None:
-        """Shows what is waited for while no step runs, such as "connecting"."""
+        """Show an activity such as "connecting" in the status line, if no step is running."""
         if not self._verbose and not self._steps:
             self._out.show_status(f"  {text} ..." if text else "")
 
     def close(self) -> None:
-        """Writes the lines of steps that have none yet."""
+        """Print all steps that have not been printed yet."""
         for step in list(self._steps):
             self._write(step)
         self._out.show_status("")
 
-    def _say(self, node: str | None, text: str) -> None:
+    def _print_node_line(self, node: str | None, text: str) -> None:
         self._out.info(f"  {node or 'all':{_COLUMN}} {text}")
 
     def _change_step(self, event: StepChanged) -> None:
@@ -143,7 +144,7 @@ class StepReporter:
         is_over = event.node is None and event.state in _ENDED
         is_repeated = event.step in self._written and event.step not in self._steps and not event.detail
         if is_over and is_repeated:
-            return  # some steps say twice that they are done
+            return  # some steps report their completion twice
         cells = self._steps.setdefault(event.step, {})
         cells[event.node or ""] = cells.get(event.node or "", ProgressCell()).after(event)
         if is_over:
@@ -159,36 +160,37 @@ class StepReporter:
             self._out.show_status(f"  {step:{_COLUMN}}  {count}{text}")
 
     def _write(self, step: str) -> None:
-        """Writes a line for each state in which nodes are. A detail of the whole step replaces those of nodes that are
-        done."""
+        """Print a step with one line per state of its nodes.
+
+        If the step itself has a detail text, that text replaces the lines of the successful nodes.
+        """
         nodes = self._steps.pop(step)
         self._written.add(step)
         seconds = max(cell.seconds or 0.0 for cell in nodes.values())
-        whole = nodes.pop("", None)
+        overall = nodes.pop("", None)
         lines: dict[tuple[ProgressState, str], list[str]] = {}
         for name, cell in nodes.items():
             lines.setdefault((cell.state, cell.detail), []).append(name)
-        if whole is not None and (whole.detail or not nodes):
+        if overall is not None and (overall.detail or not nodes):
             others = {key: names for key, names in lines.items() if key[0] is not ProgressState.DONE}
-            lines = {(whole.state, whole.detail): [], **others}
+            lines = {(overall.state, overall.detail): [], **others}
         for (state, detail), names in lines.items():
-            severity, meaning = _ENDED.get(state, ("warning", "did not end"))
+            severity, meaning = _ENDED.get(state, ("warning", "did not finish"))
             text = ": ".join(filter(None, (format_list(names, most=_MAX_NAMES), meaning, detail)))
             self._out.info(f"{self._out.mark(severity)} {step:{_COLUMN}}  {text}  {format_duration(seconds)}")
 
 
 def take_directory(args: argparse.Namespace, words: Sequence[str]) -> tuple[str, ...]:
-    """Takes DIR from the words, if the first word is a cluster directory. Returns the other words."""
+    """If the first word is a cluster directory, store it in `args.directory`. Return the remaining words."""
     if words and is_cluster(words[0]):
         args.directory, *words = words
     return tuple(words)
 
 
 def print_outcome(out: Output, outcome: Outcome) -> None:
-    """Prints to stderr what was done, the problem and the relevant log lines of each node, and the next step.
+    """Print the result, each node's problem and log lines, and the next step on stderr.
 
-    Then come the length of an outage that was longer than planned and the command that reverts the change.
-    --quiet omits these two.
+    Unless --quiet is set, also print an outage that was longer than planned and the command that reverts the change.
     """
     out.important(outcome.what)
     for node, problem in outcome.problems.items():
@@ -205,16 +207,19 @@ def print_outcome(out: Output, outcome: Outcome) -> None:
 
 
 def exit_code(outcome: Outcome) -> int:
-    """DONE for a healthy ring, a forgotten run, and an undo that was asked for and left the ring whole.
+    """Return the exit code for an outcome.
 
-    INTERRUPTED for a run that was stopped, else FAILED: also for a change that failed and was undone.
+    A healthy cluster, a change closed with --forget, and a requested rollback that left the cluster healthy are DONE.
+    A stopped change is INTERRUPTED. Everything else is FAILED, including a failed change that was rolled back.
     """
     status = outcome.status
     if status is RolloutStatus.INTERRUPTED:
         return exit_codes.INTERRUPTED
     is_broken = outcome.ring is not None and not outcome.healthy
-    was_undone = status is RolloutStatus.UNDONE and bool(outcome.problems)
-    has_failed = status is RolloutStatus.FAILED or (is_broken and status is not RolloutStatus.FORGOTTEN) or was_undone
+    was_rolled_back = status is RolloutStatus.UNDONE and bool(outcome.problems)
+    has_failed = (
+        status is RolloutStatus.FAILED or (is_broken and status is not RolloutStatus.FORGOTTEN) or was_rolled_back
+    )
     return exit_codes.FAILED if has_failed else exit_codes.DONE
 
 
@@ -223,9 +228,9 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 @contextmanager
 def stop_on_signals(request_stop: Callable[[], None], out: Output) -> Iterator[Callable[[], bool]]:
-    """While this is open, SIGINT, SIGTERM and SIGHUP call `request_stop` instead of ending the process.
+    """Make SIGINT, SIGTERM and SIGHUP call `request_stop` instead of terminating the process, within this context.
 
-    A lost reader of the output does not end the process either. Yields a function that returns whether a signal came.
+    A closed output pipe does not terminate the process either. Yields a function that returns True after a signal.
     """
     received: list[signal.Signals] = []
     loop = asyncio.get_running_loop()

@@ -1,5 +1,5 @@
-"""What the verbs do. A verb is the function of its name: it takes `(args, out)` and returns the exit code.
+"""Implementations of the commands.
 
-The arguments of the verbs are in `cli/definitions/`. A module here is imported only when one of its verbs runs, so that
-`--help` and the other verbs stay fast.
+Each command is a function of the same name that takes `(args, out)` and returns the exit code. Its arguments are
+defined in `cli/definitions/`. A module is imported only when one of its commands runs, which keeps startup fast.
 """

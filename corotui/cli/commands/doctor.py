@@ -1,4 +1,4 @@
-"""`corotui doctor` and `corotui report`: what is wrong with the ring and why; and a file with all the evidence."""
+"""`corotui doctor` and `corotui report`: diagnose a cluster, and save the diagnostic data to a file."""
 
 from __future__ import annotations
 
@@ -32,15 +32,15 @@ from corotui.workflow.workflow import Workflow
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:
-    """Diagnoses, fixes with --fix, and prints the findings. Returns the exit code."""
+    """Diagnose the cluster, apply a fix if --fix is given, and print the findings."""
     if args.node is not None and args.fix is None:
-        raise UsageError("--node is for --fix: a diagnosis needs all nodes.", changed="")
+        raise UsageError("--node requires --fix. A diagnosis always examines all nodes.", changed="")
     options = {"--from": args.files, "--at": args.at, "--fix": args.fix, "--prove": args.prove}
     given = [option for option, value in options.items() if value]
     if given[1:] and given[0] in ("--from", "--at"):
-        raise UsageError(f"{given[1]} needs the nodes as they are now, without {given[0]}.", changed="")
+        raise UsageError(f"{given[1]} cannot be combined with {given[0]}.", changed="")
     if args.files:
-        return _judge_files(args.files, out)
+        return _diagnose_files(args.files, out)
     at = None if args.at is None else parse_past(args.at, time.time())
     failed = interrupted = False
     async with open_workflow(args, out, show_waiting=True, evaluate=bool(args.prove or args.fix)) as workflow:
@@ -58,9 +58,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         out.document({"at": at, "findings": findings})
         out.findings(findings, certainty=True)
         if not findings:
-            out.data(
-                f"Neither the ring's history nor the nodes' logs say that anything was wrong at {format_moment(at)}."
-            )
+            out.data(f"The recorded history and the nodes' logs show no problem at {format_moment(at)}.")
         return exit_codes.DONE
     _print_findings(findings, time.monotonic() - began, out)
     if interrupted:
@@ -68,73 +66,77 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     return _exit_code(findings) or (exit_codes.FAILED if failed else exit_codes.DONE)
 
 
-def _judge_files(paths: Sequence[str], out: Output) -> int:
-    """Says what was wrong when a report was made, or what archives of other tools show. Returns the exit code."""
+def _diagnose_files(paths: Sequence[str], out: Output) -> int:
+    """Diagnose from a corotui report or from `sos report` and `crm report` archives, and return the exit code."""
     began = time.monotonic()
     with ExitStack() as stack:
         files = {path: stack.enter_context(_open(path)) for path in paths}
-        nodes, bundle = [], None
+        nodes = []
+        bundle = None
         if all(is_archive(file.peek(512)) for file in files.values()):
             nodes = [node for path, file in files.items() for node in read_archive(file, path)]
         elif len(files) > 1:
-            raise UsageError("--from takes one report, or archives of `sos report` and `crm report`.", changed="")
+            raise UsageError(
+                "--from accepts either one corotui report, or archives from `sos report` and `crm report`.", changed=""
+            )
         else:
             bundle = read_document(files[paths[0]].read(MAX_BYTES + 1), paths[0])
     if bundle is None:
         findings = judge_archive(nodes)
         title = ", ".join(node.name for node in nodes)
-        read = "files, logs and answers of tools"
+        source = "the archived files, logs and command output"
     else:
         findings = bundle.diagnose()
         made = format_moment(bundle.made_at)
         title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {made}"
-        read = "the report"
+        source = "the report"
     out.data(title)
-    _print_findings(findings, time.monotonic() - began, out, read=read)
+    _print_findings(findings, time.monotonic() - began, out, source=source)
     return _exit_code(findings)
 
 
 def _open(path: str) -> BufferedReader:
-    """A file of the operator, "-" for standard input. Raises FileError where it cannot be read."""
+    """Open a file for reading, or standard input for "-". Raises FileError on failure."""
     try:
         return Path("/dev/stdin" if path == "-" else path).open("rb")
     except OSError as error:
-        raise FileError(path, f"it cannot be read: {error.strerror}") from error
+        raise FileError(path, f"cannot be read: {error.strerror}") from error
 
 
-def _print_findings(findings: Sequence[Finding], seconds: float, out: Output, *, read: str = "") -> None:
-    """Prints the findings, errors first. `read`: what was judged instead of the nodes; "" for the nodes themselves."""
+def _print_findings(findings: Sequence[Finding], seconds: float, out: Output, *, source: str = "") -> None:
+    """Print the findings, errors first. `source` describes the files that were examined, or is "" for live nodes."""
     errors = [finding for finding in findings if finding.severity is Severity.ERROR]
-    later = [finding for finding in findings if finding.severity is not Severity.ERROR]
+    less_urgent = [finding for finding in findings if finding.severity is not Severity.ERROR]
     counts = {"looked_at": CAUSE_COUNT, "seconds": round(seconds, 1)}
     out.document({"healthy": not errors, **counts, "findings": findings})
-    summary = f"{read or format_count(CAUSE_COUNT, 'cause')} checked in {seconds:.1f} s"
+    summary = f"Checked {source or format_count(CAUSE_COUNT, 'possible cause')} in {seconds:.1f} s."
     if not findings:
-        out.data(f"{out.mark('ok')} Nothing is wrong: {summary}.")
+        out.data(f"{out.mark('ok')} No problems found. {summary}")
         return
     out.findings(errors, certainty=True)
-    out.findings(later, certainty=True, title="Less urgent:")
-    fixable = not read and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
-    out.info(f"{summary}. `--fix CODE` shows and runs what fixes a finding." if fixable else f"{summary}.")
+    out.findings(less_urgent, certainty=True, title="Less urgent:")
+    fixable = not source and any(remedy.is_automatic for finding in findings for remedy in finding.remedies)
+    out.info(f"{summary} Use `--fix CODE` to review and apply a fix." if fixable else summary)
 
 
 def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -> tuple[Finding, ...]:
-    """The findings of this code. With `node`, only those that can be mended on this node alone, with these remedies.
+    """Return the findings with this code. With `node`, keep only the findings and remedies that apply to that node.
 
-    Raises UsageError if there is none.
+    Raises UsageError if no finding matches.
     """
     chosen = []
     for finding in findings:
         remedies = tuple(remedy for remedy in finding.remedies if node is None or remedy.node in (node, None))
-        concerns_all = finding.node is None  # but the node may have a remedy of its own
-        is_meant = node in (None, finding.node) or (concerns_all and remedies)
-        if finding.code == code and is_meant:
+        concerns_all = finding.node is None  # a cluster-wide finding may still have a remedy for this node
+        is_selected = node in (None, finding.node) or (concerns_all and remedies)
+        if finding.code == code and is_selected:
             chosen.append(replace(finding, remedies=remedies))
     if chosen:
         return tuple(chosen)
     codes = ", ".join(dict.fromkeys(finding.code for finding in findings))
-    what = f"There is no finding {code}{f' on {node}' if node else ''}"
-    raise UsageError(f"{what}; the findings are: {codes}." if codes else f"{what}; nothing is wrong.")
+    where = f" on {node}" if node else ""
+    current = f"The current findings are: {codes}." if codes else "The doctor found no problems."
+    raise UsageError(f"There is no finding {code}{where}. {current}")
 
 
 async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:
@@ -201,7 +203,7 @@ def _exit_code(findings: Sequence[Finding]) -> int:
 
 
 async def report(args: argparse.Namespace, out: Output) -> int:
-    """Asks the nodes and writes the report. Returns the exit code."""
+    """Query the nodes and write a report file."""
     path = Path(args.output)
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.connect()
@@ -215,8 +217,8 @@ async def report(args: argparse.Namespace, out: Output) -> int:
     write_private(path, data)
     missing = [node.name for node in state.evidence if not node.reachable]
     out.document({"file": str(path), "bytes": len(data), "findings": len(findings), "missing": missing})
-    answered = format_count(len(state.evidence) - len(missing), "node")
-    out.info(f"{path}: {answered}, {format_count(len(findings), 'finding')}, {len(data) / 1024:,.0f} KiB.")
+    included = format_count(len(state.evidence) - len(missing), "node")
+    out.info(f"Wrote {path} ({included}, {format_count(len(findings), 'finding')}, {len(data) / 1024:,.0f} KiB).")
     if missing:
-        out.info(f"Not in it, since they could not be reached: {', '.join(missing)}.")
+        out.info(f"The report omits these unreachable nodes: {', '.join(missing)}.")
     return exit_codes.UNREACHABLE if missing else exit_codes.DONE

@@ -1,4 +1,4 @@
-"""`corotui member list|add|replace|remove|rename` and `corotui link add|remove`: who is in the ring, by which links."""
+"""`corotui member` and `corotui link`: commands that change the nodes and links of a cluster."""
 
 from __future__ import annotations
 
@@ -25,24 +25,24 @@ from corotui.workflow.workflow import Workflow
 
 
 async def member(args: argparse.Namespace, out: Output) -> int:
-    """Lists the members, or changes them after asking. Returns the exit code."""
+    """List, add, replace, remove or rename nodes."""
     if args.what == "list":
         return _list(args, out)
     if args.what == "remove":
-        _sort_names(args)
+        _correct_node_arguments(args)
     new_key = args.what == "remove" and args.new_key
     if new_key and not (args.dead and Override.QUORUM in overrides_from(args).checks):
         raise UsageError(
-            "--new-key is for a node that is --dead, and restarts all daemons at once.",
+            "--new-key applies only to dead nodes, and it restarts all remaining nodes simultaneously.",
             changed="",
-            next_step="Say --dead --new-key --allow-quorum-loss.",
+            next_step="Use --dead --new-key --allow-quorum-loss to proceed.",
         )
 
     return await _change(args, out, partial(_propose, args), new_key=new_key)
 
 
 async def link(args: argparse.Namespace, out: Output) -> int:
-    """Gives all nodes one link more or less. Returns the exit code."""
+    """Add or remove a link on all nodes."""
     return await _change(
         args, out, lambda workflow: workflow.members.propose_links(args.link, remove=args.what == "remove")
     )
@@ -68,13 +68,17 @@ async def _change(
     return await run_command(args, out, work)
 
 
-def _sort_names(args: argparse.Namespace) -> None:
-    """Corrects what argparse took for DIR: in `remove --dead NODE NODE`, the first name is a node, too."""
+def _correct_node_arguments(args: argparse.Namespace) -> None:
+    """Correct the parsed arguments of `remove --dead NODE NODE`, in which argparse takes the first node for DIR."""
     is_node = not is_cluster(args.directory)
     if args.dead and is_node and is_cluster("."):
-        args.directory, args.node, args.others = ".", args.directory, [args.node, *args.others]
+        args.others = [args.node, *args.others]
+        args.node = args.directory
+        args.directory = "."
     if args.others and not args.dead:
-        raise UsageError("Several nodes leave one after another; only those that are --dead go together.", changed="")
+        raise UsageError(
+            "Remove running nodes one at a time. Removing several nodes together requires --dead.", changed=""
+        )
 
 
 async def _propose(args: argparse.Namespace, workflow: Workflow) -> None:
@@ -110,15 +114,18 @@ async def _rotate_key(gate: Gate, out: Output, removal: Outcome, removed: str) -
 
 def _list(args: argparse.Namespace, out: Output) -> int:
     registry = MemberRegistry(Directory.open(args.directory))
-    records, missed = registry.records(), {debt.node: debt.generation for debt in registry.pending_changes()}
+    records = registry.records()
+    pending = {change.node: change.generation for change in registry.pending_changes()}
     members = []
     for record in records:
-        name, host, misses = record.node.name, record.node.host, missed.get(record.node.name)
+        name = record.node.name
+        host = record.node.host
+        generation = pending.get(name)
         listed = {"name": name, "nodeid": record.nodeid, "host": host, "state": record.state, "since": record.since}
-        members.append({**listed, "misses": misses})
+        members.append({**listed, "misses": generation})
         line = f"{name:16} {record.nodeid or '-':>5}  {host:20} {record.state.value:7} {format_moment(record.since)}"
-        out.data(line if misses is None else f"{line}  misses generation {misses}")
+        out.data(line if generation is None else f"{line}  generation {generation} is pending")
     out.document({"members": members})
     if not records:
-        out.info("No node was seen as a member from this directory yet.")
+        out.info("No members have been recorded in this cluster directory yet.")
     return exit_codes.DONE

@@ -1,4 +1,4 @@
-"""`corotui serve-metrics`: the ring as metrics of Prometheus."""
+"""`corotui serve-metrics`: exports the cluster state as Prometheus metrics."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from corotui.ring.tools import ring_sequence
 
 
 async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
-    """Serves metrics until it is interrupted. Returns the exit code."""
+    """Serve metrics until interrupted, or print the Grafana dashboard."""
     if args.dashboard:
         out.block(Path(__file__).with_name("dashboard.json").read_text(encoding="utf-8").removesuffix("\n"))
         return exit_codes.DONE
     last: Ring | None = None
     async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
-        with _served(workflow.state.cluster.name, lambda: last, *args.listen) as url, suppress(TimeoutError):
+        with _metrics_server(workflow.state.cluster.name, lambda: last, *args.listen) as url, suppress(TimeoutError):
             out.document({"event": "listening", "url": url})
-            out.info(f"The ring's metrics are at {url} until this is interrupted.")
+            out.info(f"Serving metrics at {url} (press Ctrl+C to stop).")
             async with asyncio.timeout(args.duration), aclosing(watched_ring(workflow, args, out)) as changes:
                 async for change in changes:
                     if isinstance(change, Ring):
@@ -44,27 +44,26 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
 
 
 @contextmanager
-def _served(cluster: str, ring: Callable[[], Ring | None], host: str, port: int) -> Iterator[str]:
-    """Answers each scrape, in a thread, with what `ring` returns at that moment. Yields the URL."""
+def _metrics_server(cluster: str, ring: Callable[[], Ring | None], host: str, port: int) -> Iterator[str]:
+    """Run an HTTP server in a thread and yield its URL. Each scrape exports the state that `ring` returns."""
 
     class RingCollector(Collector):
-        """What the client library asks at each scrape."""
+        """Called by the Prometheus client library for each scrape."""
 
         def collect(self) -> Iterable[Metric]:
-            seen = ring()
-            return () if seen is None else ring_metrics(cluster, seen, now=time.time())
+            current = ring()
+            return () if current is None else ring_metrics(cluster, current, now=time.time())
 
     registry = CollectorRegistry(auto_describe=False)
     registry.register(RingCollector())
     try:
         server, thread = start_http_server(port, host, registry)
     except OSError as error:
-        next_step = "Choose another with --listen."
-        raise WorkError(
-            f"{host} port {port} cannot be listened on: {error}.", changed="", next_step=next_step
-        ) from error
+        next_step = "Use --listen to choose another address or port."
+        raise WorkError(f"Cannot listen on {host} port {port}: {error}.", changed="", next_step=next_step) from error
     try:
-        yield f"http://{f'[{host}]' if ':' in host else host}:{server.server_port}/metrics"
+        url_host = f"[{host}]" if ":" in host else host
+        yield f"http://{url_host}:{server.server_port}/metrics"
     finally:
         server.shutdown()
         server.server_close()
@@ -72,83 +71,83 @@ def _served(cluster: str, ring: Callable[[], Ring | None], host: str, port: int)
 
 
 _MAX_PATHS: Final = 10_000
-"""How many links between pairs of nodes have metrics: 32 nodes with 8 links have 7,936. `link_paths` counts all."""
+"""The maximum number of (node, peer, link) series. 32 nodes with 8 links need 7,936. `link_paths` is not limited."""
 _METRICS: Final = {
-    "healthy": ("Whether the ring is exactly what the cluster directory says it must be.", ""),
-    "nodes": ("Nodes that the ring must have, and members of its largest quorate part.", "type"),
-    "findings": ("What is wrong with the ring, by the code of the finding.", "code severity"),
-    "node_reachable": ("Whether the node answers over ssh.", "node"),
-    "node_running": ("Whether corosync runs on the node and answers.", "node"),
-    "node_answer_age_seconds": ("How long ago the node answered last.", "node"),
-    "node_members": ("Members of the ring that the node is in.", "node"),
-    "node_ring_sequence": ("Number of the node's ring, which grows each time it forms.", "node"),
-    "retransmits": ("Messages sent again since corosync started on the node.", "node"),
-    "token_losses": ("Lost tokens since corosync started on the node.", "node"),
-    "quorate": ("Whether or not the cluster is quorate, as the node sees it.", "node"),
-    "quorum_votes": ("Cluster quorum votes; one line per type.", "node type"),
-    "member_votes": ("Votes of the node itself.", "node_id node local"),
-    "qdevice_votes": ("Votes of the quorum device that the node counts.", "node"),
-    "rings": ("The status of each link of a node; 1 means healthy, 0 means faulty.", "node_id node number"),
-    "ring_errors": ("The number of faulty links of a node.", "node"),
-    "link_paths": ("Ends of connections on a link, and those whose peer answers.", "link state"),
-    "link_connected": ("Whether the peer answers the node on this link.", "node peer link"),
-    "link_latency_seconds": ("Average round trip to the peer on this link.", "node peer link"),
-    "link_mtu_bytes": ("MTU that was found to the peer on this link.", "node peer link"),
-    "link_downs": ("How often this link went down since corosync started on the node.", "node peer link"),
-    "pacemaker_maintenance_mode": ("Whether the whole cluster is in maintenance mode.", ""),
-    "pacemaker_nodes": ("Nodes of Pacemaker, by their state.", "node type status"),
+    "healthy": ("Whether the cluster is healthy and matches the cluster directory.", ""),
+    "nodes": ("Number of expected nodes, and of members in the largest quorate partition.", "type"),
+    "findings": ("Number of current findings, by code and severity.", "code severity"),
+    "node_reachable": ("Whether the node is reachable over SSH.", "node"),
+    "node_running": ("Whether corosync is running and responding on the node.", "node"),
+    "node_answer_age_seconds": ("Time since the last response from the node.", "node"),
+    "node_members": ("Number of members in the node's partition.", "node"),
+    "node_ring_sequence": ("Sequence number of the node's ring ID; increases with each new membership.", "node"),
+    "retransmits": ("Messages retransmitted since corosync started on the node.", "node"),
+    "token_losses": ("Tokens lost since corosync started on the node.", "node"),
+    "quorate": ("Whether the node's partition is quorate.", "node"),
+    "quorum_votes": ("Expected votes, total votes and votes required for quorum, by type.", "node type"),
+    "member_votes": ("Number of votes that the node contributes.", "node_id node local"),
+    "qdevice_votes": ("Number of quorum device votes that the node counts.", "node"),
+    "rings": ("State of each link of the node (1 is healthy, 0 is faulty).", "node_id node number"),
+    "ring_errors": ("Number of faulty links on the node.", "node"),
+    "link_paths": ("Number of node-to-peer paths on the link, in total and connected.", "link state"),
+    "link_connected": ("Whether the node is connected to the peer on this link.", "node peer link"),
+    "link_latency_seconds": ("Average round-trip time to the peer on this link.", "node peer link"),
+    "link_mtu_bytes": ("Discovered path MTU to the peer on this link.", "node peer link"),
+    "link_downs": ("Times this link has gone down since corosync started on the node.", "node peer link"),
+    "pacemaker_maintenance_mode": ("Whether Pacemaker is in maintenance mode.", ""),
+    "pacemaker_nodes": ("Pacemaker nodes, by type and status.", "node type status"),
     "pacemaker_resources": (
-        "Whether the resource runs on the node; 0 without a node for one that runs nowhere.",
+        "Whether the resource is running on the node. A stopped resource has the value 0 and an empty node label.",
         "resource node agent",
     ),
 }
-"""Metric, without "ha_cluster_" and "corosync_" -> what it says, and the names of its labels besides `cluster`."""
+"""The help text and label names (except `cluster`) of each metric, by name without its prefix."""
 _COUNTERS: Final = ("retransmits", "token_losses", "link_downs")
-Value = tuple[str, float | None, tuple[object, ...]]
-"""The name of a metric, its value (None if it is not known), and the values of its labels."""
+Sample = tuple[str, float | None, tuple[object, ...]]
+"""A sample: the metric name, the value (None if unknown) and the label values."""
 
 
 def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
-    """The metrics of a ring. A node that does not answer has only those that say so."""
+    """Return the metrics for a cluster state. An unreachable node has only its reachability and response age."""
     metrics = {}
     for name, (text, keys) in _METRICS.items():
         kind = CounterMetricFamily if name in _COUNTERS else GaugeMetricFamily
-        owner = "" if name.startswith("pacemaker_") else "corosync_"
-        metrics[name] = kind(f"ha_cluster_{owner}{name}", text, labels=["cluster", *keys.split()])
+        subsystem = "" if name.startswith("pacemaker_") else "corosync_"
+        metrics[name] = kind(f"ha_cluster_{subsystem}{name}", text, labels=["cluster", *keys.split()])
     state = ring.pacemaker
-    above = _of_pacemaker(state) if state is not None and state.standing is Standing.KNOWN else ()
-    for name, value, labels in (*_of_the_whole(ring), *_of_nodes(ring, now), *above):
-        if value is not None:  # terminals show labels: no node may control one by its name
+    pacemaker = _pacemaker_samples(state) if state is not None and state.standing is Standing.KNOWN else ()
+    for name, value, labels in (*_cluster_samples(ring), *_node_samples(ring, now), *pacemaker):
+        if value is not None:  # labels are escaped, because they come from nodes and may be shown on a terminal
             metrics[name].add_metric([outgoing_line(str(label)) for label in (cluster, *labels)], value)
     return metrics.values()
 
 
-def _of_the_whole(ring: Ring) -> Iterator[Value]:
+def _cluster_samples(ring: Ring) -> Iterator[Sample]:
     yield "healthy", ring.healthy, ()
     yield "nodes", ring.expected_count, ("expected",)
     yield "nodes", len(ring.members), ("member",)
-    for labels, count in Counter((each.code, each.severity) for each in ring.findings).items():
+    for labels, count in Counter((finding.code, finding.severity) for finding in ring.findings).items():
         yield "findings", count, labels
     for link in ring.links:
         yield "link_paths", link.paths, (link.link, "all")
         yield "link_paths", link.connected, (link.link, "connected")
 
 
-def _of_nodes(ring: Ring, now: float) -> Iterator[Value]:
+def _node_samples(ring: Ring, now: float) -> Iterator[Sample]:
     for view in ring.nodes:
         node = (view.name,)
-        answers = view.running and not view.hung
+        is_responding = view.running and not view.hung
         yield "node_reachable", view.reachable, node
         yield "node_answer_age_seconds", max(0.0, now - view.taken_at) if view.taken_at else None, node
         if view.reachable:
-            yield "node_running", answers, node
+            yield "node_running", is_responding, node
             yield "quorate", view.quorate, node
-        if view.reachable and answers:
-            yield from _of_corosync(view)
-            yield from _of_links(view, most=_MAX_PATHS // len(ring.nodes))
+        if view.reachable and is_responding:
+            yield from _corosync_samples(view)
+            yield from _link_samples(view, limit=_MAX_PATHS // len(ring.nodes))
 
 
-def _of_corosync(view: NodeView) -> Iterator[Value]:
+def _corosync_samples(view: NodeView) -> Iterator[Sample]:
     node = (view.name,)
     yield "node_members", len(view.members), node
     yield "node_ring_sequence", ring_sequence(view.ring_id), node
@@ -162,12 +161,12 @@ def _of_corosync(view: NodeView) -> Iterator[Value]:
         yield "qdevice_votes", view.device.votes or 0, node
 
 
-def _of_links(view: NodeView, *, most: int) -> Iterator[Value]:
+def _link_samples(view: NodeView, *, limit: int) -> Iterator[Sample]:
     faulty = {link.link for link in view.links if not link.connected}
     for number in dict.fromkeys(link.link for link in view.links):
         yield "rings", number not in faulty, (view.node_id or "", view.name, number)
     yield "ring_errors", len(faulty), (view.name,)
-    for link in view.links[:most]:
+    for link in view.links[:limit]:
         ends = (view.name, link.peer, link.link)
         yield "link_connected", link.connected, ends
         yield "link_downs", link.down_count, ends
@@ -176,7 +175,7 @@ def _of_links(view: NodeView, *, most: int) -> Iterator[Value]:
             yield "link_mtu_bytes", link.mtu, ends
 
 
-def _of_pacemaker(state: Pacemaker) -> Iterator[Value]:
+def _pacemaker_samples(state: Pacemaker) -> Iterator[Sample]:
     yield "pacemaker_maintenance_mode", state.maintenance, ()
     for node in state.nodes:
         yield "pacemaker_nodes", 1, (node.name, "remote" if node.is_remote else "member", node.state)

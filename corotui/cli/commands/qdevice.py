@@ -1,4 +1,4 @@
-"""`corotui qdevice add [USER@]HOST | remove | status`."""
+"""`corotui qdevice`: adds, removes or shows the quorum device."""
 
 from __future__ import annotations
 
@@ -27,10 +27,9 @@ from corotui.workflow.workflow import Workflow
 
 
 async def qdevice(args: argparse.Namespace, out: Output) -> int:
-    """Runs the subcommand. Returns the exit code."""
     if args.action == "status":
         return await _status(args, out)
-    if args.action == "add" and is_cluster(args.host):  # `qdevice add DIR HOST` is allowed, too
+    if args.action == "add" and is_cluster(args.host):  # `qdevice add DIR HOST` is also accepted
         args.host, args.directory = args.directory, args.host
 
     async def prepare(workflow: Workflow) -> Change[QdevicePlan]:
@@ -69,7 +68,7 @@ async def _status(args: argparse.Namespace, out: Output) -> int:
 
 
 def print_plan(out: Output, plan: QdevicePlan) -> None:
-    """Prints what would be done, with node, command, risk and way back of each step."""
+    """Print the plan with the node, command, risk and rollback of each step."""
     out.document({"event": "plan", **plan.to_json()})
     if plan.is_done:
         out.data("Nothing to change.")
@@ -81,7 +80,7 @@ def print_plan(out: Output, plan: QdevicePlan) -> None:
 def print_status(
     out: Output, reports: Sequence[QdeviceReport], ring: Ring, findings: Sequence[Finding], unfinished: str
 ) -> None:
-    """Prints a line for each node, the votes, and what is wrong. `unfinished`: what an interrupted change left."""
+    """Print one line per node, the votes and the findings. `unfinished` describes an interrupted change, if any."""
     view = voting_view(ring)
     device = next((report for report in reports if report.configured), None)
     out.document(
@@ -96,10 +95,10 @@ def print_status(
         }
     )
     if device is None:
-        out.data("There is no quorum device.")
+        out.data("No quorum device is configured.")
     else:
         out.data(f"qdevice {device.algorithm} on {device.host}:{device.port}, TLS {device.tls}")
-        for row in (("node", "service", "connection", "vote", "certificate until"), *map(_row, reports)):
+        for row in (("node", "service", "connection", "vote", "certificate expires"), *map(_row, reports)):
             out.data("".join(f"{cell:14}" for cell in row).rstrip())
         out.lines(votes_words(ring))
     if unfinished:
@@ -112,7 +111,7 @@ def _row(report: QdeviceReport) -> tuple[str, ...]:
         return report.node, report.error
     return (
         report.node,
-        report.active if report.installed else "absent",
+        report.active if report.installed else "not installed",
         report.status.state if report.status else "—",
         "cast" if report.votes else "not cast",
         day(report.certificate.not_after) if report.certificate else "none",
@@ -120,9 +119,12 @@ def _row(report: QdeviceReport) -> tuple[str, ...]:
 
 
 def unfinished_sentence(change: DeviceChange) -> str:
-    """What an interrupted change is, and what to do about it."""
-    where = f" at its step {change.last_step}" if change.last_step else ""
+    """Describe an interrupted change of the quorum device and how to recover from it."""
+    where = f" at step {change.last_step}" if change.last_step else ""
     if change.undo_began:
-        return f"A `qdevice {change.action}` failed{where} and is not undone: `corotui recover` takes the device out."
-    back = ", `corotui recover --undo` takes the device out again" if change.action == "add" else ""
-    return f"A `qdevice {change.action}` was interrupted{where}: `corotui recover` finishes it{back}."
+        return (
+            f"`qdevice {change.action}` failed{where}, and its rollback is incomplete. "
+            "Run `corotui recover` to remove the device."
+        )
+    undo = ", or `corotui recover --undo` to remove the device" if change.action == "add" else ""
+    return f"`qdevice {change.action}` was interrupted{where}. Run `corotui recover` to finish it{undo}."

@@ -1,4 +1,4 @@
-"""`corotui ready`: says whether corosync 3.2 takes the rings as they are, and makes a ring ready."""
+"""`corotui ready`: checks whether clusters are compatible with corosync 3.2, and prepares them for it."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from corotui.workflow.workflow import Workflow
 
 
 async def ready(args: argparse.Namespace, out: Output) -> int:
-    """Says what each ring lacks, or makes one ready. Returns the exit code."""
+    """Report what each cluster needs for corosync 3.2, or prepare one cluster with --apply."""
     if args.apply:
         if len(args.directories) > 1:
-            raise UsageError("--apply is for one cluster.", changed="")
+            raise UsageError("--apply accepts only one cluster directory.", changed="")
         args.directory = next(iter(args.directories), ".")
         return await run_command(args, out, lambda gate: gate.run(partial(_prepare, args, out, gate.workflow)))
-    directories = [Path(each) for each in args.directories] or known_clusters(Path())
+    directories = [Path(directory) for directory in args.directories] or known_clusters(Path())
     prompter = TerminalPrompter(out, accept_new_host_keys=args.accept_new_host_keys)
     clusters = [cluster async for cluster in survey(directories, prompter, on_disk=True)]
     codes = print_overview(clusters, out)
@@ -40,14 +40,14 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
             out.lines(
                 [
                     "",
-                    f"{cluster.name} comes to corosync 3.2 in three steps:",
-                    f"  1. `{stop}`: corosync 3 does not talk to older releases.",
-                    "  2. Install corosync 3 on all nodes, as by an upgrade of the distribution.",
-                    f"  3. `{apply}` converts corosync.conf and starts the ring.",
+                    f"To upgrade {cluster.name} to corosync 3.2:",
+                    f"  1. Run `{stop}`. corosync 3 cannot communicate with older releases.",
+                    "  2. Install corosync 3 on all nodes, for example by upgrading the distribution.",
+                    f"  3. Run `{apply}` to convert corosync.conf and start the cluster.",
                 ]
             )
         elif cluster.need or (cluster.need is None and cluster.ring is not None and cluster.ring.is_heard):
-            out.info(f"`{apply}` shows the change and its price, and asks.")
+            out.info(f"Run `{apply}` to review and apply the required change.")
     codes += [exit_codes.FAILED for cluster in clusters if cluster.need != Need.NOTHING]
     return max(codes, default=exit_codes.DONE)
 

@@ -1,4 +1,4 @@
-"""`corotui status`, `watch` and `history`: the ring now, as it changes, and as it was."""
+"""`corotui status`, `watch` and `history`: show the current state, live events and history of a cluster."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ from corotui.workflow.workflow import Workflow
 
 
 async def status(args: argparse.Namespace, out: Output) -> int:
-    """Asks the nodes once and prints the ring. Returns the exit code."""
+    """Query the nodes once and print the state of the cluster."""
     if args.all:
         return await _list_clusters(args, out)
     async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
@@ -59,9 +59,9 @@ async def status(args: argparse.Namespace, out: Output) -> int:
 
 
 def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:
-    """Prints an error of `status --check` as UNKNOWN: monitoring takes exit codes 1 and 2 for WARNING and CRITICAL.
+    """Print an error of `status --check` as UNKNOWN and return that exit code. Return None for other command lines.
 
-    Returns that exit code; None for other command lines, whose errors are printed as usual.
+    Monitoring systems would interpret the usual exit codes 1 and 2 as WARNING and CRITICAL.
     """
     if "--check" not in arguments:
         return None
@@ -71,30 +71,30 @@ def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:
 
 
 async def _list_clusters(args: argparse.Namespace, out: Output) -> int:
-    """Prints a line for each known cluster. Asks no question: the line of a cluster that needs an answer says so."""
+    """Print one line per known cluster. Never prompts: a cluster that requires a prompt is listed with an error."""
     directories = known_clusters(Path(args.directory))
-    out.show_status(f"asking {format_count(len(directories), 'cluster')} ...")
+    out.show_status(f"querying {format_count(len(directories), 'cluster')} ...")
     prompter = NonInteractive(accept_new_host_keys=args.accept_new_host_keys)
     clusters = [cluster async for cluster in survey(directories, prompter)]
     codes = print_overview(clusters, out)
     if not clusters:
-        out.info("No cluster is known yet. `corotui new DIR` creates one, `corotui practice` one to practise on.")
+        out.info("No clusters found. Run `corotui new DIR` to create one, or `corotui practice` to try corotui.")
     codes += [ring_exit_code(cluster.ring) for cluster in clusters if cluster.ring is not None]
     return max(codes, default=exit_codes.DONE)
 
 
 def ring_exit_code(ring: Ring) -> int:
-    """The exit code for a ring. A node that could not be reached outweighs what the other nodes say."""
+    """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
     if not all(node.reachable for node in ring.nodes):
         return exit_codes.UNREACHABLE
     return exit_codes.DONE if ring.healthy and ring.above is not Severity.ERROR else exit_codes.FAILED
 
 
-_MAX_TEXT = 300  # characters before the performance data; some notifications are text messages
+_MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
 
 
 class CheckState(IntEnum):
-    """The states of a service. Their numbers are the exit codes of a plugin."""
+    """Service states of a monitoring plugin. The values are its exit codes."""
 
     OK = 0
     WARNING = 1
@@ -103,9 +103,10 @@ class CheckState(IntEnum):
 
 
 def check_state(ring: Ring) -> CheckState:
-    """Judges the ring and what runs above it. Without quorum, or with two quorate rings, services are in danger.
+    """Return the monitoring state of corosync and Pacemaker.
 
-    While nodes that may have quorum do not answer, the state is UNKNOWN.
+    A loss of quorum or a second quorate partition is CRITICAL, because it endangers the services. The state is UNKNOWN
+    while nodes that may have quorum are unreachable.
     """
     if not ring.is_heard or ring.unheard:
         return CheckState.UNKNOWN
@@ -116,8 +117,8 @@ def check_state(ring: Ring) -> CheckState:
 
 
 def check_line(cluster: str, ring: Ring) -> str:
-    """The line for a ring: its members, the gravest finding and how many more there are, and figures."""
-    text = f"{cluster}: {ring_words(ring)}"
+    """Return the plugin output: membership, the most severe finding, the number of others, and performance data."""
+    text = f"{cluster}: {membership_summary(ring)}"
     if ring.findings:
         text += f". {ring.findings[0].what}"
         if len(ring.findings) > 1:
@@ -126,12 +127,12 @@ def check_line(cluster: str, ring: Ring) -> str:
 
 
 def state_line(state: CheckState, text: str) -> str:
-    """A line without performance data. These begin with a "|", so the text must have none."""
+    """Return the plugin output without performance data. "|" is replaced, because it starts the performance data."""
     return f"COROSYNC {state.name} - {excerpt(text.replace('|', '/'), _MAX_TEXT)}"
 
 
 def _performance_data(ring: Ring) -> list[str]:
-    """Figures for monitoring, each as label=value;warning;critical;minimum;maximum. The range "3:" warns below 3."""
+    """Return performance data as label=value;warning;critical;minimum;maximum. The range "3:" alerts below 3."""
     data = [f"nodes={len(ring.members)};{ring.expected_count}:;;0;{ring.expected_count}"]
     running = [view for view in ring.nodes if view.reachable and view.running]
     voting = voting_view(ring)
@@ -149,30 +150,31 @@ def _performance_data(ring: Ring) -> list[str]:
 
 
 def print_overview(clusters: Sequence[ClusterOverview], out: Output) -> list[int]:
-    """Prints a line for each cluster, the gravest state first. Returns the exit codes of those that gave no answer."""
+    """Print one line per cluster, most severe first. Return the exit codes of clusters that could not be queried."""
     out.document({"clusters": clusters})
-    width = max((len(each.name) for each in clusters), default=0)
-    state_width = max((len(each.summary) for each in clusters if each.error is None), default=0)
-    for each in sorted(clusters, key=lambda each: (each.severity.rank, each.name, each.directory)):
-        out.data(f"{out.mark(each.severity)} {each.name:{width}}  {each.summary:{state_width}}  {each.directory}")
-    return [each.error.exit_code for each in clusters if each.error is not None]
+    width = max((len(cluster.name) for cluster in clusters), default=0)
+    state_width = max((len(cluster.summary) for cluster in clusters if cluster.error is None), default=0)
+    for cluster in sorted(clusters, key=attrgetter("severity.rank", "name", "directory")):
+        mark = out.mark(cluster.severity)
+        out.data(f"{mark} {cluster.name:{width}}  {cluster.summary:{state_width}}  {cluster.directory}")
+    return [cluster.error.exit_code for cluster in clusters if cluster.error is not None]
 
 
 async def watch(args: argparse.Namespace, out: Output) -> int:
-    """Prints the changes of the ring until it is interrupted. Returns the exit code."""
+    """Print cluster events until interrupted, or until the limit of --for or --count is reached."""
     last: Ring | None = None
     change_count = 0
     async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
         with suppress(TimeoutError):
             async with (
                 asyncio.timeout(args.duration),
-                asyncio.TaskGroup() as beside,
+                asyncio.TaskGroup() as tasks,
                 aclosing(watched_ring(workflow, args, out)) as changes,
             ):
-                logs = beside.create_task(_print_logs(workflow, out)) if args.logs else None
+                logs = tasks.create_task(_print_logs(workflow, out)) if args.logs else None
                 async for change in changes:
                     if isinstance(change, Ring):
-                        if last is None or _gist(last) != _gist(change):
+                        if last is None or _significant_fields(last) != _significant_fields(change):
                             out.document({"event": "ring", **change.to_json()})
                         if last is None:
                             print_ring(out, workflow.state.cluster.name, change, now=time.time())
@@ -191,7 +193,7 @@ async def watch(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _print_logs(workflow: Workflow, out: Output) -> None:
-    """Prints each line that a node logs."""
+    """Print the corosync log lines of all nodes as they arrive."""
     async with aclosing(workflow.ring.logged_lines()) as lines:
         async for line in lines:
             out.document({"event": "log", "at": line.at, "node": line.node, "text": line.text})
@@ -199,8 +201,8 @@ async def _print_logs(workflow: Workflow, out: Output) -> None:
             out.flush()
 
 
-def _gist(ring: Ring) -> object:
-    """The part of a ring whose change is worth a new document."""
+def _significant_fields(ring: Ring) -> object:
+    """Return the fields of the cluster state whose change causes a new JSON document."""
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
     return ring.healthy, ring.quorate, ring.members, findings
 
@@ -208,9 +210,9 @@ def _gist(ring: Ring) -> object:
 async def watched_ring(
     workflow: Workflow, args: argparse.Namespace, out: Output
 ) -> AsyncGenerator[Ring | RingEvent, None]:
-    """Yields the ring and its changes, until it is closed. `args` are those of `watch_arguments`.
+    """Yield cluster states and events until closed. `args` provides --interval, --record and --hooks.
 
-    If the history or a hook fails, that is said, and the watch goes on.
+    If recording or a hook fails, the failure is reported and monitoring continues.
     """
     hooks = read_hooks(args.hooks) if args.hooks else ()
     async with (
@@ -223,20 +225,20 @@ async def watched_ring(
             yield change
 
 
-_MAX_RUNS = 1_000  # the newest things done to a cluster that are listed
-_SHORT_GAP = 60.0  # seconds: when a console is closed and opened again, or a new one takes over, that is no news
+_MAX_RUNS = 1_000  # number of most recent operations to list
+_SHORT_GAP = 60.0  # seconds; shorter gaps, such as a restart of the console, are not shown
 
 
 async def history(args: argparse.Namespace, out: Output) -> int:
-    """Prints changes or a past state. Returns the exit code."""
+    """Print the recorded events, or the state of the cluster at a past time."""
     if args.csv and (args.at is not None or out.json):
-        raise UsageError("--csv is for changes, without --at and --json.", changed="")
+        raise UsageError("--csv cannot be combined with --at or --json.", changed="")
     now = time.time()
     moment = parse_past(args.since if args.at is None else args.at, now)
     directory = Directory.open(args.directory)
     if not history_path(directory).exists():
-        next_step = "The console writes it while it watches the ring, and so does `corotui watch --record`."
-        raise WorkError("This ring has no history yet.", changed="", next_step=next_step)
+        next_step = "To record it, run `corotui watch --record` or keep the console open on the Ring screen."
+        raise WorkError("No history has been recorded for this cluster yet.", changed="", next_step=next_step)
     with read_history(directory) as history:
         if args.at is None:
             _print_changes(directory, history, moment, now, args, out)
@@ -248,40 +250,42 @@ async def history(args: argparse.Namespace, out: Output) -> int:
 def _print_changes(
     directory: Directory, history: HistoryReader, since: float, now: float, args: argparse.Namespace, out: Output
 ) -> None:
-    """Prints what happened to the ring, what was done to it by whom, and when nobody looked for long."""
+    """Print the recorded events, the operations with their operators, and long gaps in monitoring."""
     events = list(history.events(since, now))
-    unseen = list(gaps(history.watched(since, now), since, now))
+    monitoring_gaps = list(gaps(history.watched(since, now), since, now))
     with Journal(directory) as journal:
         runs = [run for run in journal.runs(_MAX_RUNS) if run.began >= since]
-    done = [
+    operations = [
         RingEvent(run.began, EventKind.OPERATION, fields=EventFields(title=run.title, operator=run.operator or None))
         for run in runs
     ]
-    out.document({"since": since, "until": now, "events": events, "gaps": unseen, "runs": done})
+    out.document({"since": since, "until": now, "events": events, "gaps": monitoring_gaps, "runs": operations})
     unmonitored = [
         RingEvent(gap.began, EventKind.NOT_MONITORED, fields=EventFields(until=gap.ended))
-        for gap in unseen
+        for gap in monitoring_gaps
         if (gap.ended or now) - gap.began >= _SHORT_GAP
     ]
-    changes = sorted((*done, *events, *unmonitored), key=attrgetter("at"))
+    changes = sorted((*operations, *events, *unmonitored), key=attrgetter("at"))
     if args.csv:
         out.lines(csv_lines(changes))
     elif changes:
-        for day, of_day in groupby(changes, lambda change: format_moment(change.at).partition(" ")[0]):
-            out.lines([day, *(event_line(change, out) for change in of_day)])
+        for day, daily_changes in groupby(changes, lambda change: format_moment(change.at).partition(" ")[0]):
+            out.lines([day, *(event_line(change, out) for change in daily_changes)])
     else:
-        out.info(f"Nothing changed since {format_moment(since)}.")
+        out.info(f"No events were recorded since {format_moment(since)}.")
 
 
 def _print_state(directory: Directory, history: HistoryReader, at: float, now: float, out: Output) -> None:
     past = past_ring(history, at, now)
     if past is None:
-        raise WorkError(f"Nothing is known of {format_moment(at)}: nobody had looked yet.", changed="")
+        raise WorkError(f"The recorded history begins after {format_moment(at)}.", changed="")
     out.document({"at": at, "seen_at": past.seen_at, "gap": past.gap, "ring": past.ring})
-    unseen = f" Nobody looked at that time. This was seen last before, at {format_moment(past.seen_at)}:"
-    out.lines([f"The past: {format_moment(at)}, {format_age(now - at)} ago.{unseen if past.gap else ''}", ""])
+    out.data(f"State at {format_moment(at)} ({format_age(now - at)} ago)")
+    if past.gap:
+        out.data(f"The cluster was not monitored at that time. Showing the state at {format_moment(past.seen_at)}.")
+    out.data()
     print_ring(out, directory.read_cluster().name, past.ring, now=past.seen_at)
-    out.findings(past.ring.findings, title="What was found then:")
+    out.findings(past.ring.findings, title="Findings at that time:")
 
 
 _CSV_KEYS = ("text", "severity", "node", "detail", "kind", "source", "message", "message_detail", "fields")
@@ -289,9 +293,10 @@ _CSV_KEYS = ("text", "severity", "node", "detail", "kind", "source", "message", 
 
 
 def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
-    """The changes as CSV with a header. Times are in the time zone of this machine.
+    """Return events as CSV lines with a header. Times are in the local time zone.
 
-    A spreadsheet takes a cell that begins with one of `=+-@` for a formula, and names come from nodes.
+    Cells that begin with one of `=+-@` are escaped, because they contain text from nodes and a spreadsheet would
+    evaluate them as formulas.
     """
     table = io.StringIO()
     rows = csv.writer(table, lineterminator="\n")
@@ -305,22 +310,26 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
-    """A headline, then nodes, links and quorum device as the console shows them."""
+    """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
     state = ""
     if ring.is_heard:
         state = "healthy, " if ring.healthy else "not healthy, "
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), {}, context)
-    # The events below the rule belong to the console alone.
+    # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
-    out.lines([f"{cluster}: {state}{ring_words(ring)}", *votes_words(ring)], lines_of(plain_text(rows).rstrip()))
+    out.lines(
+        [f"{cluster}: {state}{membership_summary(ring)}", *votes_words(ring)], lines_of(plain_text(rows).rstrip())
+    )
 
 
 def event_line(event: RingEvent, out: Output) -> str:
-    """A change on one line, with the time of day."""
+    """Format an event as one line that starts with the time of day."""
     return f"{format_clock(event.at)} {out.mark(event.severity)} {event.text:<34} {event.detail}".rstrip()
 
 
-def ring_words(ring: Ring) -> str:
-    """How many nodes are in the ring, and whether it has quorum."""
-    return f"{ring.member_count} nodes in the ring, {ring.quorum_words}" if ring.is_heard else "no node answers"
+def membership_summary(ring: Ring) -> str:
+    """Describe the number of members and the quorum state."""
+    if not ring.is_heard:
+        return "no node is responding"
+    return f"{ring.member_count} nodes in the cluster, {ring.quorum_words}"

@@ -84,7 +84,7 @@ def _show(args: argparse.Namespace, out: Output, shown: FixPlan) -> None:
 
 
 async def pull(args: argparse.Namespace, out: Output) -> int:
-    """Writes the nodes' file into the directory and prints what that changes. Returns the exit code."""
+    """Copy the nodes' corosync.conf into the cluster directory and print the changes."""
     async with open_workflow(args, out, show_waiting=True) as workflow:
         before = workflow.state.conf
         await workflow.edit.pull(args.source)
@@ -93,13 +93,16 @@ async def pull(args: argparse.Namespace, out: Output) -> int:
     out.document({"directory": args.directory, "changed": conf != before, **diff.to_json()})
     for change in diff.changes if before is not None else ():
         out.data(change.past_sentence)
-    whose = f"of {args.source}" if args.source else "of the nodes"
-    out.info(f"corosync.conf is that {whose}{' already' if conf == before else ' now'}.")
-    return 0
+    source = args.source or "the nodes"
+    if conf == before:
+        out.info(f"corosync.conf already matches the file on {source}.")
+    else:
+        out.info(f"Imported corosync.conf from {source}.")
+    return exit_codes.DONE
 
 
 async def restore(args: argparse.Namespace, out: Output) -> int:
-    """Rolls out an earlier configuration, or lists the generations. Returns the exit code."""
+    """Roll out an earlier configuration, or list the generations."""
     generation = _generation(take_directory(args, args.positionals))
     if args.list:
         return _list_generations(Directory.open(args.directory), out)
@@ -115,11 +118,11 @@ async def restore(args: argparse.Namespace, out: Output) -> int:
 
 
 def _generation(words: Sequence[str]) -> int | None:
-    """The number of a generation, which may follow the directory on the command line; None without one."""
+    """Parse the optional generation number that follows DIR on the command line."""
     if not words:
         return None
     if len(words) > 1 or not re.fullmatch("[0-9]{1,9}", words[0]):
-        raise UsageError(f"{words[0]!r} is neither a cluster directory nor the number of a generation.", changed="")
+        raise UsageError(f"{words[0]!r} is neither a cluster directory nor a generation number.", changed="")
     return int(words[0])
 
 
@@ -135,5 +138,5 @@ def _list_generations(directory: Directory, out: Output) -> int:
         out.data(f"{generation.number:4}  {format_moment(generation.at)}  {generation.sha256[:12]}  {change}{note}")
     out.document({"generations": listed})
     if not generations:
-        out.info("Nothing was rolled out from this directory yet.")
+        out.info("No configuration has been rolled out from this directory yet.")
     return exit_codes.DONE
