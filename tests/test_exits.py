@@ -1,4 +1,4 @@
-"""Text leaves for a terminal through few modules, which make it visible. Nothing writes past them."""
+"""Only a few modules write to the terminal, and they escape control characters."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ import pytest
 
 PACKAGE = Path(__file__).parents[1] / "corotui"
 STREAMS = {"stdout", "stderr", "__stdout__", "__stderr__"}
-QUESTIONS = {"isatty", "fileno", "encoding", "flush"}  # of a stream; they write nothing
+HARMLESS_ATTRIBUTES = {"isatty", "fileno", "encoding", "flush"}  # stream attributes that write no text
 
-# Module: why it may hold the streams.
-EXITS = {
-    "bootstrap.py": "runs before corotui's own modules can",
-    "cli/output.py": "the exit of the command line",
-    "console/terminal/app.py": "the exit of the console while it has no screen",
+# The modules that may use the standard streams, each with its reason.
+OUTPUT_MODULES = {
+    "bootstrap.py": "runs before corotui's other modules can be imported",
+    "cli/output.py": "writes the output of commands",
+    "console/terminal/app.py": "writes the console's output while the screen is inactive",
 }
-NOT_FOR_TEXT = {
-    "__init__.py": "tells an old Python which one it takes",
+EXEMPT_MODULES = {
+    "__init__.py": "prints the required Python version",
     "__main__.py": "prints the version",
-    "cli/completion.py": "gives a shell its words; names that are none are left out",
-    "console/style.py": "asks for the encoding",
-    "console/terminal/driver.py": "hands Textual's frames to the terminal",
+    "cli/completion.py": "prints completions and omits invalid node names",
+    "console/style.py": "reads the encoding",
+    "console/terminal/driver.py": "writes Textual's frames to the terminal",
 }
 
 
@@ -32,18 +32,20 @@ def modules(folder: str = "") -> Iterator[tuple[str, ast.Module]]:
         yield str(path.relative_to(PACKAGE)), ast.parse(path.read_text("utf-8"))
 
 
-def ways_out(tree: ast.Module) -> Iterator[str]:
-    """Each use of print, input, getpass, os.write or a standard stream, but for questions about a stream."""
-    questions = {
-        id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Attribute) and node.attr in QUESTIONS
+def terminal_writes(tree: ast.Module) -> Iterator[str]:
+    """Yield each use of print, input, getpass or a standard stream that could write text."""
+    harmless = {
+        id(node.value)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Attribute) and node.attr in HARMLESS_ATTRIBUTES
     }
     for node in ast.walk(tree):
         match node:
             case ast.Call(func=ast.Name(id="print" | "input" as name)):
                 yield f"line {node.lineno}: {name}()"
-            case ast.Attribute(value=ast.Name(id="sys"), attr=name) if name in STREAMS and id(node) not in questions:
+            case ast.Attribute(value=ast.Name(id="sys"), attr=name) if name in STREAMS and id(node) not in harmless:
                 yield f"line {node.lineno}: sys.{name}"
-            case ast.ImportFrom(module="sys", names=names) if {each.name for each in names} & STREAMS:
+            case ast.ImportFrom(module="sys", names=names) if {alias.name for alias in names} & STREAMS:
                 yield f"line {node.lineno}: a stream is imported"
             case (
                 ast.Attribute(value=ast.Name(id="getpass"), attr="getpass")
@@ -53,27 +55,29 @@ def ways_out(tree: ast.Module) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("source", ["print(1)", "import sys\nsys.stderr.write('x')", "import sys\nf = sys.stdout"])
-def test_the_check_sees_a_way_out(source: str) -> None:
-    assert list(ways_out(ast.parse(source)))
+def test_check_detects_terminal_write(source: str) -> None:
+    assert list(terminal_writes(ast.parse(source)))
 
 
-def test_nothing_else_writes_to_the_terminal() -> None:
-    found = {name: list(ways_out(tree)) for name, tree in modules() if name not in EXITS | NOT_FOR_TEXT}
-    assert {name: ways for name, ways in found.items() if ways} == {}
+def test_only_listed_modules_write_to_terminal() -> None:
+    found = {
+        name: list(terminal_writes(tree)) for name, tree in modules() if name not in OUTPUT_MODULES | EXEMPT_MODULES
+    }
+    assert {name: writes for name, writes in found.items() if writes} == {}
 
 
-@pytest.mark.parametrize("name", EXITS)
-def test_an_exit_makes_text_visible(name: str) -> None:
+@pytest.mark.parametrize("name", OUTPUT_MODULES)
+def test_output_module_escapes_text(name: str) -> None:
     source = (PACKAGE / name).read_text("utf-8")
     assert "outgoing_" in source
-    assert list(ways_out(ast.parse(source))), "it is no exit any more"
+    assert list(terminal_writes(ast.parse(source))), "the module no longer writes to the terminal"
 
 
-def test_command_lines_are_parsed_by_the_parser_that_makes_messages_visible() -> None:
-    made = {
+def test_no_module_creates_plain_argument_parser() -> None:
+    users = {
         name
         for name, tree in modules()
         for node in ast.walk(tree)
         if isinstance(node, ast.Call) and ast.unparse(node.func) == "argparse.ArgumentParser"
     }
-    assert made == set()
+    assert users == set()

@@ -1,4 +1,4 @@
-"""Three machines and a cluster directory; what `--json` prints is compared with its schema."""
+"""Fixtures for command tests: three fake machines, a cluster directory, and schema validation of `--json` output."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ __all__ = ["_described_documents", "conf", "directory", "formed", "machines", "r
 @pytest.fixture
 def no_sshd(tmp_path: Path) -> str:
     """A cluster directory whose only node has no sshd."""
-    made = Directory.create(tmp_path / "db", "db")
-    made.add_node(Node("a", "127.0.0.1", ssh=Ssh(port=1)))
-    return str(made.path)
+    created = Directory.create(tmp_path / "db", "db")
+    created.add_node(Node("a", "127.0.0.1", ssh=Ssh(port=1)))
+    return str(created.path)
 
 
 @pytest.fixture(autouse=True)
-def _no_cluster_is_known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def _empty_known_clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))

@@ -1,4 +1,4 @@
-"""What `corotui adopt` takes from the corosync.conf of a node, and what it refuses."""
+"""`corotui adopt`: importing a node's corosync.conf, and parsing node arguments."""
 
 from __future__ import annotations
 
@@ -30,28 +30,28 @@ def conf_of(count: int) -> str:
     return f"totem {{\n cluster_name: db\n}}\nnodelist {{\n{''.join(nodes)}}}\n"
 
 
-ASKED = Node("asked", "db.example")
-WHOLE = facts("node1", conf=conf_of(3))
-CUT = replace(WHOLE, corosync=replace(WHOLE.corosync, conf="totem {"))
+CONTACT = Node("contact", "db.example")
+COMPLETE = facts("node1", conf=conf_of(3))
+TRUNCATED = replace(COMPLETE, corosync=replace(COMPLETE.corosync, conf="totem {"))
 
 
-def test_a_ring_of_the_largest_size_is_adopted() -> None:
+def test_adopt_accepts_maximum_cluster_size() -> None:
     text = conf_of(MAX_NODES)
-    name, nodes, conf = _adopted(ASKED, facts("node1", conf=text), fallback_name="x")
+    name, nodes, conf = _adopted(CONTACT, facts("node1", conf=text), fallback_name="x")
     assert (name, len(nodes), nodes[0].host, conf) == ("db", MAX_NODES, "db.example", text.encode())
 
 
-def test_the_others_are_reached_on_the_link_by_which_the_first_one_was() -> None:
+def test_adopt_uses_link_of_contacted_node_for_ssh() -> None:
     text = conf_of(2).replace("nodeid: 1", "ring1_addr: 10.78.0.1").replace("nodeid: 2", "ring1_addr: 10.78.0.2")
-    _, nodes, _ = _adopted(Node("asked", "10.78.0.1"), facts("node1", conf=text), fallback_name="x")
+    _, nodes, _ = _adopted(Node("contact", "10.78.0.1"), facts("node1", conf=text), fallback_name="x")
     assert [node.host for node in nodes] == ["10.78.0.1", "10.78.0.2"]
 
 
-def test_the_node_that_was_asked_is_known_by_a_ring_address_on_lo() -> None:
-    told = replace(
+def test_adopt_identifies_contacted_node_by_address_on_loopback() -> None:
+    node_facts = replace(
         facts("node1", conf=conf_of(3)), hostname="web", fqdn="web", interfaces=(interface("lo", "10.77.0.2/32"),)
     )
-    _, nodes, _ = _adopted(ASKED, told, fallback_name="x")
+    _, nodes, _ = _adopted(CONTACT, node_facts, fallback_name="x")
     assert [node.host for node in nodes] == ["10.77.0.1", "db.example", "10.77.0.3"]
 
 
@@ -59,13 +59,13 @@ def test_the_node_that_was_asked_is_known_by_a_ring_address_on_lo() -> None:
     ("cluster", "directory", "name"),
     [("db", "x", "db"), ("my cluster", "x", "x"), ("München", "x", "x"), ("my cluster", "my folder", "cluster")],
 )
-def test_a_cluster_whose_name_cluster_toml_cannot_have_is_adopted(cluster: str, directory: str, name: str) -> None:
+def test_adopt_replaces_invalid_cluster_name(cluster: str, directory: str, name: str) -> None:
     text = conf_of(3).replace("cluster_name: db", f"cluster_name: {cluster}").encode()
-    found, _, conf = _adopted(ASKED, facts("node1", conf=text.decode("latin-1")), fallback_name=directory)
+    found, _, conf = _adopted(CONTACT, facts("node1", conf=text.decode("latin-1")), fallback_name=directory)
     assert (found, conf) == (name, text)
 
 
-def test_nodes_whose_names_cluster_toml_cannot_have_are_called_by_their_numbers() -> None:
+def test_adopt_derives_invalid_node_names_from_node_id() -> None:
     nodes = (
         "name: n1\nnodeid: 1\nring0_addr: fd00::1",
         "nodeid: 5\nring0_addr: fd00::2",
@@ -73,7 +73,7 @@ def test_nodes_whose_names_cluster_toml_cannot_have_are_called_by_their_numbers(
         "nodeid: 4\nring0_addr: 10.0.0.4",
     )
     text = "nodelist {\n" + "".join(f"node {{\n{node}\n}}\n" for node in nodes) + "}\n"
-    _, adopted, _ = _adopted(Node("asked", "10.0.0.4"), facts("node1", conf=text), fallback_name="db")
+    _, adopted, _ = _adopted(Node("contact", "10.0.0.4"), facts("node1", conf=text), fallback_name="db")
     assert [(node.name, node.host) for node in adopted] == [
         ("n1", "fd00::1"),
         ("node5", "fd00::2"),
@@ -83,32 +83,32 @@ def test_nodes_whose_names_cluster_toml_cannot_have_are_called_by_their_numbers(
 
 
 @pytest.mark.parametrize(
-    ("node_facts", "what"),
+    ("node_facts", "pattern"),
     [
-        (CUT, "only 7 of"),
-        (facts("node1", conf="totem {\n}\n"), "no nodelist"),
-        (facts("node1"), f"no {CONF_PATH}"),
+        (TRUNCATED, r"\b7\b"),
+        (facts("node1", conf="totem {\n}\n"), "nodelist"),
+        (facts("node1"), CONF_PATH),
     ],
 )
-def test_a_file_that_is_missing_cut_or_beyond_a_ring_is_refused(node_facts: NodeFacts, what: str) -> None:
-    with pytest.raises(WorkError, match=what) as refused:
-        _adopted(ASKED, node_facts, fallback_name="x")
-    assert refused.value.node == "asked"
+def test_adopt_rejects_missing_truncated_or_nodeless_conf(node_facts: NodeFacts, pattern: str) -> None:
+    with pytest.raises(WorkError, match=pattern) as refused:
+        _adopted(CONTACT, node_facts, fallback_name="x")
+    assert refused.value.node == "contact"
 
 
-def use_node(monkeypatch: pytest.MonkeyPatch, told: NodeFacts) -> None:
-    """What `adopt` asks says this. There is no host db."""
+def use_node(monkeypatch: pytest.MonkeyPatch, node_facts: NodeFacts) -> None:
+    """Make `adopt` receive these facts from every host except db, whose name does not resolve."""
 
-    async def ask(node: Node, *_: object) -> NodeFacts:
+    async def query(node: Node, *_: object) -> NodeFacts:
         if node.host == "db":
             raise NodeUnreachableError("its name is not known", node="db", stage="resolve")
-        return told
+        return node_facts
 
-    monkeypatch.setattr("corotui.workflow.clusters._ask", ask)
+    monkeypatch.setattr("corotui.workflow.clusters._ask", query)
 
 
 @pytest.mark.parametrize("where", [".", "new", "empty"])
-def test_the_directory_may_be_the_one_in_which_the_operator_stands(
+def test_adopt_accepts_current_new_or_empty_directory(
     where: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     here = tmp_path / "ring"
@@ -126,16 +126,16 @@ def test_the_directory_may_be_the_one_in_which_the_operator_stands(
 @pytest.mark.parametrize(
     "words", ["db root@n1", "root@n1 db", "db 10.77.0.1", "10.77.0.1 db", "db n1", "n1 db", "./db n1"]
 )
-def test_the_directory_stands_before_or_behind_the_host(
+def test_adopt_accepts_directory_and_host_in_either_order(
     words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    use_node(monkeypatch, WHOLE)
+    use_node(monkeypatch, COMPLETE)
     monkeypatch.chdir(tmp_path)
     assert main(["adopt", *words.split()]) == 0
     assert [path.parent.name for path in tmp_path.glob("*/cluster.toml")] == ["db"]
 
 
-async def test_the_key_file_is_the_one_beside_the_operator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_adopt_resolves_key_against_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     use_node(monkeypatch, facts("node1", conf=conf_of(2)))
     monkeypatch.chdir(tmp_path)
     await adopt(Path("db"), Node("node1", "10.77.0.1", Ssh(key="keys/id")), NonInteractive())
@@ -155,7 +155,9 @@ async def test_the_key_file_is_the_one_beside_the_operator(tmp_path: Path, monke
         ("fe80::1%eth0", "fe80--1-eth0", None, "fe80::1%eth0", None),
     ],
 )
-def test_forms(text: str, name: str, user: str | None, host: str, port: int | None) -> None:
+def test_parse_node_accepts_valid_destinations(
+    text: str, name: str, user: str | None, host: str, port: int | None
+) -> None:
     node = parse_node(text, sudo=True)
     assert (node.name, node.ssh.user, node.host, node.ssh.port) == (name, user, host, port)
     assert node.ssh.sudo is (user != "root")
@@ -165,11 +167,11 @@ def test_forms(text: str, name: str, user: str | None, host: str, port: int | No
 @pytest.mark.parametrize(
     "text", ["", "@h", "a=", "h:0", "h:65536", "h:¹", "h:" + "9" * 5000, "h:x", "-oProxyCommand=x", "root@-h"]
 )
-def test_text_that_is_not_a_node(text: str) -> None:
+def test_parse_node_rejects_invalid_destinations(text: str) -> None:
     with pytest.raises(UsageError):
         parse_node(text)
 
 
 @given(st.text(max_size=40))
-def test_any_text_is_a_node_or_wrong_usage(text: str) -> None:
+def test_parse_node_raises_only_usage_error(text: str) -> None:
     assert_never_raises(parse_node, text, allowed=UsageError)

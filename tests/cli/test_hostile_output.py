@@ -1,6 +1,6 @@
-"""Hostile text at each way out of the command line: none of it reaches the terminal, and JSON keeps it.
+"""Every output method escapes terminal control sequences, and JSON output preserves the original text.
 
-tests/test_exits.py holds that there is no other way.
+tests/test_exits.py checks that there are no other output paths.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ FINDING = Finding(
 )
 
 
-def check(capsys: pytest.CaptureFixture[str], *, times: int = 1) -> None:
+def assert_escaped(capsys: pytest.CaptureFixture[str], *, times: int = 1) -> None:
     text = "".join(capsys.readouterr())
     assert raw_characters(text, "\n\r") == []
     assert text.count(r"\x1b]0;owned\x07") >= times
 
 
-def test_results_and_messages(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_results_and_messages_are_escaped(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     out = Output(json=False)
     monkeypatch.setattr("sys.stdout.isatty", lambda: True, raising=False)
     monkeypatch.setenv("NO_COLOR", "1")
@@ -47,10 +47,10 @@ def test_results_and_messages(capsys: pytest.CaptureFixture[str], monkeypatch: p
         write(HOSTILE)
     out.findings([plant(FINDING)], title=HOSTILE)
     out.error(FileError(HOSTILE, HOSTILE, key=HOSTILE))
-    check(capsys, times=20)
+    assert_escaped(capsys, times=20)
 
 
-def test_json_keeps_what_was_said(capsys: pytest.CaptureFixture[str]) -> None:
+def test_json_preserves_control_characters(capsys: pytest.CaptureFixture[str]) -> None:
     out = Output(json=True)
     out.event(Note(text=HOSTILE))
     out.document({"finding": plant(FINDING), HOSTILE: [HOSTILE]})
@@ -59,11 +59,11 @@ def test_json_keeps_what_was_said(capsys: pytest.CaptureFixture[str]) -> None:
     assert json.loads(text.splitlines()[1])[HOSTILE] == [HOSTILE]
 
 
-async def test_logs_questions_and_what_goes_on(
+async def test_logs_prompts_and_status_line_are_escaped(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     out = Output(json=False)
-    # pytest keeps log records for its report, and a worker of xdist cannot send lone surrogates
+    # pytest keeps log records for its report, and an xdist worker cannot serialize lone surrogates
     recorded = HOSTILE.encode("utf-8", "ignore").decode()
     with print_uncaught(out):
         logging.getLogger("asyncio").error("never retrieved", exc_info=ValueError(recorded))
@@ -78,14 +78,14 @@ async def test_logs_questions_and_what_goes_on(
     monkeypatch.setattr("sys.stderr.isatty", lambda: True, raising=False)
     monkeypatch.setenv("COLUMNS", "400")
     out.show_status(HOSTILE)
-    check(capsys, times=4)
+    assert_escaped(capsys, times=4)
 
 
-def test_arguments_and_defects(capsys, monkeypatch, tmp_path) -> None:
+def test_usage_errors_and_internal_errors_are_escaped(capsys, monkeypatch, tmp_path) -> None:
     async def fail(args: argparse.Namespace, out: Output) -> int:
         raise ValueError(HOSTILE)
 
-    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # where the details of the defect are kept
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # the traceback is saved there
     monkeypatch.setattr("corotui.cli.commands.rollout.plan", fail)
     assert [main(["plan", "."]), main(["watch", f"--x{HOSTILE}"]), main(["watch", "--count", HOSTILE])] == [1, 2, 2]
-    check(capsys, times=3)
+    assert_escaped(capsys, times=3)

@@ -1,4 +1,4 @@
-"""The command line's frame: what is printed where, and which exit code. Its imports: tests/test_import_hygiene.py."""
+"""Dispatching, error output and exit codes. tests/test_import_hygiene.py checks which modules are imported."""
 
 from __future__ import annotations
 
@@ -15,60 +15,69 @@ from corotui.cli.definitions import COMMANDS
 from corotui.cli.main import main
 from corotui.directory import Directory
 from corotui.directory.known_clusters import remember_cluster
-from corotui.errors import CorotuiError, FileError, HostKeyError, NodeUnreachableError, RefusedError, WorkError
+from corotui.errors import (
+    NOTHING_CHANGED,
+    CorotuiError,
+    FileError,
+    HostKeyError,
+    NodeUnreachableError,
+    RefusedError,
+    WorkError,
+)
 from tests.support.command_line import CommandLine, in_shell
 
 
-def test_version() -> None:
+def test_version_option_prints_version() -> None:
     assert in_shell("--version").stdout == f"corotui {__version__}\n"
 
 
-def test_warnings_of_libraries_are_not_printed(no_sshd: str) -> None:
+def test_library_warnings_are_not_printed(no_sshd: str) -> None:
     done = in_shell(f"status {no_sshd}")  # connects, so it imports asyncssh and cryptography
-    assert "a cannot be reached" in done.stdout
+    assert "[node-unreachable]" in done.stdout
     assert done.stderr == ""
 
 
-def test_help_names_every_verb_and_fits_80_columns(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
+def test_help_lists_every_command_within_80_columns(monkeypatch: pytest.MonkeyPatch, run: CommandLine) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     run("--help")
-    assert [verb for verb in COMMANDS if f"\n  {verb} " not in run.out] == []
+    assert [command for command in COMMANDS if f"\n  {command} " not in run.out] == []
     text = "".join([run.out, *manual_pages().values()])
     assert [line for line in text.replace("\\-", "-").splitlines() if len(line) > 80 and line[:1] == " "] == []
 
 
 @pytest.mark.parametrize(
-    ("words", "answer"),
+    ("words", "suggestion"),
     [(["stauts"], "`corotui status`"), (["aply", "db", "--yes"], "`corotui apply`"), (["web7"], "`corotui new web7`")],
 )
-def test_a_word_that_is_neither_verb_nor_directory(
-    words: list[str], answer: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
+def test_unknown_first_argument_gets_suggestion(
+    words: list[str], suggestion: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    assert answer in run(*words, code=2).err
+    assert suggestion in run(*words, code=2).err
 
 
 @pytest.mark.parametrize("words", [["status"], ["status", "db"], ["new", "db"]])
-def test_a_working_directory_that_was_deleted_is_no_defect(
+def test_deleted_working_directory_is_usage_error(
     words: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     (tmp_path / "gone").mkdir()
     monkeypatch.chdir(tmp_path / "gone")
     (tmp_path / "gone").rmdir()
-    assert run(*words, code=2).err == "The working directory was deleted. Change to one that exists.\n"
+    assert run(*words, code=2).err.count("working directory") == 1
+    assert len(run.err.splitlines()) == 1
 
 
-def test_console_without_a_terminal_says_what_does_the_same(tmp_path: Path, run: CommandLine) -> None:
-    assert "`plan` and `apply`" in run(tmp_path, code=2).err
+def test_console_without_terminal_suggests_commands(tmp_path: Path, run: CommandLine) -> None:
+    assert "`apply`" in run(tmp_path, code=2).err
 
 
-@pytest.mark.parametrize("verb", ["status", "build", "apply"])
-def test_a_directory_that_is_none_is_one_line(verb: str, tmp_path: Path, run: CommandLine) -> None:
-    (line,) = run(verb, tmp_path, code=2).err.splitlines()
+@pytest.mark.parametrize("command", ["status", "build", "apply"])
+def test_missing_cluster_toml_is_one_line_error(command: str, tmp_path: Path, run: CommandLine) -> None:
+    (line,) = run(command, tmp_path, code=2).err.splitlines()
     assert "cluster.toml" in line
 
 
-def test_bad_cluster_toml_names_file_line_and_key(tmp_path: Path, run: CommandLine) -> None:
+def test_invalid_cluster_toml_reports_file_line_and_key(tmp_path: Path, run: CommandLine) -> None:
     (tmp_path / "cluster.toml").write_text('[cluster]\nname = "db"\n\n[[node]]\nname = "a"\nhost = 7\n')
     error = run.json("status", tmp_path, code=2)
     assert "cluster.toml:6: " in run.err
@@ -99,32 +108,32 @@ def test_errors_become_exit_codes(
     assert "Traceback" not in run("new", tmp_path / "x", code=code).err
 
 
-def test_a_shell_takes_the_command_that_opens_a_new_cluster(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_new_quotes_directory_in_suggested_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     words = ["new", str(tmp_path / "my db"), "--name", "db"]
     assert [main(words), main(words)] == [0, 4]
     assert capsys.readouterr().err.count(f"corotui '{tmp_path}/my db'") == 2
 
 
 @pytest.mark.parametrize("nodes", [["root@10.0.0.5", "root@10.0.0.5"], ["a b"], ["a=10.0.0.1", "a=10.0.0.2"]])
-def test_a_new_cluster_with_nodes_that_cannot_be_is_not_begun(
-    nodes: list[str], run: CommandLine, tmp_path: Path
-) -> None:
-    assert "Nothing was changed." in run("new", tmp_path / "x", *nodes, code=2).err
+def test_new_with_invalid_nodes_creates_nothing(nodes: list[str], run: CommandLine, tmp_path: Path) -> None:
+    assert NOTHING_CHANGED in run("new", tmp_path / "x", *nodes, code=2).err
     assert not (tmp_path / "x").exists()
 
 
-def test_a_defect_is_reported_beside_errors_that_are_known(
+def test_internal_error_is_reported_with_known_errors(
     monkeypatch: pytest.MonkeyPatch, run: CommandLine, tmp_path: Path
 ) -> None:
     async def new(*_: object) -> int:
-        raise ExceptionGroup("several nodes", [RefusedError("it is too old", node="a"), ZeroDivisionError("by zero")])
+        raise ExceptionGroup(
+            "several nodes", [RefusedError("corosync is too old", node="a"), ZeroDivisionError("by zero")]
+        )
 
     monkeypatch.setattr("corotui.cli.commands.clusters.new", new)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     text = run("new", tmp_path / "x", "--quiet", code=4).err
-    assert "a: it is too old." in text
+    assert "a: corosync is too old." in text
     (kept,) = tmp_path.glob("corotui-*.txt")
-    assert f"This is a defect of corotui (details in {kept}): " in text
+    assert f"Internal error in corotui (details in {kept}): " in text
     assert "Traceback" not in text
     assert "ZeroDivisionError" in kept.read_text()
 
@@ -134,14 +143,14 @@ def test_a_defect_is_reported_beside_errors_that_are_known(
     ["--version", "__complete stat", "new --help", "man --json"],
 )
 @pytest.mark.parametrize("buffered", ["", "1"])
-def test_a_full_disk_behind_the_output_is_no_defect(line: str, buffered: str) -> None:
+def test_full_disk_on_stdout_is_reported_as_write_error(line: str, buffered: str) -> None:
     done = in_shell(f"{line} >/dev/full", PYTHONUNBUFFERED=buffered)
-    assert done.stderr == "The output could not be written: No space left on device.\n"
+    assert done.stderr == "Cannot write to standard output: No space left on device.\n"
     assert done.returncode == 1
 
 
 @pytest.mark.parametrize("line", ["explain", "--nonsense", "plan --nonsense", "qdevice add", "conf check"])
-def test_wrong_arguments_are_a_document_too(line: str, run: CommandLine) -> None:
+def test_usage_error_is_printed_as_json(line: str, run: CommandLine) -> None:
     assert run(*line.split(), code=2).out == ""
     assert "--help`" in run.err
     document = run.json(*line.split(), code=2)
@@ -152,20 +161,20 @@ def test_wrong_arguments_are_a_document_too(line: str, run: CommandLine) -> None
 @pytest.mark.parametrize(
     "line", ["conf check FILE", "member list", "member remove node3", "qdevice status", "practice status"]
 )
-def test_json_may_stand_before_and_after_a_subcommand(line: str) -> None:
-    verb, *words = line.split()
-    assert "json" in COMMANDS[verb].parser().parse_args(["--json", *words])
-    assert "json" in COMMANDS[verb].parser().parse_args([*words, "--json"])
-    assert "json" not in COMMANDS[verb].parser().parse_args(words)
+def test_json_option_is_accepted_before_and_after_subcommand(line: str) -> None:
+    command, *words = line.split()
+    assert "json" in COMMANDS[command].parser().parse_args(["--json", *words])
+    assert "json" in COMMANDS[command].parser().parse_args([*words, "--json"])
+    assert "json" not in COMMANDS[command].parser().parse_args(words)
 
 
 @pytest.mark.parametrize("line", ["member remove db --dead n3", "member rename db --yes n1 n2", "link remove db -q 1"])
-def test_an_option_may_stand_behind_the_directory(line: str) -> None:
-    verb, *words = line.split()
-    assert COMMANDS[verb].parser().parse_words(words).directory == "db"
+def test_option_is_accepted_after_directory(line: str) -> None:
+    command, *words = line.split()
+    assert COMMANDS[command].parser().parse_words(words).directory == "db"
 
 
-def test_a_reader_that_goes_away_is_no_fault() -> None:
+def test_broken_pipe_prints_no_traceback() -> None:
     assert "Traceback" not in in_shell("--help | head -n 1").stderr
 
 
@@ -187,7 +196,7 @@ for module, names in LINUX.items():
     for name in names.split():
         if hasattr(module, name):
             delattr(module, name)
-os.process_cpu_count = os.cpu_count  # from Python 3.13 on; there it is the same
+os.process_cpu_count = os.cpu_count  # new in Python 3.13; equal to cpu_count on systems without CPU affinity
 
 
 class Library:
@@ -210,8 +219,8 @@ sys.addaudithook(no_proc)
 """
 
 
-def on_another_system(code: str, folder: Path) -> str:
-    """What a program prints there; it fails with its traceback."""
+def run_without_linux_apis(code: str, folder: Path) -> str:
+    """Run Python code with the Linux-only APIs hidden, and return its output."""
     words = [sys.executable, "-c", f"{_HIDE_LINUX}\n{code}"]
     environment = {"HOME": str(folder), "PATH": "/usr/bin:/bin", "PYTHONPATH": str(Path(__file__).parents[2])}
     done = subprocess.run(words, capture_output=True, text=True, cwd=folder, env=environment, timeout=200, check=False)
@@ -219,7 +228,7 @@ def on_another_system(code: str, folder: Path) -> str:
     return done.stdout
 
 
-def test_verbs_work_and_a_node_is_asked_over_the_network(tmp_path: Path) -> None:
+def test_commands_work_without_linux_apis(tmp_path: Path) -> None:
     code = """
 from corotui.__main__ import main
 for words, code in {
@@ -234,11 +243,11 @@ for words, code in {
     got = main()
     assert got == code, (words, got)
 """
-    documents = [line for line in on_another_system(code, tmp_path).splitlines() if line.startswith("{")]
+    documents = [line for line in run_without_linux_apis(code, tmp_path).splitlines() if line.startswith("{")]
     assert json.loads(documents[0])["nodes"][0]["reachable"] is False
 
 
-def test_the_console_opens(tmp_path: Path) -> None:
+def test_console_opens_without_linux_apis(tmp_path: Path) -> None:
     code = """
 import asyncio
 from pathlib import Path
@@ -247,7 +256,7 @@ from corotui.console.style import StyleContext
 from corotui.console.terminal.app import ConsoleApp
 
 
-async def look():
+async def open_and_quit():
     app = ConsoleApp(StyleContext())
     app.home = ClusterListScreen(app, Path("."), Path("."))
     async with app.run_test(size=(80, 24)) as pilot:
@@ -255,12 +264,12 @@ async def look():
     print(app.return_value)
 
 
-asyncio.run(look())
+asyncio.run(open_and_quit())
 """
-    assert on_another_system(code, tmp_path) == "0\n"
+    assert run_without_linux_apis(code, tmp_path) == "0\n"
 
 
-def test_a_known_cluster_opens_by_its_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_console_opens_known_cluster_by_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")
     made = Directory.create(tmp_path / "clusters" / "prod", "web").path

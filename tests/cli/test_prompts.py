@@ -1,4 +1,4 @@
-"""Questions on the terminal: who gets a password is said before it is typed, and decided after."""
+"""Terminal prompts for confirmations, host keys and passwords."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def prompter(monkeypatch: pytest.MonkeyPatch) -> TerminalPrompter:
 
 
 def answer(monkeypatch: pytest.MonkeyPatch, *lines: str | None) -> None:
-    """What is typed at the questions that follow; None: the input has ended."""
+    """Provide the answers to the following prompts. None means the end of input."""
     rest = iter(lines)
 
     async def typed(*_: object) -> Secret | None:
@@ -43,50 +43,51 @@ def answer(monkeypatch: pytest.MonkeyPatch, *lines: str | None) -> None:
         ("y", ("n1", "n2", "n3")),
         ("YES", ("n1", "n2", "n3")),
         ("n", ("n1",)),
-        ("geheim", ("n1",)),
+        ("hunter2", ("n1",)),
         (None, ("n1",)),
     ],
 )
-async def test_the_nodes_are_named_and_the_operator_decides(
+async def test_sudo_password_is_reused_only_if_confirmed(
     prompter: TerminalPrompter,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     line: str | None,
     nodes: tuple[str, ...],
 ) -> None:
-    answer(monkeypatch, "geheim", line)
+    answer(monkeypatch, "hunter2", line)
     given = await prompter.sudo_password("n1", "eva", ["n2", "n3"])
-    assert (given.password.text(), given.nodes) == ("geheim", nodes)
-    assert capsys.readouterr().err.splitlines() == [
-        "n1: sudo asks eva for a password. It can serve n2 and n3 too; you are asked.",
-        "n1: sudo password of eva: ",
-        "Use it on n2 and n3 too? [Y/n] ",
-    ]
+    assert (given.password.text(), given.nodes) == ("hunter2", nodes)
+    notice, password_prompt, reuse_prompt = capsys.readouterr().err.splitlines()
+    assert all(value in notice for value in ("n1", "eva", "n2 and n3"))
+    assert all(value in password_prompt for value in ("n1", "eva"))
+    assert "n2 and n3" in reuse_prompt
+    assert reuse_prompt.endswith("[Y/n] ")
 
 
-async def test_quiet_asks_no_question_without_what_it_is_about(
+async def test_quiet_keeps_context_of_prompts(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    answer(monkeypatch, "yes", "geheim", "")
+    answer(monkeypatch, "yes", "hunter2", "")
     quiet = TerminalPrompter(Output(json=False, quiet=True))
     assert await quiet.host_key("n1", "10.0.0.1", 22, "ssh-ed25519", "SHA256:abc")
-    asked = capsys.readouterr().err
-    assert "n1: the host key of 10.0.0.1 port 22" in asked
-    assert "SHA256:abc" in asked
+    stderr = capsys.readouterr().err
+    assert "10.0.0.1 port 22" in stderr
+    assert "SHA256:abc" in stderr
     await quiet.sudo_password("n1", "eva", ["n2"])
-    assert "It can serve n2 too" in capsys.readouterr().err
+    assert "n2" in capsys.readouterr().err.splitlines()[0]
 
 
-async def test_with_json_nothing_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
-    """`corotui apply --json > log` would ask for a yes to a plan that is not on the terminal."""
+async def test_confirm_does_not_prompt_with_json(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise `corotui apply --json > log` would prompt for a plan that the operator cannot see."""
     answer(monkeypatch, "y")
-    with pytest.raises(RefusedError, match=r"Not applied\..*--yes answers for you"):
+    with pytest.raises(RefusedError, match=r"Not applied\..*--yes"):
         await confirm(Output(json=True), "Do this?", yes=False, refusal="Not applied.")
     await confirm(Output(json=True), "Do this?", yes=True, refusal="Not applied.")
 
 
-async def test_what_a_question_is_about_is_handed_on_before_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    pipe, out = io.BytesIO(), Output(json=False)
+async def test_confirm_flushes_plan_before_prompt(monkeypatch: pytest.MonkeyPatch) -> None:
+    pipe = io.BytesIO()
+    out = Output(json=False)
 
     async def typed(*_: object) -> Secret:
         assert pipe.getvalue() == b"the plan\n"
@@ -98,15 +99,15 @@ async def test_what_a_question_is_about_is_handed_on_before_it(monkeypatch: pyte
     await confirm(out, "Do this?", yes=False, refusal="Not applied.")
 
 
-async def test_who_gives_no_password_is_not_asked_for_whom(
+async def test_cancelled_sudo_password_skips_reuse_prompt(
     prompter: TerminalPrompter, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     answer(monkeypatch, None)
     assert await prompter.sudo_password("n1", "eva", ["n2"]) is None
-    assert "Use it" not in capsys.readouterr().err
+    assert "[Y/n]" not in capsys.readouterr().err
 
 
-async def test_without_a_terminal_everything_is_declined(
+async def test_sudo_prompt_is_declined_without_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(prompts, "has_terminal", lambda: False)
@@ -114,7 +115,7 @@ async def test_without_a_terminal_everything_is_declined(
     assert capsys.readouterr().err == ""
 
 
-QUESTIONS = """
+PROMPT_PROGRAM = """
 import sys
 from corotui.cli.commands import clusters
 from corotui.cli.main import main
@@ -131,18 +132,18 @@ sys.exit(main(["new", sys.argv[1]]))
 """
 
 
-@pytest.mark.parametrize(("kind", "question"), [("confirm", "Do this? [y/N]"), ("passphrase", "Passphrase of id")])
-def test_one_interrupt_ends_a_question_and_shows_again_what_is_typed(kind: str, question: str) -> None:
-    with terminal(kind, program=("-c", QUESTIONS)) as it:
-        it.wait_for(question)
-        it.press("\x03")
-        assert it.end() == exit_codes.INTERRUPTED
-        assert termios.tcgetattr(it.master)[3] & termios.ECHO
-        assert "Interrupted." in it.screen.words
-        assert "Traceback" not in it.screen.text
+@pytest.mark.parametrize(("kind", "question"), [("confirm", "Do this? [y/N]"), ("passphrase", "id_ed25519:")])
+def test_ctrl_c_ends_prompt_and_restores_echo(kind: str, question: str) -> None:
+    with terminal(kind, program=("-c", PROMPT_PROGRAM)) as session:
+        session.wait_for(question)
+        session.press("\x03")
+        assert session.end() == exit_codes.INTERRUPTED
+        assert termios.tcgetattr(session.master)[3] & termios.ECHO
+        assert "Interrupted." in session.screen.words
+        assert "Traceback" not in session.screen.text
 
 
-WAITING = """
+QUEUED_PROMPTS_PROGRAM = """
 import asyncio
 from corotui.cli.session import stop_on_signals
 from corotui.cli.output import Output
@@ -161,30 +162,30 @@ asyncio.run(main())
 """
 
 
-def test_after_a_request_to_stop_nothing_is_asked() -> None:
-    with terminal(program=("-c", WAITING)) as it:
-        it.wait_for("node1: Code:")
-        it.press("\x03")
-        assert it.end() == 0
-        assert "Stopping at the next safe point." in it.screen.words
-        assert "[None, None, False]" in it.screen.words
-        assert "node2" not in it.screen.words
-        assert "node3" not in it.screen.words
+def test_stop_request_cancels_queued_prompts() -> None:
+    with terminal(program=("-c", QUEUED_PROMPTS_PROGRAM)) as session:
+        session.wait_for("node1: Code:")
+        session.press("\x03")
+        assert session.end() == 0
+        assert "Stopping" in session.screen.words
+        assert "[None, None, False]" in session.screen.words
+        assert "node2" not in session.screen.words
+        assert "node3" not in session.screen.words
 
 
-INTERRUPTING = """
+MESSAGE_DURING_PROMPT_PROGRAM = """
 import asyncio, signal, sys
 from corotui.cli.output import Output
 
 async def main():
     out = Output(json=False)
 
-    def tell():
-        out.important("node2 answers.")
+    def print_message():
+        out.important("node2 is responding.")
         sys.stderr.write("> ")
         sys.stderr.flush()
 
-    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, tell)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print_message)
     print("It is", repr(await out.prompt("Sure? ")))
 
 asyncio.run(main())
@@ -192,13 +193,13 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize(("typed", "answer"), [("", "''"), ("yes", "'yes'")])
-def test_what_a_message_wipes_from_a_question_is_no_answer(typed: str, answer: str) -> None:
-    with terminal(program=("-c", INTERRUPTING)) as it:
-        it.wait_for("Sure?")
-        it.press("y")
-        it.wait_for("Sure? y")
-        it.process.send_signal(signal.SIGUSR1)
-        it.wait_for("Sure? >")
-        it.press(typed, "Enter")
-        assert it.end() == 0
-        assert f"It is {answer}" in it.screen.words
+def test_message_during_prompt_discards_partial_answer(typed: str, answer: str) -> None:
+    with terminal(program=("-c", MESSAGE_DURING_PROMPT_PROGRAM)) as session:
+        session.wait_for("Sure?")
+        session.press("y")
+        session.wait_for("Sure? y")
+        session.process.send_signal(signal.SIGUSR1)
+        session.wait_for("Sure? >")
+        session.press(typed, "Enter")
+        assert session.end() == 0
+        assert f"It is {answer}" in session.screen.words

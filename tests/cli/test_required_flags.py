@@ -132,6 +132,6 @@ def test_restore_that_restarts_all_nodes_needs_the_flag(cluster: Machines, run: 
     assert all(b"ip_version" not in conf for conf in cluster.confs)
 
 
-def test_plan_names_the_flag_and_keeps_its_released_exit_code(cluster: Machines, run: CommandLine) -> None:
+def test_plan_lists_required_flag_and_exits_zero(cluster: Machines, run: CommandLine) -> None:
     cluster.directory.write_conf(STOPPED)
     assert run.json("plan", cluster.directory.path)["required_flags"] == [QUORUM]

@@ -1,4 +1,4 @@
-"""Events of work on nodes as lines: one for each step."""
+"""StepReporter prints one line per step."""
 
 from __future__ import annotations
 
@@ -21,12 +21,10 @@ from corotui.cluster.events import (
     StepChanged,
 )
 
-RUNNING, DONE, FAILED, SKIPPED = (
-    ProgressState.RUNNING,
-    ProgressState.DONE,
-    ProgressState.FAILED,
-    ProgressState.SKIPPED,
-)
+RUNNING = ProgressState.RUNNING
+DONE = ProgressState.DONE
+FAILED = ProgressState.FAILED
+SKIPPED = ProgressState.SKIPPED
 NAMES = ("node1", "node2", "node3")
 
 
@@ -37,7 +35,7 @@ def changed(
 
 
 def step(name: str, nodes: Sequence[str] = NAMES, state: ProgressState = DONE) -> list[Event]:
-    """A step of 0.4 s that ends so on these nodes."""
+    """Return the events of a step that takes 0.4 s and ends in `state` on the given nodes."""
     return [
         *(changed(name, RUNNING, node) for node in nodes),
         *(changed(name, state, node, at=0.4) for node in nodes),
@@ -60,7 +58,7 @@ def lines(capsys: pytest.CaptureFixture[str], *events: Event, verbose: bool = Fa
 
 
 @pytest.mark.parametrize(
-    ("events", "said"),
+    ("events", "expected"),
     [
         ([*step("stage"), changed("stage", DONE, at=0.4)], ["✓ stage       node1, node2 and node3  0.4 s"]),
         (step("stage", [f"n{number}" for number in range(16)]), ["✓ stage       n0, n1, n2, n3 and 12 more  0.4 s"]),
@@ -85,14 +83,17 @@ def lines(capsys: pytest.CaptureFixture[str], *events: Event, verbose: bool = Fa
             [*step("fix", NAMES[:1]), *step("start", NAMES[1:2])],
             ["✓ fix         node1  0.4 s", "✓ start       node2  0.4 s"],
         ),
-        ([changed("start", RUNNING, "node1"), changed("start", FAILED)], ["! start       node1: did not end  0.00 s"]),
+        (
+            [changed("start", RUNNING, "node1"), changed("start", FAILED)],
+            ["! start       node1: did not finish  0.00 s"],
+        ),
         ([NodeState(node="node1", state=Connection.LOST, detail="reset")], ["  node1      connection lost: reset"]),
     ],
 )
-def test_a_step_is_one_line_with_nodes_and_time(
-    events: list[Event], said: list[str], capsys: pytest.CaptureFixture[str]
+def test_step_line_shows_nodes_and_duration(
+    events: list[Event], expected: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert lines(capsys, *events) == said
+    assert lines(capsys, *events) == expected
 
 
 COMMAND = (
@@ -102,27 +103,27 @@ COMMAND = (
 )
 
 
-def test_commands_are_shown_only_on_request(capsys: pytest.CaptureFixture[str]) -> None:
+def test_commands_are_shown_only_with_verbose(capsys: pytest.CaptureFixture[str]) -> None:
     assert lines(capsys, *COMMAND) == []
     assert lines(capsys, *COMMAND, verbose=True) == [
         "  node1      $ sudo sh -s x  (+2 lines)",
         "  node1        unpacking",
-        "  node1        sudo sh -s x: returned 8",
+        "  node1        sudo sh -s x: exit code 8",
     ]
 
 
-def test_a_terminal_shows_what_runs_until_its_line_is_written(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_status_line_shows_running_step(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stderr", screen := Terminal())
     reporter = StepReporter(Output(json=False), verbose=False)
     for event in (*step("stage")[:4], COMMAND[1]):
         reporter.event(event)
     assert "\r  stage       1 of 3 nodes  node1: unpacking  " in screen.getvalue()
     reporter.close()
-    reporter.activity("asking the nodes")
-    assert screen.getvalue().rstrip().endswith("  asking the nodes ...")
+    reporter.activity("querying the nodes")
+    assert screen.getvalue().rstrip().endswith("  querying the nodes ...")
 
 
-def test_json_has_a_line_for_each_event(capsys: pytest.CaptureFixture[str]) -> None:
+def test_json_prints_one_line_per_event(capsys: pytest.CaptureFixture[str]) -> None:
     reporter = StepReporter(Output(json=True), verbose=False)
     for event in COMMAND:
         reporter.event(event)

@@ -1,4 +1,4 @@
-"""The command line, within the process of a test or in a shell."""
+"""Run corotui commands in the test process or in a shell."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from corotui.cli.main import main
 
 
 class CommandLine:
-    """Runs `corotui WORD…` and expects an exit code. `out` and `err` are what the last one printed."""
+    """Runs `corotui WORD…` and asserts its exit code. `out` and `err` hold the output of the last command."""
 
     out = err = ""
 
@@ -22,19 +22,20 @@ class CommandLine:
         self._capsys = capsys
 
     def __call__(self, *words: object, code: int = 0) -> CommandLine:
-        ended = main(list(map(str, words)))
+        exit_code = main(list(map(str, words)))
         self.out, self.err = self._capsys.readouterr()
-        assert ended == code, self.err
+        assert exit_code == code, self.err
         return self
 
     def json(self, *words: object, code: int = 0) -> Any:  # Any: JSON
-        """The last document with --json."""
+        """Run the command with --json and return its last document."""
         return json.loads(self(*words, "--json", code=code).out.splitlines()[-1])
 
 
 def in_shell(line: str, **environ: str) -> subprocess.CompletedProcess[str]:
-    """Runs `corotui LINE` in a shell and a process of its own, without a terminal."""
-    words, environment = ["sh", "-c", f'"$0" -m corotui {line}', sys.executable], os.environ | environ
+    """Run `corotui LINE` through a shell in a separate process, without a terminal."""
+    words = ["sh", "-c", f'"$0" -m corotui {line}', sys.executable]
+    environment = os.environ | environ
     return subprocess.run(words, input="", capture_output=True, text=True, env=environment, timeout=60, check=False)
 
 

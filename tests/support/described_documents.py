@@ -1,4 +1,4 @@
-"""Compares what verbs print with `--json` with what `corotui schema` says of them."""
+"""Validate the `--json` output of commands against the schemas from `corotui schema`."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _schema = cache(command_schema)
 
 
 def mismatches(value: Any, schema: Mapping[str, Any], root: Mapping[str, Any], at: str = "") -> Iterator[str]:
-    """Where a JSON value is not as a schema says. It knows what `corotui schema` uses of JSON Schema."""
+    """Yield the violations of a schema. Only the JSON Schema keywords that corotui uses are supported."""
     if reference := schema.get("$ref"):
         yield from mismatches(value, root["$defs"][reference.rpartition("/")[2]], root, at)
     if choices := schema.get("anyOf"):
@@ -37,12 +37,12 @@ def mismatches(value: Any, schema: Mapping[str, Any], root: Mapping[str, Any], a
         yield f"{at}: {value!r}"
     kind = schema.get("type")
     if kind and (not isinstance(value, _TYPES[kind]) or (isinstance(value, bool) and kind != "boolean")):
-        yield f"{at}: {value!r} is no {kind}"
+        yield f"{at}: {value!r} is not of type {kind}"
     elif kind == "array":
         for number, item in enumerate(value):
             yield from mismatches(item, schema["items"], root, f"{at}[{number}]")
     elif isinstance(value, dict):
-        yield from (f"{at}: no {key}" for key in schema.get("required", ()) if key not in value)
+        yield from (f"{at}: {key} is missing" for key in schema.get("required", ()) if key not in value)
         for key, item in value.items():
             part = schema.get("properties", {}).get(key, schema.get("additionalProperties"))
             if part is not None:
@@ -51,27 +51,28 @@ def mismatches(value: Any, schema: Mapping[str, Any], root: Mapping[str, Any], a
                 yield f"{at}.{key} is not described"
 
 
-def assert_described(verb: str, document: object) -> None:
-    """Raises AssertionError for a document that `corotui schema` does not describe."""
-    schema = _schema(verb)
-    wrong = list(mismatches(document, schema, schema))
-    assert not wrong, f"`corotui schema {verb}` says otherwise: {wrong[:5]}"
+def assert_described(command: str, document: object) -> None:
+    """Assert that a document matches the schema of the command."""
+    schema = _schema(command)
+    violations = list(mismatches(document, schema, schema))
+    assert not violations, f"`corotui schema {command}` does not match: {violations[:5]}"
 
 
 @pytest.fixture(autouse=True)
 def _described_documents(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each document that `main` prints in a test is as its schema says."""
-    verbs: list[str] = []
-    run, write = main._run_command, Output.document
+    """Validate every document that `main` prints during a test."""
+    commands: list[str] = []
+    run = main._run_command
+    write = Output.document
 
-    def run_verb(arguments: Sequence[str], out: Output) -> int:
-        verbs.append(arguments[0])
+    def run_command(arguments: Sequence[str], out: Output) -> int:
+        commands.append(arguments[0])
         return run(arguments, out)
 
     def document(self: Output, value: Mapping[str, object]) -> None:
         write(self, value)
-        if verbs:
-            assert_described(verbs[-1], json.loads(encode({"schema": 1, **value})))
+        if commands:
+            assert_described(commands[-1], json.loads(encode({"schema": 1, **value})))
 
-    monkeypatch.setattr(main, "_run_command", run_verb)
+    monkeypatch.setattr(main, "_run_command", run_command)
     monkeypatch.setattr(Output, "document", document)

@@ -1,4 +1,4 @@
-"""`corotui watch`: what ends it."""
+"""`corotui watch`: the conditions that end the command."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.command_line import CommandLine
 
 @pytest.fixture
 def cluster(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> str:
-    """A cluster whose node logs a line and then says nothing more, and whose ring changes soon after."""
+    """A cluster that produces one log line, then one event, and then nothing more."""
 
     async def log(_: WatchedRing) -> AsyncIterator[LoggedLine]:
         yield LoggedLine(0.0, "node1", "Ready to provide service.")
@@ -35,13 +35,13 @@ def cluster(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> str:
     return str(directory.path)
 
 
-def test_the_logs_end_with_the_watch(cluster: str, run: CommandLine) -> None:
+def test_count_also_ends_log_stream(cluster: str, run: CommandLine) -> None:
     logged, change = run("watch", cluster, "--logs", "--count", "1", code=exit_codes.UNREACHABLE).out.splitlines()
     assert logged.endswith("node1: Ready to provide service.")
     assert change.endswith("node1 left")
 
 
-def test_it_ends_where_nobody_reads_the_logs_any_more(cluster: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broken_pipe_in_log_output_ends_watch(cluster: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def write(*_: object) -> None:
         raise BrokenPipeError
 

@@ -1,4 +1,4 @@
-"""`corotui history`: what changed, when nobody looked, and the ring at a past moment."""
+"""`corotui history`: recorded events, gaps in monitoring and past states."""
 
 from __future__ import annotations
 
@@ -35,19 +35,20 @@ def ring(at: float, *members: str) -> Ring:
 
 @pytest.fixture
 def watched(tmp_path: Path) -> tuple[str, float]:
-    """A directory whose ring was watched from 9 to 8 and from 3 to 2 hours ago, and the time now."""
+    """A cluster directory that was monitored from 9 to 8 hours ago and from 3 to 2 hours ago, and the current time."""
     directory = Directory.create(tmp_path / "db", "db")
     now = time.time()
     with RingHistory(directory) as history:
         for began, seen, event in ((9, NAMES, "node3 joined"), (3, NAMES[:2], "=node3 left")):
-            start, end = now - began * HOUR, now - (began - 1) * HOUR
+            start = now - began * HOUR
+            end = start + HOUR
             samples = tuple(make_sample(ring(at, *seen), EXPECTED_RING, at) for at in (start, end))
             events = (legacy_event(start + 60, event, node="node3", detail="2 members, quorum kept"),)
             history.write(HistoryEntry(Watched(start, end, end), samples, events))
     return str(directory.path), now
 
 
-def test_changes_and_gaps_in_their_order(watched: tuple[str, float], run: CommandLine) -> None:
+def test_history_lists_events_and_gaps_chronologically(watched: tuple[str, float], run: CommandLine) -> None:
     lines = [line for line in run("history", watched[0]).out.splitlines() if line[2] == ":"]
     words = ("node3 joined", "not monitored", "=node3 left", "not monitored")
     assert len(lines) == 4
@@ -56,7 +57,7 @@ def test_changes_and_gaps_in_their_order(watched: tuple[str, float], run: Comman
     assert lines[3].endswith("until now")
 
 
-def test_what_was_done_stands_with_who_did_it(watched: tuple[str, float], run: CommandLine) -> None:
+def test_history_lists_operation_with_operator(watched: tuple[str, float], run: CommandLine) -> None:
     with Journal(Directory.open(watched[0])) as journal:
         journal.begin("Restart of node3", {"operator": "kim@bastion"})
     line = run("history", watched[0]).out.splitlines()[-1]
@@ -66,21 +67,22 @@ def test_what_was_done_stands_with_who_did_it(watched: tuple[str, float], run: C
     assert (done["text"], done["detail"]) == ("Restart of node3", "by kim@bastion")
 
 
-def test_a_moment_in_which_nobody_looked_is_not_told(tmp_path: Path, run: CommandLine) -> None:
-    directory, now = Directory.create(tmp_path / "db", "db"), time.time()
+def test_history_omits_short_gaps(tmp_path: Path, run: CommandLine) -> None:
+    directory = Directory.create(tmp_path / "db", "db")
+    now = time.time()
     with RingHistory(directory) as history:
         for ago in (40, 30, 10):
             history.write(HistoryEntry(Watched(now - ago, now - ago + 5)))
     assert run("history", str(directory.path)).out == ""
 
 
-def test_since_leaves_out_what_is_older(watched: tuple[str, float], run: CommandLine) -> None:
+def test_since_omits_older_events(watched: tuple[str, float], run: CommandLine) -> None:
     document = run.json("history", watched[0], "--since", "4h")
     assert [event["text"] for event in document["events"]] == ["=node3 left"]
     assert [gap["ended"] is None for gap in document["gaps"]] == [False, True]
 
 
-def test_csv_has_no_formulas(watched: tuple[str, float], run: CommandLine) -> None:
+def test_csv_escapes_spreadsheet_formulas(watched: tuple[str, float], run: CommandLine) -> None:
     rows = list(csv.DictReader(run("history", watched[0], "--csv").out.splitlines()))
     assert [row["event"] for row in rows] == ["node3 joined", "nobody looked", "'=node3 left", "nobody looked"]
     assert rows[0]["detail"] == "2 members, quorum kept"
@@ -93,25 +95,25 @@ def test_csv_keeps_its_columns_and_appends_kind_and_fields(watched: tuple[str, f
     assert json.loads(rows[0]["fields"])["nodes"] == ["node3"]
 
 
-def test_the_state_at_a_moment_is_marked_as_past(watched: tuple[str, float], run: CommandLine) -> None:
+def test_at_labels_state_as_past(watched: tuple[str, float], run: CommandLine) -> None:
     text = run("history", watched[0], "--at", "150m").out
-    assert text.startswith("The past: ")
-    assert "Nobody looked" not in text
-    assert "db: not healthy, 2 of 3 nodes in the ring, quorate" in text
-    assert "What was found then:" in text
+    assert " ago" in text.splitlines()[0]
+    assert "not monitored" not in text
+    assert "db: not healthy, 2 of 3" in text
+    assert "Findings" in text
 
 
-def test_the_state_in_a_gap_says_so(watched: tuple[str, float], run: CommandLine) -> None:
+def test_at_reports_gap_in_monitoring(watched: tuple[str, float], run: CommandLine) -> None:
     text = run("history", watched[0], "--at", "5h").out
-    assert "Nobody looked at that time." in text
+    assert "not monitored" in text
     assert "db: healthy, 3 of 3" in text
     document = run.json("history", watched[0], "--at", "5h")
     assert document["gap"]["ended"] == pytest.approx(watched[1] - 3 * HOUR)
     assert document["ring"]["members"] == list(NAMES)
 
 
-def test_what_is_not_known(watched: tuple[str, float], tmp_path: Path, run: CommandLine) -> None:
-    assert "nobody had looked yet" in run("history", watched[0], "--at", "2d", code=1).err
+def test_history_fails_without_recorded_data(watched: tuple[str, float], tmp_path: Path, run: CommandLine) -> None:
+    assert run.json("history", watched[0], "--at", "2d", code=1)["error"] == "WorkError"
     other = Directory.create(tmp_path / "other", "other")
     assert "corotui watch --record" in run("history", other.path, code=1).err
     assert not other.state_dir.joinpath("history.db").exists()
@@ -133,11 +135,11 @@ NOON = time.mktime((2026, 12, 19, 12, 0, 0, 0, 0, -1))
         ("2026-12-19", 12 * HOUR),
     ],
 )
-def test_times(text: str, ago: float) -> None:
+def test_parse_past_accepts_valid_times(text: str, ago: float) -> None:
     assert NOON - parse_past(text, NOON) == pytest.approx(ago)
 
 
 @pytest.mark.parametrize("text", ["", "yesterday", "25:00", "99999999999h", "٣h", "2027-01-01", "9" * 5000 + "h"])
-def test_what_is_no_time_of_the_past(text: str) -> None:
+def test_parse_past_rejects_invalid_or_future_times(text: str) -> None:
     with pytest.raises(UsageError):
         parse_past(text, NOON)

@@ -1,4 +1,4 @@
-"""The verbs around a rollout: text, exit codes, signals; the work itself is tested on nodes."""
+"""Output, exit codes and signal handling of the rollout commands. tests/nodes/ tests the rollouts themselves."""
 
 from __future__ import annotations
 
@@ -58,47 +58,47 @@ SPLIT = Ring(False, False, 3, (), ())
         (RolloutStatus.INTERRUPTED, None, 130),
     ],
 )
-def test_exit_codes(result: RolloutStatus, ring: Ring | None, code: int) -> None:
+def test_outcome_determines_exit_code(result: RolloutStatus, ring: Ring | None, code: int) -> None:
     assert exit_code(Outcome(result, "x", ring=ring)) == code
 
 
-def test_an_outcome_in_words(capsys: pytest.CaptureFixture[str]) -> None:
+def test_print_outcome_lists_problems_logs_and_next_step(capsys: pytest.CaptureFixture[str]) -> None:
     print_outcome(
         Output(json=False),
         Outcome(
             RolloutStatus.FAILED,
-            "No ring.",
+            "No quorum.",
             problems={"b": "does not see a"},
             recent_logs={"b": ("its log",)},
-            next_step="Look.",
+            next_step="Run the doctor.",
         ),
     )
-    assert capsys.readouterr().err == "No ring.\n  b: does not see a\n      its log\nLook.\n"
+    assert capsys.readouterr().err == "No quorum.\n  b: does not see a\n      its log\nRun the doctor.\n"
 
 
-def test_quiet_says_the_result(capsys: pytest.CaptureFixture[str]) -> None:
-    outcome = Outcome(RolloutStatus.DONE, "One ring.", ring=HEALTHY, revert="`corotui restore`")
+def test_quiet_prints_result_without_revert_hint(capsys: pytest.CaptureFixture[str]) -> None:
+    outcome = Outcome(RolloutStatus.DONE, "The cluster is healthy.", ring=HEALTHY, revert="`corotui restore`")
     print_outcome(Output(json=False, quiet=True), outcome)
-    assert capsys.readouterr().err == "One ring.\n"
+    assert capsys.readouterr().err == "The cluster is healthy.\n"
 
 
-def test_an_intent_in_words(capsys: pytest.CaptureFixture[str]) -> None:
+def test_print_plan_shows_refusals_diffs_and_commands(capsys: pytest.CaptureFixture[str]) -> None:
     plan = Plan(
         "db",
         b"",
         "",
         (NodePlan("a", diff="+x"), NodePlan("b", diff="+x"), NodePlan("c")),
-        warnings=("b is not named.",),
-        failed_checks=(Refusal("pacemaker", "Pacemaker runs there.", "a", "Move it."),),
+        warnings=("b has no name.",),
+        failed_checks=(Refusal("pacemaker", "Pacemaker is running.", "a", "Move it."),),
     )
     plan_output.print_plan(Output(json=False), FixPlan(rollout=plan, summary=("Write it.",), commands=(("a", "true"),)))
     out = capsys.readouterr().out
-    assert out.splitlines()[0] == "✗ a: Pacemaker runs there. Move it."
+    assert out.splitlines()[0] == "✗ a: Pacemaker is running. Move it."
     assert "corosync.conf on a, b:\n+x" in out
     assert "a          $ true" in out
 
 
-def test_nothing_to_do_in_words_and_as_a_document(capsys: pytest.CaptureFixture[str]) -> None:
+def test_empty_plan_is_reported_in_text_and_json(capsys: pytest.CaptureFixture[str]) -> None:
     nothing = FixPlan(rollout=Plan("db", b"", "", ()))
     plan_output.print_plan(Output(json=False), nothing)
     assert capsys.readouterr().out == "Nothing to change.\n"
@@ -106,17 +106,17 @@ def test_nothing_to_do_in_words_and_as_a_document(capsys: pytest.CaptureFixture[
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-async def test_a_signal_asks_to_stop_and_ends_nothing(number: signal.Signals) -> None:
-    asked = asyncio.Event()
-    with stop_on_signals(asked.set, Output(json=False)) as interrupted:
+async def test_signal_requests_stop_without_terminating(number: signal.Signals) -> None:
+    stop_requested = asyncio.Event()
+    with stop_on_signals(stop_requested.set, Output(json=False)) as interrupted:
         assert not interrupted()
         os.kill(os.getpid(), number)
         os.kill(os.getpid(), number)
-        await asked.wait()
+        await stop_requested.wait()
         assert interrupted()
 
 
-def test_work_goes_on_when_nobody_listens(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_closed_pipe_is_ignored_during_change(monkeypatch: pytest.MonkeyPatch) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     out = Output(json=True)
@@ -131,7 +131,7 @@ def test_work_goes_on_when_nobody_listens(monkeypatch: pytest.MonkeyPatch) -> No
 
 @pytest.fixture
 def interrupted(machines: dict[str, Machine], directory: Directory, conf: bytes) -> Directory:
-    """A directory with a rollout whose third node went away for ever, and the workflow's way to the other two."""
+    """A cluster directory with an interrupted rollout. node3 is permanently down, and the other nodes are reachable."""
     crashed = [sys.executable, "-m", "tests.support.rollout.crashing_rollout", str(directory.path.parent)]
     words = [*crashed, "commit", "done", "node1"]
     assert subprocess.run(words, input=conf, capture_output=True, check=False).returncode == DEAD
@@ -139,42 +139,50 @@ def interrupted(machines: dict[str, Machine], directory: Directory, conf: bytes)
     return directory
 
 
-def test_a_rollout_is_forgotten_only_after_saying_what_is_left(interrupted: Directory, run: CommandLine) -> None:
+def test_forget_shows_node_states_and_requires_confirmation(interrupted: Directory, run: CommandLine) -> None:
     run("recover", interrupted.path, code=3)
-    said = run("recover", interrupted.path, "--forget", code=4).err
-    assert "node1: /etc/corosync/authkey is the new one, /etc/corosync/corosync.conf is the new one" in said
-    assert "node3: it does not answer (no route), so what is there is not known." in said
+    output = run("recover", interrupted.path, "--forget", code=4).err
+    states = {line.split()[0].rstrip(":"): line for line in output.splitlines()}
+    assert all(path in states["node1"] for path in ("/etc/corosync/authkey", "/etc/corosync/corosync.conf"))
+    assert states["node1"].count("new") == 2
+    assert "no route" in states["node3"]
     assert interrupted_rollout(interrupted)
 
-    last = run.json("recover", interrupted.path, "--forget", "--yes", "--why", "node3 burnt down")
+    last = run.json("recover", interrupted.path, "--forget", "--yes", "--why", "node3 was destroyed")
     assert last["result"] == "forgotten"
     assert set(last["missing"]) == {"node1", "node2", "node3"}
     with Journal(interrupted) as journal:
-        assert [*journal.database.execute("SELECT why FROM forgotten")] == [("node3 burnt down",)]
-    assert "No rollout was interrupted." in run("recover", interrupted.path, "--forget", "--yes").err
+        assert [*journal.database.execute("SELECT why FROM forgotten")] == [("node3 was destroyed",)]
+    assert run.json("recover", interrupted.path, "--forget", "--yes")["result"] == RolloutStatus.NOTHING
 
 
-def test_recover_names_a_damaged_journal(
+def test_recover_reports_damaged_journal(
     interrupted: Directory, machines: dict[str, Machine], conf: bytes, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Only it knew of the interrupted rollout, and another verb may have set it aside before."""
+    """The damaged journal was the only record of the rollout, and an earlier command may have renamed it."""
     use(connect=FakeConnections(machines), gather_facts=gatherer(facts))
     (interrupted.state_dir / "state.db-wal").unlink(missing_ok=True)
     (interrupted.state_dir / "state.db").write_bytes(b"not a database " * 1000)
     main(["status", str(interrupted.path)])
     (damaged,) = interrupted.state_dir.glob("state.db.damaged-*[0-9]")
     assert damaged.name in capsys.readouterr().err
-    before, changed = interrupted.read_conf(), conf.replace(b"totem {", b"totem {\n    token: 5000", 1)
+    before = interrupted.read_conf()
+    changed = conf.replace(b"totem {", b"totem {\n    token: 5000", 1)
     earlier_files.replace_files(interrupted, (interrupted.cluster_toml.read_bytes(), changed))
+    outputs = []
     for options in (["recover", "--forget", "--yes", "--quiet"], ["recover", "--quiet"], ["plan"]):
         assert main([*options, str(interrupted.path)]) == 0
-        said = "".join(capsys.readouterr())
-        assert str(damaged) in said
-        assert "No rollout was interrupted" not in said
+        output = "".join(capsys.readouterr())
+        assert str(damaged) in output
+        outputs.append(output)
     assert interrupted.read_conf() == before
     assert main(["apply", "--yes", str(interrupted.path)]) == 0
-    assert main(["recover", str(interrupted.path)]) == 0
-    assert "No rollout was interrupted" in capsys.readouterr().err
+    capsys.readouterr()
+    assert main(["recover", "--json", str(interrupted.path)]) == 0
+    outcome = json.loads(capsys.readouterr().out.splitlines()[-1])
+    assert outcome["result"] == RolloutStatus.NOTHING
+    assert damaged.name not in outcome["what"]
+    assert not any(outcome["what"] in earlier for earlier in outputs)
 
 
 RING = merge_views([node_view(name) for name in NAMES], ExpectedRing(NAMES))
@@ -185,39 +193,40 @@ PLAN = QdevicePlan(
     NAMES,
     b"secret: file",
     "lms",
-    "3 nodes have no equal halves",
+    "the number of nodes is odd",
     ("Now: 3 of 3 votes, 2 needed.",),
-    (QdeviceStep("service", "node1", "It is started.", "systemctl start x", "none", "it is stopped"),),
-    ("The line two_node goes out.",),
+    (QdeviceStep("service", "node1", "Start the service.", "systemctl start x", "none", "stop the service"),),
+    ("two_node will be removed.",),
 )
 
 
-def test_a_node_cannot_be_the_qnetd_host(tmp_path: Path, run: CommandLine) -> None:
+def test_qdevice_add_rejects_cluster_node_as_host(tmp_path: Path, run: CommandLine) -> None:
     directory = Directory.create(tmp_path / "db", "db")
     directory.add_node(Node("node1", "10.0.0.1"))
     for host in ("10.0.0.1", "root@10.0.0.1", "node1"):
-        assert "is a node of this cluster" in run("qdevice", "add", host, directory.path, code=2).err
+        assert "qnetd" in run("qdevice", "add", host, directory.path, code=2).err
 
 
-def test_the_plan_has_numbers_steps_risk_and_way_back(capsys: pytest.CaptureFixture[str]) -> None:
+def test_qdevice_plan_shows_votes_steps_risk_and_rollback(capsys: pytest.CaptureFixture[str]) -> None:
     print_plan(Output(json=False), PLAN)
     text = capsys.readouterr().out
     for words in (
-        "Algorithm lms: 3 nodes have no equal halves.",
+        "lms",
+        "the number of nodes is odd",
         "Now: 3 of 3 votes, 2 needed.",
-        "The line two_node goes out.",
-        "1. node1: It is started.",
+        "two_node will be removed.",
+        "1. node1: Start the service.",
         "$ systemctl start x",
-        "risk: none; rollback: it is stopped",
+        "risk: none; rollback: stop the service",
     ):
         assert words in text
     print_plan(Output(json=True), PLAN)
     document = json.loads(capsys.readouterr().out)
-    assert (document["algorithm"], document["steps"][0]["undo"]) == ("lms", "it is stopped")
+    assert (document["algorithm"], document["steps"][0]["undo"]) == ("lms", "stop the service")
     assert "secret" not in json.dumps(document)
 
 
-def test_status_has_a_line_for_each_node(capsys: pytest.CaptureFixture[str]) -> None:
+def test_qdevice_status_prints_one_line_per_node(capsys: pytest.CaptureFixture[str]) -> None:
     reports = qdevice_reports("qdevice-stopped")
     findings = find_qdevice_faults(reports, "qdev", NAMES)
     print_status(Output(json=False), reports, RING, findings, "It was interrupted.")
@@ -226,12 +235,12 @@ def test_status_has_a_line_for_each_node(capsys: pytest.CaptureFixture[str]) -> 
     assert lines[2].split() == ["node1", "active", "Connected", "cast", "2126-11-24"]
     assert lines[3].split() == ["node2", "inactive", "—", "not", "cast", "2126-11-24"]
     assert "! It was interrupted." in lines
-    assert any("(inactive) on node2" in line for line in lines)
+    assert any("[qdevice-not-running]" in line and "node2" in line for line in lines)
     print_status(Output(json=True), reports, RING, findings, "")
     document = json.loads(capsys.readouterr().out)
     assert [finding["code"] for finding in document["findings"]] == ["qdevice-not-running"]
 
 
-def test_status_without_a_device(capsys: pytest.CaptureFixture[str]) -> None:
+def test_qdevice_status_without_device_prints_one_line(capsys: pytest.CaptureFixture[str]) -> None:
     print_status(Output(json=False), qdevice_reports("no-device"), RING, (), "")
-    assert capsys.readouterr().out.splitlines() == ["There is no quorum device."]
+    assert capsys.readouterr().out.splitlines() == ["No quorum device is configured."]

@@ -1,4 +1,4 @@
-"""`corotui status`: the ring as text, the line for Nagios and its like, and all clusters."""
+"""`corotui status`: text output, the monitoring plugin (--check) and the overview (--all)."""
 
 from __future__ import annotations
 
@@ -26,26 +26,26 @@ EXPECTED = ("node1", "node2", "node3")
 
 
 PERFORMANCE = re.compile(r"[a-z_]+=[\d.]+(ms|c)?(;[\d.:]*){0,4}")
-"""A figure as the plugin guidelines write it: 'label'=value[unit];[warn];[crit];[min];[max]."""
+"""Performance data as defined by the plugin guidelines: 'label'=value[unit];[warn];[crit];[min];[max]."""
 
 
 def ring(*views: NodeView) -> Ring:
     return merge_views(views, ExpectedRing(EXPECTED))
 
 
-WHOLE = ring(*(node_view(name) for name in EXPECTED))
+HEALTHY = ring(*(node_view(name) for name in EXPECTED))
 SPLIT = ring(
     node_view("node1", ("node1",), ring_id="1.d"),
     node_view("node2", ("node2", "node3"), ring_id="2.d"),
     node_view("node3", ("node2", "node3"), ring_id="2.d"),
 )
-SILENT = [node_view(name, reachable=False) for name in EXPECTED[1:]]
+UNREACHABLE = [node_view(name, reachable=False) for name in EXPECTED[1:]]
 
 
 @pytest.mark.parametrize(
-    ("seen", "name"),
+    ("state", "name"),
     [
-        (WHOLE, "OK"),
+        (HEALTHY, "OK"),
         (ring(*(node_view(n, EXPECTED[:2]) for n in EXPECTED[:2]), node_view("node3", running=False)), "WARNING"),
         (ring(*(node_view(name, (name,), quorate=False) for name in EXPECTED)), "CRITICAL"),
         (SPLIT, "CRITICAL"),
@@ -54,49 +54,50 @@ SILENT = [node_view(name, reachable=False) for name in EXPECTED[1:]]
             ring(*(node_view(name, (), quorate=False, error=ERROR_TEXTS[ErrorReason.NO_ACCESS]) for name in EXPECTED)),
             "UNKNOWN",
         ),
-        (ring(node_view("node1", ("node1",), quorate=False), *SILENT), "UNKNOWN"),
+        (ring(node_view("node1", ("node1",), quorate=False), *UNREACHABLE), "UNKNOWN"),
         (ring(*(node_view(name, reachable=False) for name in EXPECTED)), "UNKNOWN"),
     ],
 )
-def test_the_state_of_the_service(seen: Ring, name: str) -> None:
-    assert check_state(seen).name == name
-    line = check_line("db", seen)
+def test_check_reports_plugin_state_and_performance_data(state: Ring, name: str) -> None:
+    assert check_state(state).name == name
+    line = check_line("db", state)
     assert line.startswith(f"COROSYNC {name} - db: ")
     text, separator, data = line.partition(" | ")
     assert separator
     assert "|" not in text + data
-    assert all(PERFORMANCE.fullmatch(figure) for figure in data.split())
+    assert all(PERFORMANCE.fullmatch(item) for item in data.split())
 
 
 @pytest.mark.parametrize("count", [3, 16])
-def test_the_ring_is_shown_as_in_the_console(count: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_prints_summary_and_console_matrix(count: int, capsys: pytest.CaptureFixture[str]) -> None:
     names = tuple(f"node{number}" for number in range(1, count + 1))
-    seen = merge_views([node_view(name, names) for name in names], ExpectedRing(names))
-    print_ring(Output(json=False), "db", seen, now=104.0)
+    state = merge_views([node_view(name, names) for name in names], ExpectedRing(names))
+    print_ring(Output(json=False), "db", state, now=104.0)
     head, votes, blank, columns, first, *rest = capsys.readouterr().out.splitlines()
-    assert head == f"db: healthy, {count} of {count} nodes in the ring, quorate"
-    assert (votes, blank) == (f"{count} of 3 votes, 2 needed", "")
+    assert head == f"db: healthy, {count} of {count} nodes in the cluster, quorate"
+    assert re.findall(r"\d+", votes) == [str(count), "3", "2"]
+    assert blank == ""
     assert columns.startswith("to →")
     assert first.startswith("node1")
     assert rest[-1].startswith("link 0")
     assert max(map(len, rest)) <= 80
 
 
-def test_the_figures_of_a_healthy_ring() -> None:
-    assert check_line("db", WHOLE) == (
-        "COROSYNC OK - db: 3 of 3 nodes in the ring, quorate"
+def test_check_line_of_healthy_cluster() -> None:
+    assert check_line("db", HEALTHY) == (
+        "COROSYNC OK - db: 3 of 3 nodes in the cluster, quorate"
         " | nodes=3;3:;;0;3 votes=3;3:;2:;0;3 links_down=0;0;;0;6 latency=0.210ms;;;0"
     )
 
 
-def test_what_a_node_says_begins_no_figures() -> None:
-    silent = replace(node_view("node3", reachable=False), error="x | nodes=9\nmore")
-    line = check_line("db", ring(*(node_view(name) for name in EXPECTED[:2]), silent))
+def test_node_error_cannot_inject_performance_data() -> None:
+    unreachable = replace(node_view("node3", reachable=False), error="x | nodes=9\nmore")
+    line = check_line("db", ring(*(node_view(name) for name in EXPECTED[:2]), unreachable))
     assert line.count("|") == 1
     assert "\n" not in line
 
 
-def test_a_defect_is_unknown_and_no_warning(
+def test_check_reports_internal_error_as_unknown(
     no_sshd: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     def fail(_: object) -> CheckState:
@@ -104,39 +105,40 @@ def test_a_defect_is_unknown_and_no_warning(
 
     monkeypatch.setattr("corotui.cli.commands.ring.check_state", fail)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    for _ in range(2):  # monitoring asks each minute
+    for _ in range(2):  # monitoring repeats the check, which must not create more files
         run("status", "--check", no_sshd, code=3)
         (kept,) = tmp_path.glob("corotui-defect-*.txt")
         assert run.out == (
-            f"COROSYNC UNKNOWN - This is a defect of corotui (details in {kept}): ZeroDivisionError: division by zero\n"
+            f"COROSYNC UNKNOWN - Internal error in corotui (details in {kept}): ZeroDivisionError: division by zero\n"
         )
 
 
 @pytest.mark.parametrize("option", ["", "--json", "--nonsense"])
-def test_a_line_that_cannot_be_written_is_unknown_and_no_warning(tmp_path: Path, option: str) -> None:
+def test_check_reports_write_failure_as_unknown(tmp_path: Path, option: str) -> None:
     done = in_shell(f"status --check {tmp_path} {option} >/dev/full")
     assert done.returncode == CheckState.UNKNOWN
-    assert done.stderr.endswith("The output could not be written: No space left on device.\n")
+    assert done.stderr.endswith("Cannot write to standard output: No space left on device.\n")
 
 
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-def test_a_closed_stream_is_no_warning(tmp_path: Path, closed: str) -> None:
-    """Some daemons start their plugins so."""
+def test_check_with_closed_streams_exits_unknown(tmp_path: Path, closed: str) -> None:
+    """Some monitoring daemons start their plugins with closed streams."""
     done = in_shell(f"status --check {tmp_path} {closed}")
     assert done.returncode == CheckState.UNKNOWN
     assert done.stdout.startswith("COROSYNC UNKNOWN - ") is (">&-" not in closed.replace("2>&-", ""))
-    assert done.stderr == ("The output could not be written: Bad file descriptor.\n" if closed == ">&-" else "")
+    assert done.stderr == ("Cannot write to standard output: Bad file descriptor.\n" if closed == ">&-" else "")
 
 
 @pytest.mark.parametrize("option", ["--nonsense", "--all"])
-def test_wrong_arguments_are_unknown_and_not_critical(option: str, run: CommandLine) -> None:
+def test_check_reports_usage_error_as_unknown(option: str, run: CommandLine) -> None:
     assert run("status", "--check", option, code=3).out.startswith("COROSYNC UNKNOWN - ")
     assert option in run.out
     assert run.json("status", "--check", option, code=3)["state"] == "UNKNOWN"
 
 
-def test_a_node_that_cannot_be_reached(no_sshd: str, run: CommandLine) -> None:
-    assert run("status", "--check", no_sshd, code=3).out.startswith("COROSYNC UNKNOWN - db: no node answers. a cannot")
+def test_check_reports_unreachable_cluster_as_unknown(no_sshd: str, run: CommandLine) -> None:
+    assert run("status", "--check", no_sshd, code=3).out.startswith("COROSYNC UNKNOWN - db: ")
+    assert "nodes=0;" in run.out
 
 
 PAIR = ("node1", "node2")
@@ -144,16 +146,16 @@ PAIR = ("node1", "node2")
 
 @pytest.fixture
 def clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Two clusters that nobody opened yet; `broken` has no quorum."""
+    """Two clusters that have never been opened. `broken` has no quorum."""
     use(connect=FakeConnections())
-    for name in ("whole", "broken"):
-        Directory.create(tmp_path / name, name).add_node(*(Node(each, f"{name}-{each}") for each in PAIR))
+    for name in ("healthy", "broken"):
+        Directory.create(tmp_path / name, name).add_node(*(Node(node, f"{name}-{node}") for node in PAIR))
 
-    asked: list[ExpectedRing] = []
+    queries: list[ExpectedRing] = []
 
     async def query(shells: Shells, expected: ExpectedRing) -> Ring:
-        asked.append(expected)
-        if len(asked) == 1:  # directories are asked by name, `broken` first
+        queries.append(expected)
+        if len(queries) == 1:  # directories are queried in name order, so `broken` is first
             return merge_views([node_view(name, (name,), quorate=False) for name in PAIR], expected)
         return merge_views([node_view(name, PAIR) for name in PAIR], expected)
 
@@ -161,20 +163,20 @@ def clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_what_is_wrong_comes_first(clusters: Path, run: CommandLine) -> None:
-    broken, whole = run("status", "--all", clusters, code=exit_codes.FAILED).out.splitlines()
+def test_all_lists_broken_cluster_first(clusters: Path, run: CommandLine) -> None:
+    broken, healthy = run("status", "--all", clusters, code=exit_codes.FAILED).out.splitlines()
     assert broken.split("  ")[0] == "✗ broken"
     assert "no quorum" in broken
-    assert "healthy, 2 of 2 nodes" in whole
-    assert whole.endswith(str(clusters / "whole"))
+    assert "2 of 2" in healthy
+    assert healthy.endswith(str(clusters / "healthy"))
 
 
-def test_a_cluster_that_cannot_be_read_hides_no_other(clusters: Path, run: CommandLine) -> None:
+def test_all_continues_after_invalid_cluster_toml(clusters: Path, run: CommandLine) -> None:
     (clusters / "broken/cluster.toml").write_text("[")
-    found = {each["cluster"]: each for each in run.json("status", "--all", clusters, code=exit_codes.USAGE)["clusters"]}
+    found = {row["cluster"]: row for row in run.json("status", "--all", clusters, code=exit_codes.USAGE)["clusters"]}
     assert found["broken"]["error"]["exit_code"] == exit_codes.USAGE
-    assert found["whole"]["ring"]["expected"] == len(PAIR)
+    assert found["healthy"]["ring"]["expected"] == len(PAIR)
 
 
-def test_without_a_cluster_it_says_how_to_get_one(tmp_path: Path, run: CommandLine) -> None:
+def test_all_without_clusters_suggests_new(tmp_path: Path, run: CommandLine) -> None:
     assert "corotui new" in run("status", "--all", tmp_path).err

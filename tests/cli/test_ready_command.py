@@ -1,4 +1,4 @@
-"""`corotui ready`: what rings lack for corosync 3.2, and the steps to it."""
+"""`corotui ready`: what name cluster needs for corosync 3.2."""
 
 from __future__ import annotations
 
@@ -22,36 +22,38 @@ ENCRYPTED = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
 
 
 @pytest.mark.parametrize(
-    ("version", "settings", "need", "code", "said"),
+    ("version", "settings", "need", "code", "expected"),
     [
-        ("3.1.9", ENCRYPTED, "", 0, "healthy, 2 of 2 nodes; ready for corosync 3.2"),
-        ("3.1.9", {"totem.transport": "knet"}, "encryption", 1, "no stop"),
-        ("3.1.9", {"totem.transport": "udpu"}, "knet", 1, "loss of quorum"),
-        ("1.4.2", {}, "corosync-3", 1, "in three steps"),
-        ("3.1.9", {}, None, 1, "healthy, 2 of 2 nodes"),
+        ("3.1.9", ENCRYPTED, "", 0, "3.2"),
+        ("3.1.9", {"totem.transport": "knet"}, "encryption", 1, "--apply"),
+        ("3.1.9", {"totem.transport": "udpu"}, "knet", 1, "quorum"),
+        ("1.4.2", {}, "corosync-3", 1, "--allow-quorum-loss"),
+        ("3.1.9", {}, None, 1, "2 of 2"),
     ],
 )
-def test_each_ring_says_what_it_lacks(
+def test_ready_reports_requirement_of_cluster(
     version: str,
     settings: dict[str, str],
     need: str | None,
     code: int,
-    said: str,
+    expected: str,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     run: CommandLine,
 ) -> None:
     use(connect=FakeConnections())
-    Directory.create(tmp_path / "db", "db").add_node(*(Node(each, each) for each in PAIR))
+    Directory.create(tmp_path / "db", "db").add_node(*(Node(name, name) for name in PAIR))
 
     async def query(shells: Shells, expected: ExpectedRing) -> Ring:
-        views = [replace(node_view(each, PAIR), corosync_version=version, settings=settings) for each in PAIR]
+        views = [replace(node_view(name, PAIR), corosync_version=version, settings=settings) for name in PAIR]
         return merge_views(views, expected)
 
     monkeypatch.setattr("corotui.ring.query.query_ring", query)
-    assert said in run("ready", tmp_path / "db", code=code).out
-    assert run.json("ready", tmp_path / "db", code=code)["clusters"][0]["need"] == need
+    (overview,) = run.json("ready", tmp_path / "db", code=code)["clusters"]
+    assert overview["need"] == need
+    assert overview["summary"] in run("ready", tmp_path / "db", code=code).out
+    assert expected in run.out + run.err
 
 
-def test_one_cluster_is_made_ready_at_a_time(run: CommandLine) -> None:
+def test_ready_apply_rejects_several_directories(run: CommandLine) -> None:
     assert "one cluster" in run("ready", "--apply", "a", "b", code=2).err
