@@ -104,7 +104,7 @@ def use_node(monkeypatch: pytest.MonkeyPatch, node_facts: NodeFacts) -> None:
             raise NodeUnreachableError("its name is not known", node="db", stage="resolve")
         return node_facts
 
-    monkeypatch.setattr("corotui.workflow.clusters._ask", query)
+    monkeypatch.setattr("corotui.workflow.clusters._gather_facts", query)
 
 
 @pytest.mark.parametrize("where", [".", "new", "empty"])

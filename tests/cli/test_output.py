@@ -117,14 +117,14 @@ async def test_message_during_prompt_appears_above_prompt(monkeypatch: pytest.Mo
             (out.data, "node3 was lost, quorum lost"),
         ):
             write(line)
-            assert screen.getvalue().endswith(f"\r{line}\nIs this the right key? ")
+            assert screen.getvalue().endswith(f"\r{line}\nTrust this host key? ")
         return Secret.from_text("yes")
 
     monkeypatch.setattr("corotui.cli.output.read_line", read_line)
     for name in ("stdout", "stderr"):
         monkeypatch.setattr(sys, name, screen)
     out.show_status("  querying ...")
-    assert await out.prompt("Is this the right key? ") == "yes"
+    assert await out.prompt("Trust this host key? ") == "yes"
     out.show_status("  connecting ...")
     assert screen.getvalue().rstrip().endswith("  connecting ...")
 
