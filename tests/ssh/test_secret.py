@@ -144,7 +144,7 @@ def test_cli_password_is_not_left_in_memory(tmp_path: Path) -> None:
     password = secrets.token_hex(500)
     path = f"{tmp_path}:{os.environ['PATH']}"
     with terminal(program=("-c", USE), PATH=path, LOGNAME="eva") as session:
-        wait_for_output(session, b"sudo password of")
+        wait_for_output(session, b"sudo password for")
         session.press(password, "Enter")
         wait_for_output(session, b"in use")
         assert password.encode() not in session.output

@@ -16,10 +16,10 @@ _CONSOLE_SIZE = (80, 24)
 def run_verb(ground: Ground, *words: str) -> bytes:
     """Run a command in a terminal, answer its prompts, and return all of its output."""
     answers = {
-        b"sudo password of": ground.sudo_password.value.decode(),
-        b"Passphrase of": ground.passphrase.value.decode(),
-        b"Is this the right key of": "yes",
-        b"too? [Y/n]": "y",
+        b"sudo password for": ground.sudo_password.value.decode(),
+        b"Passphrase for": ground.passphrase.value.decode(),
+        b"Trust this host key for": "yes",
+        b"? [Y/n]": "y",
     }
     answered = 0
 
