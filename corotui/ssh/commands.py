@@ -106,7 +106,7 @@ class Process(ABC):
 
 
 @dataclass(slots=True, eq=False)
-class Command:
+class CommandRun:
     """The state of one execution of a command."""
 
     line: str
@@ -255,7 +255,7 @@ class CommandShell(ABC):
         reuse_shell: bool = False,
     ) -> CommandResult:
         """See Shell.run."""
-        run = Command(command, privileged, timeout, limit=limit, purpose=purpose)
+        run = CommandRun(command, privileged, timeout, limit=limit, purpose=purpose)
         if reuse_shell and privileged:
             run.reused_shell_input = stdin or b""
         return await self._run(run, stdin)
@@ -264,7 +264,7 @@ class CommandShell(ABC):
         """See Shell.put. The log shows the path, size, mode and owner, but never the content."""
         seconds = 30.0 + len(data) / _SLOW_NETWORK
         text = f"write {one_line(path)} ({len(data)} bytes, {mode & 0o7777:04o} {owner}:{group})"
-        command = Command(put_command(path, len(data), mode, owner, group), True, seconds, limit=CHUNK, text=text)
+        command = CommandRun(put_command(path, len(data), mode, owner, group), True, seconds, limit=CHUNK, text=text)
         result = await self._run(command, data)
         if result.exit_code != 0 and self._user != "root" and not self._sudo:
             raise CommandError(
@@ -281,7 +281,7 @@ class CommandShell(ABC):
         self, command: str, *, privileged: bool = False, timeout: float | None = None
     ) -> AsyncIterator[AsyncIterator[str]]:
         """See Shell.stream."""
-        run = Command(command, privileged, timeout, merge_stderr=True)
+        run = CommandRun(command, privileged, timeout, merge_stderr=True)
         async with (
             self._reported(run) as reporter,
             self._running(run),
@@ -292,7 +292,7 @@ class CommandShell(ABC):
     @asynccontextmanager
     async def session(self, command: str, *, privileged: bool = False) -> AsyncIterator[CommandSession]:
         """See Shell.session."""
-        run = Command(command, privileged, merge_stderr=True, purpose=Purpose.POLL)
+        run = CommandRun(command, privileged, merge_stderr=True, purpose=Purpose.POLL)
         async with (
             self._reported(run) as reporter,
             self._running(run) as process,
@@ -304,7 +304,7 @@ class CommandShell(ABC):
                 await process.write_eof()
                 await asyncio.wait({run.exited}, timeout=_SESSION_END)
 
-    async def _run(self, command: Command, stdin: bytes | None) -> CommandResult:
+    async def _run(self, command: CommandRun, stdin: bytes | None) -> CommandResult:
         """Start a command, send its input, collect its output, and report it according to its purpose."""
 
         async def feed(process: Process) -> None:
@@ -342,7 +342,7 @@ class CommandShell(ABC):
         )
 
     @asynccontextmanager
-    async def _reported(self, command: Command, script: str = "") -> AsyncIterator[CommandReporter]:
+    async def _reported(self, command: CommandRun, script: str = "") -> AsyncIterator[CommandReporter]:
         """Report the start and end of a command, and convert its timeout to a CorotuiError."""
         command.text = command.text or display_text(command.line, privileged=command.privileged and self._sudo)
         reporter = CommandReporter(self.node, command.text, self._report, script=script, purpose=command.purpose)
@@ -368,7 +368,7 @@ class CommandShell(ABC):
             reporter.end()
 
     @asynccontextmanager
-    async def _running(self, command: Command) -> AsyncIterator[Process]:
+    async def _running(self, command: CommandRun) -> AsyncIterator[Process]:
         """Start a command, and kill it if it is still running when the context exits."""
         async with self._channels, command.clock:
             process = await self._start(command)
@@ -377,7 +377,7 @@ class CommandShell(ABC):
             finally:
                 await self._end(command)
 
-    async def _end(self, command: Command) -> None:
+    async def _end(self, command: CommandRun) -> None:
         """Kill a command if it is still running, and release its streams.
 
         After _KILL_WAIT the kill continues in the background, because a node that is busy with a build can be slow.
@@ -391,9 +391,9 @@ class CommandShell(ABC):
             command.exited.cancel()
         command.process.close()
 
-    async def _kill(self, command: Command) -> None:
+    async def _kill(self, command: CommandRun) -> None:
         """Kill a command and wait for the kill to finish. Does not raise if the node is unresponsive."""
-        killing = Command(kill_command(command.groups), command.privileged, may_prompt=False)
+        killing = CommandRun(kill_command(command.groups), command.privileged, may_prompt=False)
         with suppress(TimeoutError, CorotuiError):
             async with asyncio.timeout(_KILL_TIMEOUT), killing.clock:
                 process = await self._start(killing)
@@ -402,7 +402,7 @@ class CommandShell(ABC):
                 finally:
                     process.close()
 
-    async def _exit_code(self, command: Command) -> int | None:
+    async def _exit_code(self, command: CommandRun) -> int | None:
         """Wait for the command and return its exit code, or None after a signal. Raises NodeUnreachableError."""
         try:
             return await asyncio.shield(command.exited)
@@ -410,7 +410,7 @@ class CommandShell(ABC):
             raise connection_lost(self.node, error) from None
 
     async def _chunks(
-        self, command: Command, read: Callable[[], Awaitable[bytes]], max_bytes: float = MAX_OUTPUT
+        self, command: CommandRun, read: Callable[[], Awaitable[bytes]], max_bytes: float = MAX_OUTPUT
     ) -> AsyncGenerator[bytes, None]:
         """Yield the output of a command in chunks. Raises OutputLimitError after `max_bytes` bytes.
 
@@ -437,7 +437,7 @@ class CommandShell(ABC):
         finally:
             reading.cancel()
 
-    async def _stdout(self, command: Command, max_bytes: float = MAX_OUTPUT) -> AsyncGenerator[bytes, None]:
+    async def _stdout(self, command: CommandRun, max_bytes: float = MAX_OUTPUT) -> AsyncGenerator[bytes, None]:
         """Yield the command's stdout, which is everything after the sentinel."""
         assert command.process
         mark = command.sentinel + b"\n"
@@ -458,7 +458,7 @@ class CommandShell(ABC):
                     early = before[-len(mark) :]
 
     async def _lines(
-        self, command: Command, reporter: CommandReporter, *, is_endless: bool = False
+        self, command: CommandRun, reporter: CommandReporter, *, is_endless: bool = False
     ) -> AsyncGenerator[str, None]:
         """Yield the command's output as lines of limited length. Raises CommandError at the end if the command failed.
 
@@ -476,7 +476,7 @@ class CommandShell(ABC):
         if exit_code != 0 or is_endless:
             raise CommandError(node=self.node, command=command.text, returncode=exit_code, output="\n".join(last))
 
-    async def _start(self, command: Command) -> Process:
+    async def _start(self, command: CommandRun) -> Process:
         """Send a command and wait until it has started.
 
         Raises NodeUnreachableError (stage run) if the login shell does not run it or the connection is lost, and
@@ -495,11 +495,11 @@ class CommandShell(ABC):
         command.clock.reschedule(None if command.seconds is None else loop.time() + command.seconds)
         return process
 
-    async def _send(self, command: Command) -> Process:
+    async def _send(self, command: CommandRun) -> Process:
         """Send a command to the machine and return its process. The command may not have started yet."""
         return await self._spawn(wrap(command, sudo=command.privileged and self._sudo))
 
-    async def _wait_for_start(self, command: Command, process: Process) -> None:
+    async def _wait_for_start(self, command: CommandRun, process: Process) -> None:
         """Read stderr up to the sentinel, answering any sudo prompts."""
         answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
         begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
@@ -522,7 +522,7 @@ class CommandShell(ABC):
         finally:
             answers.clear()
 
-    async def _answer_sudo(self, command: Command, process: Process, answers: list[Secret]) -> None:
+    async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
         """Send the next password to sudo. Raises AuthenticationError if there is none."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
@@ -539,7 +539,7 @@ class CommandShell(ABC):
         with answer.line() as line:
             await process.write(line)
 
-    async def _rejection_error(self, command: Command, process: Process, answers: list[Secret]) -> CorotuiError:
+    async def _rejection_error(self, command: CommandRun, process: Process, answers: list[Secret]) -> CorotuiError:
         """Wait briefly for the login shell or sudo to exit, and return the error for the command that did not run."""
         await process.write_eof()
         try:
@@ -552,7 +552,7 @@ class CommandShell(ABC):
             self._prompts.sudo_refused(self.node, self._user, answers[-1])
         return self._start_error(command)
 
-    def _start_error(self, command: Command) -> CorotuiError:
+    def _start_error(self, command: CommandRun) -> CorotuiError:
         """Return the error for a command that did not start, including the output of the login shell or sudo."""
         is_sudo = command.privileged and self._sudo and command.process is not None
         # sudo prints its reason first and may then quote the entire command. A login shell prints its reason last.
@@ -619,7 +619,7 @@ async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, Non
         yield displayed(rest)
 
 
-def restart_clock(command: Command) -> None:
+def restart_clock(command: CommandRun) -> None:
     """Give a command START_TIMEOUT seconds from now to start."""
     command.clock.reschedule(asyncio.get_running_loop().time() + START_TIMEOUT)
 
@@ -655,13 +655,13 @@ _SHELL_SYNTAX = re.compile(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
 """Finds shell syntax that makes a line more than one simple command. Remove quoted text before using it."""
 
 
-def wrap(command: Command, *, sudo: bool) -> str:
+def wrap(command: CommandRun, *, sudo: bool) -> str:
     """Return the complete line to send to the login shell."""
     prefix = ["sudo", "-S", "-k", "-p", command.prompt.decode(), "--"] if sudo else []
     return command_line("env", "LC_ALL=C", *prefix, "sh", "-c", wrapper_script(command))
 
 
-def wrapper_script(command: Command) -> str:
+def wrapper_script(command: CommandRun) -> str:
     """Return the sh script that prints the sentinels and then runs the command with its timeout."""
     begun = command.sentinel.decode()
     limit = "if command -v timeout >/dev/null; then exec timeout -s KILL"

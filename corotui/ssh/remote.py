@@ -10,7 +10,7 @@ from asyncssh.channel import SSHChannel
 
 from corotui.cluster.text import one_line
 from corotui.errors import AFTER_SILENCE, CorotuiError, NodeUnreachableError
-from corotui.ssh.commands import Command, CommandShell, Process, restart_clock
+from corotui.ssh.commands import CommandRun, CommandShell, Process, restart_clock
 from corotui.ssh.fanout import attempts
 from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProcess, fits_on_line
 
@@ -35,7 +35,7 @@ class RemoteShell(CommandShell):
     def _idle(self) -> IdleShell:
         return IdleShell(IDLE_SECONDS)
 
-    async def _send(self, command: Command) -> Process:
+    async def _send(self, command: CommandRun) -> Process:
         stdin = command.reused_shell_input
         if stdin is None or not fits_on_line(command, stdin):
             return await super()._send(command)
@@ -48,9 +48,9 @@ class RemoteShell(CommandShell):
             raise
         return process
 
-    async def _start_root_shell(self, command: Command) -> Command:
+    async def _start_root_shell(self, command: CommandRun) -> CommandRun:
         """Start a root shell for `command` and later commands. Raises the errors of `_start`."""
-        shell = Command(SHELL_COMMAND, privileged=True, may_prompt=command.may_prompt, clock=command.clock)
+        shell = CommandRun(SHELL_COMMAND, privileged=True, may_prompt=command.may_prompt, clock=command.clock)
         try:
             await self._start(shell)
         except BaseException:
@@ -61,7 +61,7 @@ class RemoteShell(CommandShell):
         restart_clock(command)  # starting the shell, which has no timeout, cleared the clock
         return shell
 
-    def _start_error(self, command: Command) -> CorotuiError:
+    def _start_error(self, command: CommandRun) -> CorotuiError:
         # Sudo is not the cause, because the shell already runs as root.
         if isinstance(command.process, ReusedShellProcess):
             output = one_line(bytes(command.startup_output[-300:]), limit=300).strip()

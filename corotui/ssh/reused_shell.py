@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import Any
 
 from corotui.cluster.commands import command as command_line
-from corotui.ssh.commands import CHUNK, Command, Process, wrapper_script
+from corotui.ssh.commands import CHUNK, CommandRun, Process, wrapper_script
 from corotui.ssh.remote_script import new_sentinel
 
 SHELL_COMMAND = "exec sh -s"
@@ -25,7 +25,7 @@ SHELL_COMMAND = "exec sh -s"
 _CODE_DIGITS = 3
 
 
-def fits_on_line(command: Command, stdin: bytes) -> bool:
+def fits_on_line(command: CommandRun, stdin: bytes) -> bool:
     """True if the command and its input can be sent as quoted words that any sh reads quickly and unchanged."""
     is_ascii = command.line.isascii() and stdin.isascii()
     return is_ascii and b"\0" not in stdin and len(stdin) <= CHUNK
@@ -59,7 +59,7 @@ class MarkedOutput:
 class ReusedShellProcess(Process):
     """One command in a running shell."""
 
-    def __init__(self, shell: Command, keep_shell: Callable[[Command], None]) -> None:
+    def __init__(self, shell: CommandRun, keep_shell: Callable[[CommandRun], None]) -> None:
         """`shell` is a running SHELL_COMMAND. It is passed to `keep_shell` if the command ends normally."""
         assert shell.process is not None
         super().__init__(None, shell.process.stdout, shell.process.stderr)
@@ -75,7 +75,7 @@ class ReusedShellProcess(Process):
     def _is_complete(self) -> bool:
         return self._out.exit_code is not None and self._err.exit_code is not None
 
-    async def send(self, command: Command, stdin: bytes) -> None:
+    async def send(self, command: CommandRun, stdin: bytes) -> None:
         """Send the command together with its input. The shell does not run a partially received line."""
         feed = command_line("printf", "%s", stdin.decode("ascii"))
         run = command_line("sh", "-c", wrapper_script(command))
@@ -119,14 +119,14 @@ class IdleShell:
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
-        self._kept: tuple[Command, asyncio.TimerHandle] | None = None
+        self._kept: tuple[CommandRun, asyncio.TimerHandle] | None = None
 
-    def keep(self, shell: Command) -> None:
+    def keep(self, shell: CommandRun) -> None:
         """Keep this shell, and close the previous idle shell."""
         self.close()
         self._kept = (shell, asyncio.get_running_loop().call_later(self._seconds, self.close))
 
-    def take(self) -> Command | None:
+    def take(self) -> CommandRun | None:
         """Remove and return the idle shell. Return None if there is none or it has exited."""
         if self._kept is not None and self._kept[0].exited.done():
             self.close()
@@ -138,7 +138,7 @@ class IdleShell:
         if shell is not None and shell.process is not None:
             shell.process.close()
 
-    def _remove(self) -> Command | None:
+    def _remove(self) -> CommandRun | None:
         if self._kept is None:
             return None
         shell, timer = self._kept

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from corotui.cluster.commands import command
 from corotui.errors import AuthenticationError, NodeUnreachableError
-from corotui.ssh.commands import Command, CommandShell, Process, display_text, kill_command, split_lines, wrap
+from corotui.ssh.commands import CommandRun, CommandShell, Process, display_text, kill_command, split_lines, wrap
 from corotui.ssh.prompts import CachedPrompts, NonInteractive, Secret, SudoAnswer
 from tests.support.ssh.scripted_operator import Operator, text
 
@@ -160,7 +160,7 @@ async def test_rejected_sudo_password_is_not_reused() -> None:
     assert text(await node.prompts.sudo_password("node1", "eva", wrong=None)) == "right"
 
 
-def run_wrapped(run: Command, shell: str = "sh", stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+def run_wrapped(run: CommandRun, shell: str = "sh", stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     line = wrap(run, sudo=False)
     return subprocess.run([shell, "-c", line], input=stdin, capture_output=True, check=False)
 
@@ -168,7 +168,7 @@ def run_wrapped(run: Command, shell: str = "sh", stdin: bytes = b"") -> subproce
 @pytest.mark.parametrize("shell", [name for name in ("sh", "dash", "bash", "zsh", "fish") if shutil.which(name)])
 @pytest.mark.parametrize("seconds", [None, 5.0])
 async def test_wrapper_works_in_every_login_shell(shell: str, seconds: float | None) -> None:
-    run = Command("echo 'out  put'; cat; exit 3", False, seconds)
+    run = CommandRun("echo 'out  put'; cat; exit 3", False, seconds)
     done = run_wrapped(run, shell, b"input")
     assert done.returncode == 3
     assert done.stdout == run.sentinel + b"\nout  put\ninput"
@@ -176,19 +176,19 @@ async def test_wrapper_works_in_every_login_shell(shell: str, seconds: float | N
 
 
 async def test_merged_output_keeps_its_order() -> None:
-    run = Command("echo a >&2; echo b; echo c >&2", False, merge_stderr=True)
+    run = CommandRun("echo a >&2; echo b; echo c >&2", False, merge_stderr=True)
     assert run_wrapped(run).stdout == run.sentinel + b"\na\nb\nc\n"
 
 
 @given(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=40))
 @settings(max_examples=40)
 async def test_wrapper_preserves_quoted_words(word: str) -> None:
-    run = Command(command("printf", "%s", word), False, 9.0)
+    run = CommandRun(command("printf", "%s", word), False, 9.0)
     assert run_wrapped(run).stdout == run.sentinel + b"\n" + word.encode()
 
 
 async def test_sudo_reads_the_password_from_stdin_and_caches_nothing() -> None:
-    run = Command("true", True)
+    run = CommandRun("true", True)
     assert wrap(run, sudo=True).startswith(f"env LC_ALL=C sudo -S -k -p {run.prompt.decode()} -- sh -c ")
 
 
