@@ -59,7 +59,8 @@ def differing() -> dict[str, NodeSnapshot]:
 def test_differing_keys_are_refused_with_digests_and_dates() -> None:
     result = plan(CONF, **differing())
     assert codes(result) == ["keys-differ"]
-    sentence, next_step = result.refusals[0].what, result.refusals[0].next_step
+    sentence = result.refusals[0].what
+    next_step = result.refusals[0].next_step
     assert re.search(r"node1, node3\D+sha256 aaaaaaaaaaaa\D+2023-11-14 22:13 UTC", sentence)
     assert re.search(r"node2\D+sha256 bbbbbbbbbbbb\D+2023-11-15 22:13 UTC", sentence)
     assert re.search(r"node1\D+replace\D+node2", sentence)
@@ -82,7 +83,8 @@ def test_daemon_restarts_if_its_key_changed_after_it_started(changed: int, start
     def running(digest: str, file: KeyFile, since: int | None) -> NodeSnapshot:
         return replace(key_snapshot(digest=digest * 64, file=file, cmap={}), started=since)
 
-    old, new = replace(KEY, ctime=50), replace(KEY, ctime=changed)
+    old = replace(KEY, ctime=50)
+    new = replace(KEY, ctime=changed)
     result = plan(
         with_keyfile(AUTHKEY_PATH),
         KeyChoice("node2"),

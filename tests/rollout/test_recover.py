@@ -65,7 +65,8 @@ async def test_next_rollout_deletes_staged_files_on_lost_node(machines: Machines
     lost.lost_after = " sh stage "
     with pytest.raises(NodeUnreachableError):
         await machines.apply()
-    lost.lost, lost.lost_after = False, ""
+    lost.lost = False
+    lost.lost_after = ""
     assert [path.name for path in lost.etc.iterdir() if "corotui-new" in path.name]
     assert (await machines.recover()).status is RolloutStatus.NOTHING
     await machines.apply()

@@ -123,10 +123,9 @@ def stub_reloads(machine: Machine, *answers: str) -> None:
     )
 
 
-BUSY, INVALID = (
-    f"echo 'Reloading corosync.conf...'; echo 'Could not reload configuration. Error {name}' >&2"
-    for name in ("CS_ERR_TRY_AGAIN", "CS_ERR_INVALID_PARAM")
-)
+RELOAD_ERROR = "echo 'Reloading corosync.conf...'; echo 'Could not reload configuration. Error {}' >&2"
+BUSY = RELOAD_ERROR.format("CS_ERR_TRY_AGAIN")
+INVALID = RELOAD_ERROR.format("CS_ERR_INVALID_PARAM")
 PARTIAL = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(2) - see syslog for more information'
 echo 'Errors in applying config, corosync.conf might not match the running system' >&2; exit 1"""
 

@@ -40,7 +40,9 @@ def view(name: str, names: Sequence[str] = NAMES, /, **changes: Any) -> NodeView
 
 def ring_with(views: Sequence[NodeView], members: Sequence[str] | None = None, *, quorate: bool = True) -> Ring:
     """Return the cluster state for these node views."""
-    names = tuple(members if members is not None else (node_view.name for node_view in views)) if quorate else ()
+    if members is None:
+        members = [node_view.name for node_view in views]
+    names = tuple(members) if quorate else ()
     return Ring(True, quorate, len(views), names, tuple(views))
 
 

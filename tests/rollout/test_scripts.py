@@ -77,7 +77,8 @@ def test_commit_keeps_backup_and_is_idempotent(target: Path) -> None:
 
 
 def test_rollback_restores_replaced_file_and_deletes_new_file(target: Path, tmp_path: Path) -> None:
-    old, new = put(target, "old"), put(beside(target, STAGED_SUFFIX), "new")
+    old = put(target, "old")
+    new = put(beside(target, STAGED_SUFFIX), "new")
     other = tmp_path / "etc" / "key"
     put(beside(other, STAGED_SUFFIX), "key")
     sh(COMMIT, *FREE, target, old, new, other, "-", sha("key"))
@@ -89,13 +90,15 @@ def test_rollback_restores_replaced_file_and_deletes_new_file(target: Path, tmp_
 
 
 def test_rollback_before_commit_only_deletes_staged_files(target: Path) -> None:
-    old, new = put(target, "old"), put(beside(target, STAGED_SUFFIX), "new")
+    old = put(target, "old")
+    new = put(beside(target, STAGED_SUFFIX), "new")
     assert sh(ROLL_BACK, *FREE, target, old, new).returncode == 0
     assert [path.name for path in target.parent.iterdir()] == [target.name]
 
 
 def test_rollback_does_not_overwrite_modified_file(target: Path) -> None:
-    old, new = put(target, "old"), put(beside(target, STAGED_SUFFIX), "new")
+    old = put(target, "old")
+    new = put(beside(target, STAGED_SUFFIX), "new")
     sh(COMMIT, *FREE, target, "any", sha("new"))
     put(target, "by somebody else")
     done = sh(ROLL_BACK, *FREE, target, old, new)
@@ -155,7 +158,9 @@ def test_checksum_of_special_file_is_reported_as_unreadable(tmp_path: Path) -> N
 def test_unstage_deletes_only_what_rollout_created(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "new")
-    created, full, there = tmp_path / "made", tmp_path / "full", tmp_path / "there"
+    created = tmp_path / "made"
+    full = tmp_path / "full"
+    there = tmp_path / "there"
     logs = [created / "corosync.log", created / "quorum.log", there / "corosync.log"]
     for path in (*logs, full / "other"):
         put(path, "")
@@ -178,7 +183,8 @@ def test_keygen_creates_random_key_without_corosync_keygen(target: Path) -> None
 
 
 def test_rollback_restores_content_behind_symbolic_link(tmp_path: Path) -> None:
-    real, link = tmp_path / "real", tmp_path / "conf"
+    real = tmp_path / "real"
+    link = tmp_path / "conf"
     old = put(real, "old")
     link.symlink_to(real)
     new = put(beside(link, STAGED_SUFFIX), "new")

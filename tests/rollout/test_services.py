@@ -82,7 +82,8 @@ async def test_start_is_refused_if_authkey_differs(running: Machines) -> None:
 async def test_start_waits_until_votes_are_counted(running: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     await run_command(running, "stop", "node3")
     result = await plan(running, "start")
-    query, forming = ring_query.query_ring, [2, 2]
+    query = ring_query.query_ring
+    forming = [2, 2]
 
     async def query_ring(shells: Shells, expected: ExpectedRing, *, purpose: Purpose = Purpose.WORK) -> Ring:
         current = await query(shells, expected, purpose=purpose)

@@ -137,7 +137,8 @@ async def test_node_lost_in_the_commit_rolls_all_others_back(machines: Machines)
     assert all(machines[name].files() == before[name] for name in ("node1", "node2"))
     assert machines.interrupted
 
-    machines["node3"].lost, machines["node3"].lost_at = False, ""
+    machines["node3"].lost = False
+    machines["node3"].lost_at = ""
     outcome = await machines.recover(undo=True)
     assert outcome.status is RolloutStatus.UNDONE
     assert machines.files() == before
@@ -225,7 +226,8 @@ async def test_node_lost_before_its_start_leaves_the_run_open(machines: Machines
     assert outcome.status is RolloutStatus.FAILED
     assert "the connection was lost" in outcome.problems["node3"]
     assert machines.interrupted
-    machines["node3"].lost, machines["node3"].lost_at = False, ""
+    machines["node3"].lost = False
+    machines["node3"].lost_at = ""
     assert (await machines.recover()).healthy
 
 

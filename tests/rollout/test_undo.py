@@ -43,7 +43,8 @@ async def test_rolling_restart_is_rolled_back_one_node_at_a_time(formed: Machine
     plan = await formed.plan(ROLLED)
     outcome = await formed.apply(plan, events.append)
     assert outcome.status is RolloutStatus.UNDONE
-    running, done = ProgressState.RUNNING, ProgressState.DONE
+    running = ProgressState.RUNNING
+    done = ProgressState.DONE
     assert undo_steps(events) == [
         (None, running),
         # The node outside the membership comes first, because no other node can stop until it has rejoined.
@@ -80,7 +81,7 @@ async def test_rollback_skips_node_whose_restart_would_lose_quorum(formed: Machi
     assert outcome.status is RolloutStatus.FAILED
     assert exit_code(outcome) == 1
     assert "node1 (Refused" in outcome.what
-    assert not outcome.healthy
+    assert "1 of 3 nodes" in outcome.what
     assert running_conf(formed["node1"]) == plan.conf
     assert formed.confs == {CONF}
     assert "incomplete" in describe_interrupted(directory)

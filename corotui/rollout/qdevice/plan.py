@@ -427,7 +427,7 @@ def _outer_addresses(facts: NodeFacts) -> set[IpAddress]:
 
 
 def raise_if_host_refused(host: QnetdHost, facts: Mapping[str, NodeFacts], cluster_name: str) -> None:
-    """Raises RefusedError if the host cannot serve this cluster as an arbiter."""
+    """Raise RefusedError if the host cannot run qnetd for this cluster."""
     hostnames = {node_facts.hostname: name for name, node_facts in facts.items() if node_facts.hostname}
     own = _outer_addresses(host.facts)
     known = {name: _outer_addresses(node_facts) for name, node_facts in facts.items()}

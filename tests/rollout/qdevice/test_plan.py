@@ -128,9 +128,8 @@ def test_adding_then_removing_device_restores_file(nodes: int, algorithm: Algori
 
 
 def test_describe_quorum_gives_vote_counts() -> None:
-    before, after = (
-        quorum_of(item, DEFAULT_RELEASE, 3) for item in (conf(3), with_device(conf(3), "a", Algorithm.LMS).data)
-    )
+    before = quorum_of(conf(3), DEFAULT_RELEASE, 3)
+    after = quorum_of(with_device(conf(3), "a", Algorithm.LMS).data, DEFAULT_RELEASE, 3)
     adding = describe_quorum(before, after, 3, ring_of(3, 3))
     assert [digits(sentence) for sentence in adding] == ["2 3 1", "3 5 3", "5 5 3 2"]
     removing = describe_quorum(after, before, 3, ring_of(3, 3))
