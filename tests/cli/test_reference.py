@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import json
 import os
 import re
@@ -206,7 +207,10 @@ PAGES = [CHECKOUT / "README.md", *sorted((CHECKOUT / "corotui/guide").glob("*.md
 
 
 def shown_commands(page: Path) -> Iterator[str]:
-    """Yield the corotui commands in the code blocks and inline code of a page."""
+    """Yield the corotui commands in the code blocks and inline code of a page.
+
+    Inline code that consists of a command's name alone refers to the command, so its required arguments may be missing.
+    """
     in_block = False
     for line in page.read_text(encoding="utf-8").splitlines():
         if line.strip().startswith("```"):
@@ -214,7 +218,9 @@ def shown_commands(page: Path) -> Iterator[str]:
         elif in_block and (command := line.strip().removeprefix("python3 -m ")).startswith("corotui "):
             yield re.split(r" [|>] ", command)[0]
         elif not in_block:
-            yield from re.findall(r"`(?:python3 -m )?(corotui [^`]*)`", line)
+            for command in re.findall(r"`(?:python3 -m )?(corotui [^`]*)`", line):
+                is_name_only = command.removeprefix("corotui ") in COMMANDS
+                yield f"{command} --help" if is_name_only else command
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
@@ -227,7 +233,12 @@ def test_documented_commands_parse(page: Path) -> None:
         if words[0] not in COMMANDS:
             console_parser().parse_args(words)
             continue
-        args = COMMANDS[words[0]].parser().parse_args(words[1:])
+        parser = COMMANDS[words[0]].parser()
+        if words[-1] == "--help":
+            with pytest.raises(SystemExit, match="0"):
+                parser.parse_words(words[1:])
+            continue
+        args = parser.parse_words(words[1:])
         if words[:2] == ["practice", "fault"] and args.fault:
             assert args.fault in {fault.name for fault in FAULTS}
 
@@ -246,8 +257,8 @@ def test_documented_options_exist(page: Path) -> None:
     for words in re.findall(r"`([^`\n]+)`", page.read_text(encoding="utf-8")):
         first = words.removeprefix("corotui ").split()[0]
         if first in COMMANDS or first.startswith("--"):
-            named = re.findall(r"(?<![\w-])--[a-z][a-z-]*", words)
-            assert set(named) <= options.get(first, anywhere), words
+            for pattern in re.findall(r"(?<![\w-])--[a-z][a-z-]*\*?", words):
+                assert fnmatch.filter(options.get(first, anywhere), pattern), words
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
