@@ -101,7 +101,7 @@ def use_node(monkeypatch: pytest.MonkeyPatch, node_facts: NodeFacts) -> None:
 
     async def query(node: Node, *_: object) -> NodeFacts:
         if node.host == "db":
-            raise NodeUnreachableError("its name is not known", node="db", stage="resolve")
+            raise NodeUnreachableError("the host name does not resolve", node="db", stage="resolve")
         return node_facts
 
     monkeypatch.setattr("corotui.workflow.clusters._gather_facts", query)
