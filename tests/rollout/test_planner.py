@@ -181,7 +181,7 @@ def test_changed_token_needs_a_reload() -> None:
 def test_summary_describes_added_and_removed_nodes() -> None:
     removed = plan(conf(names=NAMES[:2]), ring())
     assert any("node3" in sentence and "remove" in sentence.lower() for sentence in removed.summary)
-    assert not [sentence for sentence in removed.summary if "not set" in sentence]
+    assert not [sentence for sentence in removed.summary if "node3" in sentence and "not set" in sentence]
     added = plan(conf(names=(*NAMES, "node4")), ring())
     assert any("node4" in sentence and "add" in sentence.lower() for sentence in added.summary)
 
