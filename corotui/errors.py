@@ -25,7 +25,9 @@ from collections.abc import Iterable, Iterator
 from typing import ClassVar, Self, TypeVar
 
 NOTHING_CHANGED = "Nothing was changed."
-AFTER_SILENCE = "Try again. If the node still does not respond, check its power and network, and that sshd is running."
+UNRESPONSIVE_ADVICE = (
+    "Try again. If the node still does not respond, check its power and network, and that sshd is running."
+)
 """Advice for a node that stopped responding, either because the connection broke or because the node failed."""
 
 E = TypeVar("E", bound=BaseException)

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import settings
 
 from tests.support.compiled_code import keep_compiled_code
-from tests.support.fake_dependencies import use_real_ones
+from tests.support.fake_dependencies import restore_dependencies
 
 # A deadline per example would only measure the load of the machine. The seed is set in pyproject.toml, and
 # `--hypothesis-seed=N` selects other examples. Hypothesis would ignore both in CI, where it derandomizes by default.
@@ -33,7 +33,7 @@ gc.set_threshold(100_000)
 def _real_nodes() -> Iterator[None]:
     """Restore the real dependencies after a test that replaced them with fakes."""
     yield
-    use_real_ones()
+    restore_dependencies()
 
 
 # Files that take minutes, longest first. If they started last, the other workers would sit idle at the end.

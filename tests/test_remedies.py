@@ -10,7 +10,7 @@ import pytest
 from corotui.cluster.events import Event, ProgressState, StepChanged
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Remedy, RemedyAction, Risk, RollOut
 from corotui.directory.lock import LockHolder
-from corotui.doctor.remedies import WAIT_FOR_RING
+from corotui.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandError, NodeUnreachableError, WorkError
 from corotui.remedies import run_remedies
 from corotui.ssh.fanout import Shells, StopRequest
@@ -103,7 +103,7 @@ async def test_quorum_verification_requires_running_daemon(machines: Machines, *
     tool.write_text("#!/bin/sh\necho 'Quorate:          Yes'\n")
     tool.chmod(0o755)
     commands = ("systemctl start corosync",) if starts else ("true",)
-    results = await run_remedies([remedy("node1", *commands, verify=WAIT_FOR_RING)], Shells(machines))
+    results = await run_remedies([remedy("node1", *commands, verify=WAIT_FOR_QUORUM)], Shells(machines))
     assert results[0].ok is starts
 
 

@@ -34,9 +34,9 @@ def open_console(args: argparse.Namespace) -> int:
     remember_cluster(opened.path)
     opened.read_cluster()
     if args.tour:
-        from corotui.practice.instances import name_of_directory
+        from corotui.practice.instances import cluster_name_for_directory
 
-        name_of_directory(args.directory)  # only practice clusters pass, because the tour injects faults
+        cluster_name_for_directory(args.directory)  # only practice clusters pass, because the tour injects faults
     return run(args.directory, tour=args.tour, **style)
 
 

@@ -6,7 +6,7 @@ import shlex
 from enum import StrEnum
 from typing import Literal
 
-ServiceVerb = Literal["start", "stop", "restart"]
+ServiceCommand = Literal["start", "stop", "restart"]
 
 
 def quote(word: str) -> str:
@@ -33,7 +33,7 @@ class ServiceManager(StrEnum):
         """Return the service manager with this name, or UNKNOWN."""
         return next((manager for manager in cls if manager.value == text), cls.UNKNOWN)
 
-    def command(self, action: ServiceVerb, service: str = "corosync") -> str:
+    def command(self, action: ServiceCommand, service: str = "corosync") -> str:
         """Return the command that an administrator would type to start, stop or restart a service."""
         return f"systemctl {action} {service}" if self is self.SYSTEMD else f"service {service} {action}"
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from corotui.cluster.finding import BEYOND_LIMITS, TOOL_HUNG, Finding, Severity
+from corotui.cluster.finding import OUTPUT_TOO_LARGE, TOOL_HUNG, Finding, Severity
 from corotui.conf.size import find_excess
 from corotui.errors import FileError
 
@@ -61,7 +61,7 @@ def joined(names: Sequence[str], separator: str = ", ", most: int = MAX_LISTED) 
 def beyond_limits(node: str, sentences: Iterable[str]) -> list[Finding]:
     """Return findings for output that exceeds what a real node can produce."""
     why = "The excess was not checked. So much output is unusual, and may come from a broken or replaced tool."
-    return _incomplete(BEYOND_LIMITS, node, sentences, why)
+    return _incomplete(OUTPUT_TOO_LARGE, node, sentences, why)
 
 
 def hung_tools(node: str, sentences: Iterable[str]) -> list[Finding]:

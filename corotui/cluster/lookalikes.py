@@ -64,7 +64,7 @@ def alike(names: Iterable[str]) -> list[tuple[str, ...]]:
     return [tuple(group) for group in groups.values() if len(group) > 1]
 
 
-def alike_sentences(names: Iterable[str], what: str) -> list[str]:
+def lookalike_messages(names: Iterable[str], what: str) -> list[str]:
     """Return a message for each group of lookalike names, with the code points in which they differ.
 
     Names that differ only in case count as equal, as host names do. `what` is a plural noun, such as "Node names".

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from corotui.conf.host import address_fault
+from corotui.conf.host import address_problem
 
 
 class InstallMethod(StrEnum):
@@ -130,7 +130,7 @@ def host_fault(host: str) -> str:
     """Validate a host name or address."""
     if _HOST.fullmatch(host):
         # A word that does not look like an address may be an alias in the ssh configuration.
-        return address_fault(host) if _LIKE_ADDRESS.fullmatch(host) else ""
+        return address_problem(host) if _LIKE_ADDRESS.fullmatch(host) else ""
     if "@" in host:
         return "contains a user name; set the user separately with `user = …`"
     try:

@@ -10,11 +10,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-LEFT_OUT = "(left out)"
+REDACTED = "(left out)"
 """The placeholder for a redacted secret."""
 
 _BLANKS = r"[ \t\r\f\v]*+"
-_HAS_VALUE = rf"(?!{_BLANKS}(?:$|{re.escape(LEFT_OUT)}))"  # skips a value that is empty or already redacted
+_HAS_VALUE = rf"(?!{_BLANKS}(?:$|{re.escape(REDACTED)}))"  # skips a value that is empty or already redacted
 _REST = r"[^\n]*?(?=\r?$)"
 _QUOTED = r"(?:\"[^\"\n]+\"|'[^'\n]+'|[^\s\"']+)"
 # A PEM private key (RFC 7468), from its BEGIN line to its END line or to the end of truncated text.
@@ -71,9 +71,9 @@ def redact(text: str) -> str:
         return text  # fast path for most of the thousands of strings in a node's facts
     text = _PEM.sub(r"(\1 left out)", text)
     for secret in _PREFIXED_SECRETS:
-        text = secret.sub(rf"\1 {LEFT_OUT}", text)
+        text = secret.sub(rf"\1 {REDACTED}", text)
     for secret in (_BASE64_LINE, _HEX_KEY, _LONG_WORD):
-        text = secret.sub(LEFT_OUT, text)
+        text = secret.sub(REDACTED, text)
     return text
 
 
@@ -84,7 +84,7 @@ def without_login(url: str) -> str:
 
 def redact_option(key: str, value: str) -> str:
     """Return the value of an option for display. `key` is the cmap name, such as "totem.key"."""
-    return LEFT_OUT if key in _SECRET_OPTIONS else redact(value)
+    return REDACTED if key in _SECRET_OPTIONS else redact(value)
 
 
 def redact_json(value: object) -> object:
@@ -93,7 +93,7 @@ def redact_json(value: object) -> object:
         return value
     if isinstance(value, Mapping):
         return {
-            redact(str(key)): LEFT_OUT if key in _SECRET_OPTIONS and item else redact_json(item)
+            redact(str(key)): REDACTED if key in _SECRET_OPTIONS and item else redact_json(item)
             for key, item in value.items()
         }
     if isinstance(value, (list, tuple)):

@@ -119,7 +119,7 @@ def display_width(text: str) -> int:
     return sum(2 if unicodedata.east_asian_width(char) in "WF" else 1 for char in text)
 
 
-def cut_to_width(text: str, width: int) -> str:
+def truncate_to_width(text: str, width: int) -> str:
     """Return the longest prefix of escaped text that fits in `width` cells."""
     if text.isascii():
         return text[: max(0, width)]

@@ -24,7 +24,7 @@ from corotui.conf.document import (
     parse,
 )
 from corotui.conf.generate import TWO_NODE_COMMENT
-from corotui.conf.host import address_fault
+from corotui.conf.host import address_problem
 from corotui.conf.syntax import MAX_LINE_LENGTH, ConfLine, TextEdit, to_display, to_latin1, to_utf8
 from corotui.conf.version import Version
 from corotui.errors import UsageError
@@ -307,7 +307,7 @@ def add_listed_node(
     if len(addresses) != len(links):
         raise edit_error(f"{name} needs one address per link ({len(links)} in total)", "Use --address for each link.")
     for address in addresses:
-        if fault := address_fault(address):
+        if fault := address_problem(address):
             raise edit_error(f"{address} {fault}", "Specify the node's address on that link.")
     for other in (node for node in nodes if node != replaced):
         taken = {address for address in other.addresses.values() if address in addresses}
@@ -366,10 +366,10 @@ def _edit_nodelist(before: Document, edits: Iterable[TextEdit]) -> EditResult:
     version = config_version(document)
     if version is not None:
         document = set_option(document, "totem.config_version", str(version + 1)).document
-    return EditResult(document, adapted_to_nodes(before, document))
+    return EditResult(document, describe_quorum_adjustments(before, document))
 
 
-def adapted_to_nodes(before: Document, after: Document) -> tuple[str, ...]:
+def describe_quorum_adjustments(before: Document, after: Document) -> tuple[str, ...]:
     """Return one sentence for each change of two_node or expected_votes that accompanies a nodelist change."""
     notes = []
     was = option_value(before, "quorum.two_node")

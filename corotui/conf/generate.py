@@ -11,7 +11,7 @@ from corotui.conf.constants import AUTHKEY_PATH, DEFAULT_RELEASE
 from corotui.conf.diagnostic import Severity
 from corotui.conf.document import parse
 from corotui.conf.effects import new_ring_port
-from corotui.conf.host import address_fault, parse_address
+from corotui.conf.host import address_problem, parse_address
 from corotui.conf.lint.cluster import CLOUD_TOKEN
 from corotui.conf.version import Version
 from corotui.errors import UsageError
@@ -31,7 +31,7 @@ class NodeSpec:
 
 
 @dataclass(frozen=True, slots=True)
-class RingSpec:
+class ClusterSpec:
     """The input for a new configuration."""
 
     cluster_name: str
@@ -46,7 +46,7 @@ class RingSpec:
     """True to use a longer token timeout, because cloud instances can pause for seconds."""
 
 
-def generate_conf(spec: RingSpec) -> bytes:
+def generate_conf(spec: ClusterSpec) -> bytes:
     """Return a new file: knet for 3.x, udpu with a nodelist for 2.x, udpu with member sections for 1.x.
 
     Raises UsageError if there are no nodes, if a name, ID or address is duplicated, if a value cannot be written, or if
@@ -74,7 +74,7 @@ _LOGGING = """logging {
 """
 
 
-def _totem(spec: RingSpec) -> str:
+def _totem(spec: ClusterSpec) -> str:
     """Return the start of the file, up to the end of the totem section."""
     grammar = spec.release.grammar
     links = range(len(spec.nodes[0].addresses))
@@ -98,7 +98,7 @@ def _totem(spec: RingSpec) -> str:
     return text + "}\n"
 
 
-def _interface(spec: RingSpec, link: int) -> str:
+def _interface(spec: ClusterSpec, link: int) -> str:
     """Return an interface section for 1.x or 2.x. 1.x has no nodelist, so the section lists network and members."""
     network = members = ""
     if spec.release.grammar == 1:
@@ -120,14 +120,14 @@ def nodelist_text(nodes: Sequence[NodeSpec]) -> str:
     return out + "}\n"
 
 
-def _quorum(spec: RingSpec) -> str:
+def _quorum(spec: ClusterSpec) -> str:
     two = ""
     if len(spec.nodes) == 2:
         two = f"    {TWO_NODE_COMMENT}\n    two_node: 1\n"
     return f"quorum {{\n    provider: corosync_votequorum\n{two}}}\n"
 
 
-def _network(spec: RingSpec, link: int) -> str:
+def _network(spec: ClusterSpec, link: int) -> str:
     if link < len(spec.networks):
         return _given_network(spec.networks[link], [node.addresses[link] for node in spec.nodes])
     try:
@@ -152,7 +152,7 @@ def _given_network(text: str, addresses: Sequence[str]) -> str:
     return str(network.network_address)
 
 
-def _families(spec: RingSpec, link: int) -> set[int]:
+def _families(spec: ClusterSpec, link: int) -> set[int]:
     """Return the IP versions of the addresses on a link. Host names are ignored."""
     addresses = (parse_address(node.addresses[link]) for node in spec.nodes)
     return {address.version for address in addresses if address is not None}
@@ -162,7 +162,7 @@ def _invalid_input(what: str) -> UsageError:
     return UsageError(what, next_step="Correct the input and try again.")
 
 
-def _validate_spec(spec: RingSpec) -> None:
+def _validate_spec(spec: ClusterSpec) -> None:
     """Reject input that cannot be written to a file. `check` validates the generated file afterwards."""
     if not spec.nodes or len({len(node.addresses) for node in spec.nodes}) > 1 or not spec.nodes[0].addresses:
         raise _invalid_input("Every node needs an address on each link.")
@@ -171,7 +171,7 @@ def _validate_spec(spec: RingSpec) -> None:
         if not text or text != text.strip() or any(ch in text for ch in "{}\r\n\0") or len(text.encode()) > 200:
             raise _invalid_input(f"{text!r} cannot be written to corosync.conf.")
     for address in addresses:
-        if fault := address_fault(address):
+        if fault := address_problem(address):
             raise _invalid_input(f"{address} {fault}.")
     if spec.release.grammar == 1 and 6 in _families(spec, 0):
         raise UsageError(

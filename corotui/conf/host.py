@@ -170,7 +170,7 @@ def intended_address(text: str) -> str:
     return str(address) if address is not None and address.version == 6 else ""
 
 
-def address_fault(text: str) -> str:
+def address_problem(text: str) -> str:
     """Return why a text is not a usable address or host name, or "" if it is valid.
 
     The result completes a sentence that begins with the text.

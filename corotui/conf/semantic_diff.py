@@ -77,7 +77,7 @@ class SettingChange:
         return self.kind in (ChangeKind.NODE_ADDED, ChangeKind.NODE_REMOVED)
 
     @property
-    def parts_nodes(self) -> bool:
+    def splits_cluster(self) -> bool:
         """True if nodes with the old value cannot communicate with nodes that have the new value."""
         needs_all = self.apply_method == "stop" and self.moved_link is None
         return needs_all or (self.what in _CRYPTO and self.apply_method != "none")

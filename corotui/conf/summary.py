@@ -48,7 +48,7 @@ class ConfSummary:
 
 
 @lru_cache(maxsize=32)  # a plan calls this several times per node, and most nodes have the same file
-def summarise(conf: bytes, release: Version) -> ConfSummary:
+def summarize(conf: bytes, release: Version) -> ConfSummary:
     """Summarize a file as this release reads it. Never raises; invalid settings are omitted."""
     document = parse(conf)
     cmap = document.cmap(release)

@@ -119,9 +119,9 @@ class BackgroundTasks:
         if all(isinstance(leaf, CorotuiError) for leaf in errors):
             self._report_failure(" ".join(map(str, errors)))
         else:
-            self._report_failure(self.record_defect(error))
+            self._report_failure(self.record_internal_error(error))
 
-    def record_defect(self, error: Exception) -> str:
+    def record_internal_error(self, error: Exception) -> str:
         """Append the traceback to the log file and return a message for the operator."""
         what = f"Internal error in corotui: {type(error).__name__}: {excerpt(str(error), 300)}."
         try:

@@ -130,7 +130,7 @@ async def plan_install(console: Session, title: str) -> PlanDialog[FixPlan] | No
 
     async def execute(approved: Approved[FixPlan]) -> None:
         await workflow.fixes.execute(approved)
-        if workflow.state.step is Step.ROLLOUT and not workflow.state.awaited:
+        if workflow.state.step is Step.ROLLOUT and not workflow.state.packages_to_install:
             await workflow.rollout.plan()
 
     lines = list(plan.summary)

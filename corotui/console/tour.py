@@ -16,7 +16,7 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
 from corotui.console.session import READONLY_REASON, Session
 from corotui.console.widgets import RowList
 from corotui.practice import inject
-from corotui.practice.instances import name_of_directory
+from corotui.practice.instances import cluster_name_for_directory
 from corotui.practice.model import name_flag
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
@@ -209,7 +209,7 @@ class TourScreen(MainScreen):
     async def _break(self, tour: Tour) -> None:
         """Inject the fault. If that fails, Space tries again."""
         try:
-            practice = name_of_directory(self.console.state.directory)
+            practice = cluster_name_for_directory(self.console.state.directory)
             await asyncio.to_thread(inject, FAULT, tour.node, name=practice)
         finally:
             self._is_breaking = False

@@ -104,7 +104,7 @@ class StateDatabase:
             return self._connection.executemany(sql, map(_row, rows))
 
     @contextmanager
-    def lazily(self) -> Iterator[None]:
+    def unsynced_transaction(self) -> Iterator[None]:
         """Run a transaction without waiting for the disk. It survives a process crash, but may not survive a power
         loss.
 
@@ -362,7 +362,7 @@ def _copy_name(path: Path, kind: str) -> Path:
     return path.with_name(f"{path.name}.{kind}-{time.strftime('%Y%m%d-%H%M%S')}")
 
 
-def newest_set_aside(state_dir: Path) -> Path | None:
+def newest_corrupt_database(state_dir: Path) -> Path | None:
     """Return the most recently renamed corrupt state.db, or None if there is none."""
     return max(state_dir.glob("state.db.damaged-*[0-9]"), default=None)
 

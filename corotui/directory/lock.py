@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Self
 
 from corotui.cluster.events import EventSink, Note, ignore_event
-from corotui.cluster.phrasing import format_moment
+from corotui.cluster.phrasing import format_datetime
 from corotui.cluster.text import one_line
 from corotui.directory.files import open_file, read_file, write_error
 from corotui.errors import LockedError
@@ -63,7 +63,7 @@ class LockHolder:
         return json.dumps(asdict(self))
 
     @property
-    def runs_beside(self) -> bool:
+    def is_other_local_process(self) -> bool:
         """True if the holder is known to be another running process on this machine."""
         return self.boot == boot_id() and self.pid != os.getpid() and process_exists(self.pid)
 
@@ -71,7 +71,7 @@ class LockHolder:
     def sentence(self) -> str:
         """A sentence, without a final period, that gives the holder's user, directory, start time and step."""
         operator = self.operator or "an unknown user"
-        since = format_moment(self.since)
+        since = format_datetime(self.since)
         step = f" and is at step {self.step}" if self.step else ""
         return f"{operator} (process {self.pid}) has been working in {self.directory} since {since}{step}"
 
@@ -144,7 +144,7 @@ def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -
     its start time, or WorkError if the file cannot be written.
     """
     try:
-        handle = lock_patiently(path)
+        handle = lock_with_retry(path)
     except BlockingIOError:
         holder = LockHolder.parse(read_file(path))
         who = f": {holder.sentence}" if holder else ""
@@ -173,12 +173,12 @@ def _stale_lock_message(holder: LockHolder) -> str:
     operator = holder.operator or "an unknown user"
     step = f" at step {holder.step}" if holder.step else ""
     return (
-        f"Replaced a stale lock that {operator} acquired at {format_moment(holder.since)} in {holder.directory}. "
+        f"Replaced a stale lock that {operator} acquired at {format_datetime(holder.since)} in {holder.directory}. "
         f"That corotui process ({holder.pid}) was killed{step}."
     )
 
 
-def lock_patiently(path: Path, seconds: float = _RETRY_SECONDS) -> int:
+def lock_with_retry(path: Path, seconds: float = _RETRY_SECONDS) -> int:
     """Like `lock_file`, but retry once after `seconds`, because the lock may be held only briefly.
 
     `is_locked` in another process holds it briefly. So does the child of a killed holder, until the child calls exec.

@@ -19,14 +19,14 @@ from corotui.conf.document import parse
 from corotui.conf.effects import ConfEffects, compute_effects
 from corotui.conf.host import parse_address
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
-from corotui.conf.summary import ConfSummary, summarise
+from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.doctor.evidence import NodeEvidence, resolved
 from corotui.facts.model import File, Interface, IpAddress
 from corotui.ring.expected import expected_ring
 from corotui.ring.membership import merge_views
 from corotui.ring.model import Ring
-from corotui.rollout.plan.inputs import has_whole_map
+from corotui.rollout.plan.inputs import has_complete_cmap
 from corotui.source.releases import release_for
 
 
@@ -104,7 +104,7 @@ class DiagnosisContext:
 
     def unloaded_changes(self, node: NodeEvidence, conf: bytes) -> tuple[SettingChange, ...] | None:
         """Return the changes that loading `conf` would make to the running daemon, or None if unknown (as on 1.x)."""
-        if node.report is None or not has_whole_map(node.report.cmap, self.release):
+        if node.report is None or not has_complete_cmap(node.report.cmap, self.release):
             return None
         changes = _running_differences(node.report.cmap, conf, self.release)
         return (
@@ -194,7 +194,7 @@ def build_context(cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes |
     if conf and reference and reference != conf:  # the daemons do not use the directory's votes and links
         ring = merge_views(views, expected_ring(cluster.nodes, reference, release))
     changes = {data: differences(data, reference, release) for data in set(files.values())} if reference else {}
-    reference_summary = summarise(reference, release) if reference is not None else ConfSummary()
+    reference_summary = summarize(reference, release) if reference is not None else ConfSummary()
     node_ids: dict[str, int] = {}
     for node in nodes:
         node_id = find_own_node_id(node, reference_summary)
@@ -220,7 +220,7 @@ def build_context(cluster: Cluster, nodes: Sequence[NodeEvidence], conf: bytes |
 
 def summarise_conf_of(data: bytes, node: NodeEvidence) -> ConfSummary:
     """Return the settings of a corosync.conf as the corosync release on `node` interprets them."""
-    return summarise(data, version_or_none(node.view.corosync_version) or DEFAULT_RELEASE)
+    return summarize(data, version_or_none(node.view.corosync_version) or DEFAULT_RELEASE)
 
 
 def find_own_node_id(node: NodeEvidence, conf: ConfSummary) -> int | None:
@@ -268,7 +268,7 @@ def choose_reference(
     with a higher config_version. Otherwise the most common file is the reference. `members` are the names of the
     current cluster members.
     """
-    usable = {name: data for name, data in files.items() if not summarise(data, release).is_package_sample}
+    usable = {name: data for name, data in files.items() if not summarize(data, release).is_package_sample}
     equivalent = _equivalent_files([*([conf] if conf is not None else []), *usable.values()], release)
     by_node = {name: equivalent[data] for name, data in usable.items()}
     common = majority_value(by_node, members)
@@ -291,7 +291,7 @@ def _equivalent_files(files: Iterable[bytes], release: Version) -> dict[bytes, b
 
 def is_older(first: bytes, second: bytes, release: Version) -> bool:
     """True if `first` has a lower config_version than `second`."""
-    versions = [summarise(data, release).cmap.get("totem.config_version", "0") for data in (first, second)]
+    versions = [summarize(data, release).cmap.get("totem.config_version", "0") for data in (first, second)]
     numbers = [int(text) if text.isascii() and text.isdigit() else 0 for text in versions]
     return numbers[0] < numbers[1]
 

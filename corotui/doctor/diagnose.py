@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.finding import (
-    ANSWER_UNUSABLE,
+    OUTPUT_UNUSABLE,
     PACKET_LOSS,
     SETTLING,
     TOOL_HUNG,
@@ -157,7 +157,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     ),
     KnownCause(packets.link_missing),
     KnownCause(
-        packets.packets_lost, explains=(LINK_DOWN, SETTLING, "retransmits"), explains_everywhere=(ANSWER_UNUSABLE,)
+        packets.packets_lost, explains=(LINK_DOWN, SETTLING, "retransmits"), explains_everywhere=(OUTPUT_UNUSABLE,)
     ),
     KnownCause(packets.links_lost),
     KnownCause(_per_node(quorum.unexplained, lambda node: node.is_responsive)),

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from corotui.cluster.finding import NODE_UNREACHABLE, NOT_ANSWERED_YET, PACKET_LOSS, Finding, Severity
+from corotui.cluster.finding import NODE_UNREACHABLE, PACKET_LOSS, RESPONSE_PENDING, Finding, Severity
 from corotui.cluster.model import Cluster
 from corotui.cluster.phrasing import format_list
 from corotui.doctor.causes.packets import size_trials
@@ -116,7 +116,7 @@ def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence
     if not pending:
         return tuple(findings)
     has = "has" if len(pending) == 1 else "have"
-    note = Finding(Severity.INFO, NOT_ANSWERED_YET, f"{format_list(pending, most=8)} {has} not responded yet.")
+    note = Finding(Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.")
     return (*(finding for finding in findings if not _is_only_pending(finding, pending)), note)
 
 

@@ -21,7 +21,7 @@ from corotui.doctor.evidence import ConfTest, NodeEvidence, resolved
 from corotui.errors import CorotuiError, NodeUnreachableError
 from corotui.facts.gather import gather_facts
 from corotui.facts.model import NodeFacts
-from corotui.messages import says
+from corotui.messages import matches_entry
 from corotui.messages.start_reasons import causal_lines
 from corotui.network.probing.observe import SizeTrial, try_full_size
 from corotui.ring.expected import names_from_conf
@@ -29,7 +29,7 @@ from corotui.ring.node_report import KnetCounters, NodeReport, counter, knet_cou
 from corotui.ring.qdevice import QDEVICE_SECTIONS
 from corotui.ring.qdevice import parse_report as parse_qdevice
 from corotui.ring.query import fetch_report, named_views, unreachable_view
-from corotui.ssh.connections import some_are_late
+from corotui.ssh.connections import wait_until_done_or_late
 from corotui.ssh.fanout import Shells, all_or_first_error, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, RECENT_LOG, FramedScript, OutputSection, describe_limits
 from corotui.ssh.shell import Shell
@@ -64,7 +64,7 @@ async def gather(
 
     async with asyncio.TaskGroup() as group:
         tasks = {node.name: group.create_task(collect(node.name)) for node in cluster.nodes}
-        if on_partial is not None and await some_are_late(tasks.values()):
+        if on_partial is not None and await wait_until_done_or_late(tasks.values()):
             found = (_evidence(name, task.result()) if task.done() else _pending(name) for name, task in tasks.items())
             early = group.create_task(on_partial(_with_views(found, names)))
             await asyncio.wait(tasks.values())
@@ -383,7 +383,8 @@ def daemon_log(section: OutputSection) -> tuple[str, ...]:
     tests = {
         line
         for run in by_pid.values()
-        if says(run[-1], "exiting-normally") and all(says(line, *_STARTUP_MESSAGES) for line in run[:-1])
+        if matches_entry(run[-1], "exiting-normally")
+        and all(matches_entry(line, *_STARTUP_MESSAGES) for line in run[:-1])
         for line in run
     }
     return tuple(line for line in lines if line not in tests)

@@ -17,7 +17,7 @@ from corotui.doctor.archives import ArchivedNode
 from corotui.doctor.context import choose_reference, differences, logged_at
 from corotui.doctor.diagnose import group_by_cause
 from corotui.messages import explain_line
-from corotui.messages.explain import LoggedMessage, summarise_log
+from corotui.messages.explain import LoggedMessage, summarize_log
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.ring.event_kinds import EventKind, EventSource
 from corotui.ring.expected import ExpectedRing, names_from_conf
@@ -35,14 +35,14 @@ _MAX_ARCHIVE_MESSAGES = 20
 """Maximum number of findings from one node's log. The most recent messages are used."""
 
 
-def judge_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
+def diagnose_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
     """Return the findings for the archived nodes, errors first."""
     findings = _cluster_findings(nodes)
     for node in nodes:
         findings += _conf_findings(node)
     findings += _conf_differences(nodes)
     for node in nodes:
-        messages = summarise_log(node.log).trouble[-_MAX_ARCHIVE_MESSAGES:]
+        messages = summarize_log(node.log).problems[-_MAX_ARCHIVE_MESSAGES:]
         findings += [logged_finding(node.name, message) for message in messages]
     return tuple(group_by_cause(sorted(findings, key=lambda finding: finding.severity.rank)))
 
@@ -111,9 +111,9 @@ def logged_finding(node: str, logged: LoggedMessage) -> Finding:
     )
 
 
-BEFORE = 300.0
+SECONDS_BEFORE = 300.0
 """Number of seconds examined before the requested time."""
-AFTER = 120.0
+SECONDS_AFTER = 120.0
 """Number of seconds examined after the requested time."""
 _MAX_PAST_MESSAGES = 6
 """Maximum number of findings from one node's log. Messages that identify a cause are preferred."""
@@ -125,14 +125,14 @@ _SYMPTOM_MESSAGES = frozenset(
 """Messages that report a symptom and not its cause."""
 
 
-def judge_past(
+def diagnose_past(
     at: float, events: Sequence[RingEvent], logs: Mapping[str, Sequence[str]], names: Mapping[int, str] | None = None
 ) -> tuple[Finding, ...]:
     """Return the adverse cluster event closest to `at`, followed by log messages that may explain it.
 
-    `events` are the cluster events from BEFORE to AFTER seconds around `at`, oldest first. If none of them is adverse,
-    events are reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names` maps
-    node IDs to node names.
+    `events` are the cluster events from SECONDS_BEFORE `at` to SECONDS_AFTER it, oldest first. If none of them is
+    adverse, events are reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names`
+    maps node IDs to node names.
     """
     adverse = [*filter(_is_adverse, events)] or [*filter(_is_adverse, _replayed(logs, names or {}))]
     findings: list[Finding] = []
@@ -155,7 +155,7 @@ def judge_past(
     messages = [
         (logged, _finding(node, logged))
         for node, lines in logs.items()
-        for logged in sorted([*summarise_log(lines).trouble, *_last_shutdown(node, lines, names or {})], key=_rank)[
+        for logged in sorted([*summarize_log(lines).problems, *_last_shutdown(node, lines, names or {})], key=_rank)[
             :_MAX_PAST_MESSAGES
         ]
     ]
@@ -199,4 +199,9 @@ def _finding(node: str, logged: LoggedMessage) -> Finding:
 def _rank(logged: LoggedMessage) -> tuple[bool, bool, bool, bool]:
     """Return a sort key that puts messages about causes first and symptoms last."""
     message = logged.explanation.message
-    return message.key in _SYMPTOM_MESSAGES, not message.is_telling, not message.findings, message.severity != "error"
+    return (
+        message.key in _SYMPTOM_MESSAGES,
+        not message.is_significant,
+        not message.findings,
+        message.severity != "error",
+    )

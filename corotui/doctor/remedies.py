@@ -10,15 +10,15 @@ from corotui.conf.semantic_diff import SettingChange
 from corotui.doctor.context import DiagnosisContext, find_own_node_id, is_older
 from corotui.doctor.evidence import NodeEvidence
 from corotui.ring.membership import forecast_stop
-from corotui.rollout.node.service import IS_BACK, RELOAD, START_DEVICE
+from corotui.rollout.node.service import HAS_REJOINED, RELOAD, START_DEVICE
 from corotui.rollout.plan.inputs import has_full_reload
 
-WAIT_FOR_RING = (
+WAIT_FOR_QUORUM = (
     "i=0; until timeout 5 corosync-quorumtool -s 2>/dev/null | grep -q '^Quorate:  *Yes'; "
     "do i=$((i+1)); [ $i -lt 40 ] || exit 1; sleep 1; done"
 )
 """A command that waits up to 40 s for the node to join a quorate partition, and exits with 0 if it does."""
-WAIT_FOR_PACEMAKER = f"i=0; until {IS_BACK}; do i=$((i+1)); [ $i -lt 60 ] || exit 1; sleep 1; done"
+WAIT_FOR_PACEMAKER = f"i=0; until {HAS_REJOINED}; do i=$((i+1)); [ $i -lt 60 ] || exit 1; sleep 1; done"
 """A command that waits up to 60 s for the node to rejoin Pacemaker, and exits with 0 if it does."""
 _STOP_LIMIT = 20
 """Seconds before a hung daemon is killed. Its stop command hangs too, and systemd would wait 90 s."""
@@ -32,7 +32,7 @@ _KILL = (
 
 def reload_remedy(title: str, node: str) -> Remedy:
     """Return a remedy that reloads the configuration on all members by running a command on `node`."""
-    return Remedy(title, node, (RELOAD,), consequence=_RELOAD_IMPACT, verify=WAIT_FOR_RING)
+    return Remedy(title, node, (RELOAD,), consequence=_RELOAD_IMPACT, verify=WAIT_FOR_QUORUM)
 
 
 def start(
@@ -64,7 +64,7 @@ def start(
         (*first, *_start_commands(context, node, ending)),
         risk=_restart_risk(context, node),
         consequence=_restart_consequence(context, node),
-        verify=f"{WAIT_FOR_RING}; {WAIT_FOR_PACEMAKER}" if _starts_pacemaker(node) else WAIT_FOR_RING,
+        verify=f"{WAIT_FOR_QUORUM}; {WAIT_FOR_PACEMAKER}" if _starts_pacemaker(node) else WAIT_FOR_QUORUM,
         action=action,
         starts_corosync=True,
     )
@@ -132,7 +132,7 @@ def _restart_consequence(context: DiagnosisContext, node: NodeEvidence) -> str:
     return impact
 
 
-def with_needed(chosen: Sequence[Finding], findings: Sequence[Finding]) -> tuple[Finding, ...]:
+def with_related_fixes(chosen: Sequence[Finding], findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Return the chosen findings, plus other fixable errors that keep the same nodes out of the cluster.
 
     Fixes that start corosync come last, because they wait for the node to join and the other errors would prevent that.
@@ -152,7 +152,7 @@ def with_needed(chosen: Sequence[Finding], findings: Sequence[Finding]) -> tuple
 
 
 def _starts_corosync(remedy: Remedy) -> bool:
-    return remedy.verify.startswith(WAIT_FOR_RING)
+    return remedy.verify.startswith(WAIT_FOR_QUORUM)
 
 
 def copy_conf(context: DiagnosisContext, node: NodeEvidence) -> tuple[CopyConf, str] | None:

@@ -24,7 +24,7 @@ from corotui.doctor.diagnose import diagnose
 from corotui.doctor.evidence import NodeEvidence
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
-from corotui.messages.explain import summarise_log
+from corotui.messages.explain import summarize_log
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.node_report import parse_report
 from corotui.ssh.remote_script import OutputSection
@@ -276,8 +276,8 @@ def _membership_row(node: NodeEvidence) -> tuple[str, ...]:
 def _node(node: NodeEvidence, bundle: Bundle) -> str:
     if not node.reachable:
         return _element("h3", node.name) + _element("p", f"The node was unreachable: {node.error}", "error")
-    log = summarise_log((*node.journal, *node.log))
-    explanations = (f"{entry.explanation.title}: {entry.explanation.message.means}" for entry in log.trouble)
+    log = summarize_log((*node.journal, *node.log))
+    explanations = (f"{entry.explanation.title}: {entry.explanation.message.means}" for entry in log.problems)
     return "".join(
         (
             _element("h3", node.name),

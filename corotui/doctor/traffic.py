@@ -9,7 +9,7 @@ from itertools import product
 from corotui.cluster.finding import Evidence
 from corotui.doctor.context import DiagnosisContext, logged_at
 from corotui.doctor.evidence import NodeEvidence
-from corotui.messages import says
+from corotui.messages import matches_entry
 from corotui.ring.model import LinkEnds
 
 STATS = "stats.knet"
@@ -104,7 +104,8 @@ def exchange_replies(context: DiagnosisContext, first: str, second: str, link: i
 def has_recent_errors(node: NodeEvidence) -> bool:
     """True if corosync logged a late token, a retransmit or a link failure in the last 30 seconds."""
     return any(
-        says(line, "token-late", "processor-failed", "retransmit", "link-down") and node.now - logged_at(line) < _RECENT
+        matches_entry(line, "token-late", "processor-failed", "retransmit", "link-down")
+        and node.now - logged_at(line) < _RECENT
         for line in node.journal[-20:]
     )
 

@@ -5,7 +5,7 @@ keep running, form a membership or apply a reload.
 """
 
 from corotui.messages.dictionary import ExplainedMessage, Message
-from corotui.messages.explain import explain, explain_line, explain_with_codes, find_message, last_line, says
+from corotui.messages.explain import explain, explain_line, explain_with_codes, find_message, last_line, matches_entry
 
 __all__ = [
     "ExplainedMessage",
@@ -15,5 +15,5 @@ __all__ = [
     "explain_with_codes",
     "find_message",
     "last_line",
-    "says",
+    "matches_entry",
 ]

@@ -95,7 +95,7 @@ class Message:
     """True if the message wraps another message. The entry for the wrapped message is more specific and wins."""
 
     @property
-    def is_telling(self) -> bool:
+    def is_significant(self) -> bool:
         """True if the message is neither routine nor a mere consequence of an earlier failure."""
         return self.severity != "info" and self.role != "consequence"
 

@@ -38,10 +38,10 @@ def find_message(key: str) -> Message | None:
 
 def last_line(lines: Sequence[str], *keys: str) -> str | None:
     """Return the last line that matches one of the entries in `keys`, or None."""
-    return next((line for line in reversed(lines) if says(line, *keys)), None)
+    return next((line for line in reversed(lines) if matches_entry(line, *keys)), None)
 
 
-def says(line: str, *keys: str) -> bool:
+def matches_entry(line: str, *keys: str) -> bool:
     """Return True if the line matches one of the entries in `keys`."""
     return explain_line(line, lambda message: message.key in keys) is not None
 
@@ -96,13 +96,13 @@ class LogSummary:
     """A sample of the unknown lines: the last occurrence of each distinct message."""
 
     @property
-    def trouble(self) -> tuple[LoggedMessage, ...]:
+    def problems(self) -> tuple[LoggedMessage, ...]:
         """The messages that a healthy cluster does not log."""
         return tuple(logged for logged in self.messages if logged.explanation.message.severity != "info")
 
 
-def summarise_log(lines: Iterable[str], *, is_whole: bool = False) -> LogSummary:
-    """Group log lines by message. Set `is_whole` if the log has no gaps, so that a missing line is significant."""
+def summarize_log(lines: Iterable[str], *, is_complete: bool = False) -> LogSummary:
+    """Group log lines by message. Set `is_complete` if the log has no gaps, so that a missing line is significant."""
     known: dict[str, LoggedMessage] = {}
     unknown: dict[str, str] = {}  # the line without its numbers -> the line
     total = unknown_count = 0
@@ -127,7 +127,7 @@ def summarise_log(lines: Iterable[str], *, is_whole: bool = False) -> LogSummary
     stuck = find_message("ring unsynchronised")
     # otherwise the log may end just before synchronization
     log_continues = formed[:_TIMESTAMP_LENGTH] != last[:_TIMESTAMP_LENGTH]
-    if is_whole and stuck and formed and log_continues:
+    if is_complete and stuck and formed and log_continues:
         title = "Synchronization did not complete after the last membership change."
         known[stuck.key] = LoggedMessage(ExplainedMessage(stuck, title), formed, 1)
     return LogSummary(tuple(known.values()), total, unknown_count, tuple(unknown.values()))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from corotui.messages.dictionary import Message
-from corotui.messages.explain import explain_line, says
+from corotui.messages.explain import explain_line, matches_entry
 
 # Finding codes.
 AUTHKEY = "authkey-missing"
@@ -43,9 +43,9 @@ def match_reason(text: str) -> Reason | None:
     return None if found is None else Reason(found.message.findings[0], found.sentence, found.subject)
 
 
-def is_taken_over(lines: Sequence[str]) -> bool:
+def is_reload_applied(lines: Sequence[str]) -> bool:
     """Return True if the log shows no rejected setting since the last reload request."""
-    began = max((number for number, line in enumerate(lines) if says(line, _RELOAD_BEGAN)), default=len(lines))
+    began = max((number for number, line in enumerate(lines) if matches_entry(line, _RELOAD_BEGAN)), default=len(lines))
     return not any(explain_line(line, _is_refused_reload) for line in lines[began:])
 
 
@@ -56,7 +56,7 @@ def causal_lines(lines: Sequence[str]) -> tuple[str, ...]:
     any other non-routine lines. The result is empty if the log contains only routine messages.
     """
     entries = {line: found.message if (found := explain_line(line)) else None for line in lines}
-    significant = [line for line in lines if (entry := entries[line]) is None or entry.is_telling]
+    significant = [line for line in lines if (entry := entries[line]) is None or entry.is_significant]
     known = [line for line in significant if (entry := entries[line]) is not None and entry.prevents]
     ended = [line for line in significant if (entry := entries[line]) is not None and entry.role == "end"]
     errors = [line for line in significant if line not in ended and _TROUBLE.search(line)]

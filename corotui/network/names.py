@@ -8,8 +8,8 @@ from functools import cached_property
 from itertools import combinations
 
 from corotui.cluster.commands import command, quote
-from corotui.cluster.finding import ALIKE_WHY, NAMES_ALIKE, Evidence, Finding, Remedy, Severity
-from corotui.cluster.lookalikes import alike_sentences
+from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Evidence, Finding, Remedy, Severity
+from corotui.cluster.lookalikes import lookalike_messages
 from corotui.cluster.phrasing import format_list
 from corotui.facts.interface_stack import default_interface
 from corotui.facts.model import IpAddress, NodeFacts
@@ -326,10 +326,10 @@ def _similar_names(resolution: Resolution) -> Iterator[Finding]:
     hosts = [name for node, facts in resolution.facts.items() for name in (node, facts.hostname) if name]
     interfaces = [interface.name for facts in resolution.facts.values() for interface in facts.interfaces]
     for sentence in (
-        *alike_sentences(hosts, "Node names"),
-        *alike_sentences(dict.fromkeys(interfaces), "Network interface names"),
+        *lookalike_messages(hosts, "Node names"),
+        *lookalike_messages(dict.fromkeys(interfaces), "Network interface names"),
     ):
-        yield Finding(Severity.WARNING, NAMES_ALIKE, sentence, why=ALIKE_WHY)
+        yield Finding(Severity.WARNING, NAMES_ALIKE, sentence, why=SIMILAR_NAMES_EXPLANATION)
 
 
 def findings(

@@ -14,17 +14,7 @@ from corotui.conf.document import Document
 from corotui.conf.effects import ConfLink, Timers, conf_links, effective_timers
 from corotui.conf.version import Version
 from corotui.facts.model import NodeFacts
-from corotui.network.clouds import open_command
-from corotui.network.findings import interface_remedy
-from corotui.network.model import Endpoint
-from corotui.network.probing.observations import (
-    EndObservation,
-    EndState,
-    Observations,
-    PairObservation,
-    ProbePath,
-)
-from corotui.network.verdict import (
+from corotui.network.causes import (
     Cause,
     Owner,
     PathKey,
@@ -34,6 +24,16 @@ from corotui.network.verdict import (
     Symptom,
     find_causes,
     pairs_by_path,
+)
+from corotui.network.clouds import open_command
+from corotui.network.findings import interface_remedy
+from corotui.network.model import Endpoint
+from corotui.network.probing.observations import (
+    EndObservation,
+    EndState,
+    Observations,
+    PairObservation,
+    ProbePath,
 )
 from corotui.prerequisites.firewalls import BASE_PORT_RANGE, Opening
 

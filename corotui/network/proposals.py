@@ -420,7 +420,7 @@ def _recommended(usable: Sequence[LinkProposal], nodes: NodesNetwork) -> list[Li
 def _why_not_recommended(link: LinkProposal, selected: Sequence[LinkProposal], nodes: NodesNetwork) -> str:
     """Return why the link is not recommended in addition to `selected`, or "" if it could be."""
     for other in selected:
-        if why := why_not_beside(link, other):
+        if why := why_not_redundant(link, other):
             return why
     oldest = nodes.oldest_release
     if selected and link.network.version != selected[0].network.version and oldest is not None and oldest.grammar < 3:
@@ -432,7 +432,7 @@ def _why_not_recommended(link: LinkProposal, selected: Sequence[LinkProposal], n
     return ""
 
 
-def why_not_beside(link: LinkProposal, other: LinkProposal) -> str:
+def why_not_redundant(link: LinkProposal, other: LinkProposal) -> str:
     """Return why the link adds no redundancy to `other` (shared interface or overlapping network), or ""."""
     shared = _shared_wires(link, other)
     if shared:
@@ -519,6 +519,6 @@ def propose_links(facts: Mapping[str, NodeFacts], requested: Sequence[IpNetwork]
     return rank_links(tuple(links.values()), nodes, only_requested)
 
 
-def judge_network(facts: Mapping[str, NodeFacts], network: IpNetwork) -> LinkProposal:
+def evaluate_network(facts: Mapping[str, NodeFacts], network: IpNetwork) -> LinkProposal:
     """Evaluate any network as a link, even if it is not one of the nodes' subnets."""
     return next(link for link in propose_links(facts, (network,)) if link.network == network)

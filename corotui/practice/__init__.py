@@ -3,7 +3,16 @@
 from __future__ import annotations
 
 from corotui.practice.injection import heal, inject
-from corotui.practice.lifecycle import NodeActivity, PracticeState, PracticeStatus, attached, down, execute, status, up
+from corotui.practice.lifecycle import (
+    NodeActivity,
+    PracticeState,
+    PracticeStatus,
+    down,
+    execute,
+    run_attached,
+    status,
+    up,
+)
 from corotui.practice.model import DEFAULT_NAME, DEFAULT_USER, PracticeCluster, PracticeNode, Shape
 
 __all__ = [
@@ -15,11 +24,11 @@ __all__ = [
     "PracticeState",
     "PracticeStatus",
     "Shape",
-    "attached",
     "down",
     "execute",
     "heal",
     "inject",
+    "run_attached",
     "status",
     "up",
 ]

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from string import Template
 
-from corotui.cluster.commands import ServiceManager, ServiceVerb
+from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.events import EventSink, Note, ignore_event
 from corotui.cluster.text import bounded_text, lines_of
 from corotui.conf.constants import BASE_PORT
@@ -164,7 +164,7 @@ def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple
         return healed
 
 
-def _service(record: InstanceRecord, node: str, action: ServiceVerb) -> None:
+def _service(record: InstanceRecord, node: str, action: ServiceCommand) -> None:
     # reset-failed can fail for a unit that has not failed since boot, because systemd may not have loaded it.
     manager = ServiceManager.SYSTEMD
     line = f"{manager.reset_failed_command} 2>&- || :; {manager.command(action)}"

@@ -17,7 +17,7 @@ from typing import Any
 
 from corotui.cluster.dataclass_json import decode
 from corotui.directory.files import write_atomic
-from corotui.directory.lock import lock_file, lock_patiently
+from corotui.directory.lock import lock_file, lock_with_retry
 from corotui.errors import LockedError, RefusedError, WorkError
 from corotui.practice.model import PracticeCluster, PracticeNode, Shape
 
@@ -77,7 +77,7 @@ def lock(name: str, *, wait: bool = True) -> Iterator[None]:
     make_folders()
     path = root() / "locks" / name
     try:
-        handle = lock_file(path, wait=True) if wait else lock_patiently(path, 1.0)
+        handle = lock_file(path, wait=True) if wait else lock_with_retry(path, 1.0)
     except BlockingIOError as error:
         raise LockedError(
             f"Another corotui process is working on {name.removeprefix('instance-')}.",
@@ -260,7 +260,7 @@ def readable_records() -> list[InstanceRecord]:
     return [record for record in records if record is not None]
 
 
-def name_of_directory(directory: str) -> str:
+def cluster_name_for_directory(directory: str) -> str:
     """Return the name of the practice cluster that uses this directory. Raises RefusedError if there is none."""
     for record in readable_records():
         if Path(record.directory).resolve() == Path(directory).resolve():

@@ -422,7 +422,7 @@ def execute(
     return run_in_node(load_running(name), node, argv, stdin=stdin, timeout=timeout)
 
 
-def attached(name: str, node: str, argv: Sequence[str]) -> int:
+def run_attached(name: str, node: str, argv: Sequence[str]) -> int:
     """Run a program on a node, attached to this process's stdin, stdout and stderr.
 
     Return its exit code, or 128+N if it was killed by signal N.

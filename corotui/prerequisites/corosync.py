@@ -13,15 +13,15 @@ from corotui.conf.check import check
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import Document
 from corotui.conf.lint.context import Environment
-from corotui.conf.summary import log_directories, summarise
+from corotui.conf.summary import log_directories, summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.facts.model import NodeFacts
 from corotui.prerequisites.packages import (
-    bring_library,
     install_packages,
     install_service,
     manual_install_hint,
     repository_hint,
+    restore_library,
 )
 
 OLDEST_RELEASE = Version(1, 4)
@@ -109,7 +109,7 @@ def _broken(node: str, facts: NodeFacts) -> Finding:
             Remedy(
                 f"restore {library[1]} on {node}",
                 node,
-                bring_library(facts, library[1]),
+                restore_library(facts, library[1]),
                 verify=command(facts.corosync.path, "-v"),
             ),
         )
@@ -202,7 +202,7 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
     if corosync.sample or corosync.conf is None:
         return
     conf = corosync.conf.encode("latin-1")
-    named = log_directories(summarise(conf, corosync.release or DEFAULT_RELEASE).logfiles)
+    named = log_directories(summarize(conf, corosync.release or DEFAULT_RELEASE).logfiles)
     for directory in {"/var/log/cluster", "/var/log/corosync"}.intersection(named).difference(facts.directories):
         set_selinux_label = f"! command -v restorecon >/dev/null || restorecon {directory}"
         yield Finding(

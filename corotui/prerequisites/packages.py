@@ -104,7 +104,7 @@ def reinstall_corosync(facts: NodeFacts) -> tuple[str, ...]:
     return ()
 
 
-def bring_library(facts: NodeFacts, library: str) -> tuple[str, ...]:
+def restore_library(facts: NodeFacts, library: str) -> tuple[str, ...]:
     """Return the commands that restore a shared library by running ldconfig and, if needed, reinstalling
     its package.
     """

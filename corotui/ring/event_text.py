@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_count, format_duration, format_latency, format_list, format_moment
+from corotui.cluster.phrasing import format_count, format_datetime, format_duration, format_latency, format_list
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind, EventSource, LinkScope, Wording
 
 _MAX_CHANGES = 5  # changed settings that a reload lists
@@ -110,7 +110,7 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
         case EventKind.LINK_UP | EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds is not None:
             return f"down for {format_duration(fields.seconds)}"
         case EventKind.NOT_MONITORED:
-            return f"until {format_moment(fields.until) if fields.until else 'now'}"
+            return f"until {format_datetime(fields.until) if fields.until else 'now'}"
     if fields.value is not None:
         return f"{_measurement(kind, fields.value)}, usually {_measurement(kind, fields.usual or 0)}"
     if fields.cause is not None:

@@ -16,7 +16,7 @@ from corotui.conf.semantic_diff import diff_maps
 from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.links import LinkTracker, MetricTracker, RingTimers, ring_timers
 from corotui.ring.member_events import SETTLING, MemberTracker
-from corotui.ring.model import NodeView, Ring, RingEvent, answering_views
+from corotui.ring.model import NodeView, Ring, RingEvent, responding_views
 from corotui.ring.resources import ResourceTracker
 
 _SSH_GRACE_PERIOD = 30.0
@@ -70,7 +70,7 @@ class NodeTracker:
             if fault is None or fault is reported or name not in members:
                 self._since.pop(name, None)
                 continue
-            others_respond = any(other.answers for other in views if other is not view)
+            others_respond = any(other.is_responding for other in views if other is not view)
             delay = timers.new_ring if others_respond else timers.ssh
             due = self._since.setdefault(name, at) + delay
             if members[name] and fault is _UNREACHABLE:
@@ -98,7 +98,7 @@ class NodeTracker:
         If a pause made the node leave the cluster, only its rejoining is reported.
         """
         events = []
-        for view in answering_views(views):
+        for view in responding_views(views):
             if view.name not in members:
                 continue
             joined_at, before = self._pauses.get(view.name, (None, 0))
@@ -133,7 +133,7 @@ class DeviceTracker:
         self, views: tuple[NodeView, ...], members: Collection[str], at: float, timers: RingTimers
     ) -> list[RingEvent]:
         """Return an event if the vote was lost or restored."""
-        with_device = [view for view in answering_views(views) if view.name in members and view.device is not None]
+        with_device = [view for view in responding_views(views) if view.name in members and view.device is not None]
         if not with_device:
             self._votes = self._differs_since = None
             return []

@@ -15,7 +15,7 @@ from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.ring import tools
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind, LinkScope
-from corotui.ring.model import LinkEnds, NodeView, RingEvent, answering_views
+from corotui.ring.model import LinkEnds, NodeView, RingEvent, responding_views
 
 LINK_DOWN = "link-down"
 """Finding code for links that are down."""
@@ -70,7 +70,7 @@ class Outage:
 def link_states(views: tuple[NodeView, ...]) -> dict[LinkEnds, bool]:
     """Return the state of each link between two nodes. A link is up only if every responding end reports it as up."""
     pairs: dict[LinkEnds, bool] = {}
-    for view in answering_views(views):
+    for view in responding_views(views):
         for link in view.links:
             pairs[view.ends(link)] = pairs.get(view.ends(link), True) and link.connected
     return pairs
@@ -107,7 +107,7 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
     yield from _missing(views)
     gone = {view.name for view in views if view.name not in inside and (not view.running or view.hung)}
     reported: dict[LinkEnds, dict[str, bool]] = {}
-    for view in answering_views(views):
+    for view in responding_views(views):
         for link in view.links:
             only_repeats_members = link.down_count is None and link.peer not in view.members
             if link.enabled and not only_repeats_members and gone.isdisjoint((view.name, link.peer)):
@@ -131,7 +131,7 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
 def _missing(views: Sequence[NodeView]) -> Iterator[Finding]:
     """Yield a finding for each configured link that the running daemons do not have."""
     nodes: dict[int, dict[str, None]] = {}
-    for view in answering_views(views):
+    for view in responding_views(views):
         for link in view.links:
             if not link.enabled:
                 nodes.setdefault(link.link, {})[view.name] = None
@@ -368,7 +368,7 @@ class MetricTracker:
         latencies: dict[LinkEnds, int] = {}
         losses: dict[LinkEnds, int] = {}
         new_retransmits = 0
-        for view in answering_views(views):
+        for view in responding_views(views):
             for link in view.links if view.name in members else ():
                 if link.connected and link.peer in members:
                     ends = view.ends(link)

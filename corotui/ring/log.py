@@ -15,7 +15,7 @@ from corotui.ring.stream import start_command
 from corotui.ssh.connections import Connections
 from corotui.ssh.remote_script import with_functions
 
-KEPT: Final = 2_000
+MAX_LOG_LINES: Final = 2_000
 """The maximum number of lines in a MergedLog, for all nodes together."""
 _INITIAL_LINES = 300  # existing lines that are read from each node at the start
 _QUEUE_SIZE = 50  # lines that are buffered for the consumer of `follow_logs`
@@ -40,7 +40,7 @@ class MergedLog:
     def add(self, line: LoggedLine) -> None:
         """Insert a line in time order. Drop the oldest line if the log is full."""
         insort(self.lines, line, key=attrgetter("at"))
-        if len(self.lines) > KEPT:
+        if len(self.lines) > MAX_LOG_LINES:
             del self.lines[0]
 
 

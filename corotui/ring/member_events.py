@@ -12,8 +12,8 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind, QuorumChange
-from corotui.ring.membership import Partition, partitions, unheard_majority
-from corotui.ring.model import NodeView, RingEvent, answering_views
+from corotui.ring.membership import Partition, partitions, unreachable_majority
+from corotui.ring.model import NodeView, RingEvent, responding_views
 from corotui.ring.tools import ring_sequence
 
 SETTLING = 0.7
@@ -81,7 +81,7 @@ class MemberTracker:
         if ring is None:
             return []
         old = self.ring
-        unheard = () if ring.quorate else unheard_majority(views, _current_views(views))
+        unheard = () if ring.quorate else unreachable_majority(views, _current_views(views))
         events: list[RingEvent] = []
         if old is None:
             self._quorum_change(ring, unheard)
@@ -105,7 +105,7 @@ class MemberTracker:
         self.ring = ring
         self._skipped = {ring_id: part for ring_id, part in self._skipped.items() if _is_older(ring.ring_id, ring_id)}
         self._exited &= set(ring.members)
-        for view in answering_views(views):
+        for view in responding_views(views):
             if view.ring_id == ring.ring_id and view.name in ring.members:
                 self._last_views[view.name] = view
                 self._exited.discard(view.name)
@@ -121,7 +121,7 @@ class MemberTracker:
         """
         if self.ring is None:
             return _current_views(views)
-        answering = answering_views(views)
+        answering = responding_views(views)
         members = [view for view in answering if view.name in self.ring.members]
         restarted = {view.name for view in members if self._may_have_restarted(view)}
         if len(restarted) < len(members):
@@ -300,7 +300,7 @@ def _current_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
     The last view of such a node reports links as up that its peers report as down. A peer's view of an earlier
     membership proves nothing.
     """
-    answering = answering_views(views)
+    answering = responding_views(views)
     lost_by: dict[str, dict[str, str]] = {}  # node -> each peer that has lost a link to it, with that peer's ring ID
     for view in answering:
         for link in view.links:

@@ -17,7 +17,7 @@ from corotui.conf.summary import is_alone_on_loopback
 from corotui.conf.version import version_or_none
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.links import link_findings
-from corotui.ring.model import ErrorReason, NodeView, Ring, answering_views
+from corotui.ring.model import ErrorReason, NodeView, Ring, responding_views
 
 SPLIT_BRAIN = "split-brain"
 """Finding code for several partitions of one cluster that have quorum simultaneously."""
@@ -31,7 +31,7 @@ MAJORITY_LOST = "majority-lost"
 """Finding code for a cluster in which no node has quorum."""
 QUORUM_UNKNOWN = "quorum-unknown"
 """Finding code for a cluster whose reachable nodes lack quorum, while its unreachable nodes may have quorum."""
-DEVICE_SILENT = "qdevice-no-vote"
+DEVICE_NOT_VOTING = "qdevice-no-vote"
 """Finding code for a quorum device whose vote the members do not count."""
 
 
@@ -49,7 +49,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
 
     parts = partitions(views)
     main = next((part for part in parts if part.quorate), None)
-    unheard = () if main else unheard_majority(views, answering_views(views))
+    unheard = () if main else unreachable_majority(views, responding_views(views))
     members = tuple(sorted(main.members, key=place)) if main else ()
     ordered = tuple(sorted(views, key=lambda view: place(view.name)))
     wrong_votes = vote_findings(ordered, main, expected_ring)
@@ -110,7 +110,7 @@ class Partition:
 def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
     """Group the views into partitions, sorted by number of reporters, then number of members, then name."""
     groups: dict[tuple[str, frozenset[str], bool], list[NodeView]] = {}
-    for view in answering_views(views):
+    for view in responding_views(views):
         groups.setdefault((view.ring_id, frozenset(view.members), view.quorate), []).append(view)
     parts = [
         Partition(
@@ -130,7 +130,7 @@ def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
     return tuple(sorted(parts, key=lambda part: (-len(part.reporters), -len(part.members), part.reporters)))
 
 
-def unheard_majority(views: Sequence[NodeView], responding: Sequence[NodeView]) -> tuple[str, ...]:
+def unreachable_majority(views: Sequence[NodeView], responding: Sequence[NodeView]) -> tuple[str, ...]:
     """Return the unreachable nodes if together they could have quorum; otherwise an empty tuple.
 
     `responding` has the views of the other nodes, none of which has quorum. Members of their partitions cannot have
@@ -153,7 +153,7 @@ def unheard_majority(views: Sequence[NodeView], responding: Sequence[NodeView]) 
     return tuple(view.name for view in unheard)
 
 
-def find_lack(
+def describe_membership_problem(
     view: NodeView | None, members: Sequence[str], *, quorate: bool = True, before: NodeView | None = None
 ) -> str:
     """Return why a node does not see a healthy cluster of these members, as a clause to follow the node's name.
@@ -167,7 +167,7 @@ def find_lack(
         return "is running corosync, but corosync is not responding"
     if not view.running:
         return "is not running corosync"
-    if view.refuses:
+    if view.rejects_clients:
         return "is running corosync, but corosync rejects connections from its tools"
     if missing := [name for name in members if name not in view.members]:
         return f"does not see {joined(missing)}"
@@ -224,7 +224,7 @@ def forecast_stop(current: Ring, nodes: Sequence[str]) -> StopForecast:
     remaining = [view for view in current.nodes if view.name in current.members and view.name not in stopped]
     if not remaining:
         return StopForecast(False, reason="no nodes remain")
-    responding = [view for view in remaining if view.answers and view.quorate]
+    responding = [view for view in remaining if view.is_responding and view.quorate]
     if not responding:
         return StopForecast(False, reason="no remaining node responds with quorum")
     counting = [
@@ -322,7 +322,7 @@ def membership_findings(
         findings.append(_without_quorum(views, parts, expected, unheard))
     if split and all(part.is_complete for part in quorate):
         return findings
-    silent = {view.name for view in views if not view.answers}
+    silent = {view.name for view in views if not view.is_responding}
     reference = main or (parts[0] if parts else None)
     if reference is None:
         return findings
@@ -383,7 +383,7 @@ def _without_quorum(
             ),
         )
     needed = next(
-        (f", {format_count(view.quorum, 'vote')} needed" for view in answering_views(views) if view.quorum), ""
+        (f", {format_count(view.quorum, 'vote')} needed" for view in responding_views(views) if view.quorum), ""
     )
     seen = f"{len(parts[0].members)} of {len(expected)} nodes{needed}"
     what = f"The cluster has no quorum ({seen}). No node is providing services."
@@ -445,7 +445,7 @@ def device_findings(views: Sequence[NodeView], main: Partition | None, expected_
     return [
         Finding(
             Severity.WARNING,
-            DEVICE_SILENT,
+            DEVICE_NOT_VOTING,
             f"{device} is not casting its {votes} for {names}.",
             why=(
                 f"The cluster has {first.total_votes} of {first.expected_votes} votes and needs {first.quorum}, so "

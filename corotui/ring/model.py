@@ -140,12 +140,12 @@ class NodeView:
     """Whether the node has signaled a change whose details have not been fetched yet."""
 
     @property
-    def answers(self) -> bool:
+    def is_responding(self) -> bool:
         """True if corosync responded to the last query."""
         return self.reachable and self.running and not self.hung
 
     @property
-    def refuses(self) -> bool:
+    def rejects_clients(self) -> bool:
         """True if corosync is running but rejects connections from its tools. `error` has the reason."""
         return self.running and not self.hung and not self.members and bool(self.error)
 
@@ -208,7 +208,7 @@ class Ring:
     """Unreachable nodes that may have quorum; empty if the quorum state is certain."""
     pacemaker: Pacemaker | None = None
     """The Pacemaker state; None if Pacemaker was not queried or is not installed."""
-    above: Severity = Severity.OK
+    pacemaker_severity: Severity = Severity.OK
     """The highest severity among the findings for Pacemaker and its resources, ignoring INFO."""
 
     @property
@@ -217,12 +217,12 @@ class Ring:
         return tuple(_summarise_links(self.nodes))
 
     @property
-    def is_heard(self) -> bool:
+    def any_reachable(self) -> bool:
         """True if any node is reachable. Otherwise `quorate` is False, but the real quorum state is unknown."""
         return any(node.reachable for node in self.nodes)
 
     @property
-    def quorum_words(self) -> str:
+    def quorum_text(self) -> str:
         """The quorum state for display."""
         if self.quorate:
             return "quorate"
@@ -367,6 +367,6 @@ def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:
         )
 
 
-def answering_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
+def responding_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
     """Return the views of the nodes whose corosync reported its members in the last query."""
-    return tuple(view for view in views if view.answers and view.members)
+    return tuple(view for view in views if view.is_responding and view.members)

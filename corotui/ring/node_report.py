@@ -172,7 +172,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         rings_formed=counter(report, "operational_entered"),
         join_counts=tools.join_counts(report.cmap, ids),
         device=_device(report, quorum),
-        settings=report.cmap if report.sections.get("cmap", MISSING_SECTION).is_whole else {},
+        settings=report.cmap if report.sections.get("cmap", MISSING_SECTION).is_complete else {},
         last_pause=tools.last_pause(report.stats),
         late_token=report.late_token,
         clock_jump=report.clock_jump,

@@ -61,7 +61,7 @@ _ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
 _ON = frozenset({"true", "on", "yes", "y", "1"})
 
 
-class Standing(StrEnum):
+class PacemakerStatus(StrEnum):
     """The overall state of Pacemaker."""
 
     KNOWN = "known"  # a DC has been elected, so node and resource states are known
@@ -182,7 +182,7 @@ class Failure:
 class Pacemaker:
     """The Pacemaker state as reported by one node."""
 
-    standing: Standing
+    standing: PacemakerStatus
     """The overall state."""
     asked: str = ""
     """Name of the queried node."""
@@ -224,9 +224,9 @@ class Pacemaker:
         return tuple(node for node in self.nodes if not node.is_remote)
 
     @property
-    def is_whole(self) -> bool:
+    def is_healthy(self) -> bool:
         """True if the state is known, the cluster has quorum and every member is online."""
-        return self.standing is Standing.KNOWN and self.quorate and all(node.online for node in self.members)
+        return self.standing is PacemakerStatus.KNOWN and self.quorate and all(node.online for node in self.members)
 
     @property
     def can_detach(self) -> bool:
@@ -237,7 +237,7 @@ class Pacemaker:
         """
         has_remote_nodes = any(node.is_remote for node in self.nodes)
         has_dlm = any("controld" in resource.agent for resource in self.services)
-        return self.is_whole and not self.maintenance and not has_remote_nodes and not has_dlm
+        return self.is_healthy and not self.maintenance and not has_remote_nodes and not has_dlm
 
     @property
     def missing(self) -> tuple[Resource, ...]:
@@ -248,11 +248,11 @@ class Pacemaker:
     def summary(self) -> str:
         """A short summary, such as "3 of 3 online, 3 resources running"."""
         match self.standing:
-            case Standing.UNUSED:
+            case PacemakerStatus.UNUSED:
                 return "installed, no resources"
-            case Standing.STOPPED:
+            case PacemakerStatus.STOPPED:
                 return "stopped"
-            case Standing.STARTING:
+            case PacemakerStatus.STARTING:
                 return "no DC elected yet, resource states unknown"
         online = sum(node.online for node in self.members)
         words = [f"{online} of {len(self.members)} online"]
@@ -293,7 +293,7 @@ class Pacemaker:
         }
 
 
-async def ask_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacemaker | None:
+async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacemaker | None:
     """Return the Pacemaker state from this node; None if Pacemaker is not installed.
 
     Raises the errors of `FramedScript.run`.
@@ -310,7 +310,9 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacema
     tool = next((name for name in ("pcs", "crm") if name in tools), "")
     status = parse_status(text_of(sections, "status"), now)
     if status is None:
-        return Pacemaker(Standing.STOPPED if "resources" in tools else Standing.UNUSED, taken_at=now, tool=tool)
+        return Pacemaker(
+            PacemakerStatus.STOPPED if "resources" in tools else PacemakerStatus.UNUSED, taken_at=now, tool=tool
+        )
     origins = dict(_origins(text_of(sections, "earlier")))
     return replace(status, tool=tool, origins=origins)
 
@@ -328,13 +330,13 @@ def parse_status(text: str, now: float) -> Pacemaker | None:
     if coordinator is None or root.find("nodes") is None:
         return None
     if not _is(coordinator, "present"):
-        return Pacemaker(Standing.STARTING, taken_at=now)
+        return Pacemaker(PacemakerStatus.STARTING, taken_at=now)
     options = ET.Element("none") if options is None else options
     bans: dict[str, tuple[str, ...]] = {}
     for ban in root.iterfind("bans/ban"):
         bans[_text(ban, "resource")] = (*bans.get(_text(ban, "resource"), ()), _text(ban, "node"))
     return Pacemaker(
-        Standing.KNOWN,
+        PacemakerStatus.KNOWN,
         taken_at=now,
         quorate=_is(coordinator, "with_quorum"),
         maintenance=_is(options, "maintenance-mode"),

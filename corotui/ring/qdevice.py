@@ -92,7 +92,7 @@ class QdeviceReport:
     """The daemon's status; None if it does not respond."""
     certificate: Certificate | None = None
     """The cluster certificate; None if it is missing or could not be read."""
-    tells_certificates: bool = False
+    certificates_readable: bool = False
     """Whether the certificates could be listed. This requires root and a working certutil."""
     ca: Certificate | None = None
     """The qnetd CA certificate; None if it is missing or could not be read."""
@@ -116,7 +116,7 @@ class QdeviceReport:
         return self.status is not None and self.status.is_connected and self.status.casts_vote
 
     @property
-    def unread(self) -> tuple[str, ...]:
+    def outdated_settings(self) -> tuple[str, ...]:
         """A description of each setting whose running value differs from corosync.conf."""
         if self.status is None or not self.configured:
             return ()
@@ -224,7 +224,7 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         enabled=unit.enabled == "enabled",
         status=parse_status(text("device-tool")),
         certificate=parse_certificate(certificate.text),
-        tells_certificates=bool(certificate.text.strip()) and not certificate.timed_out,
+        certificates_readable=bool(certificate.text.strip()) and not certificate.timed_out,
         ca=parse_certificate(text("device-ca")),
         clock=parse_int(text("device-clock").strip()),
         unreachable=_connection_error(reach.text) if failed else "",
@@ -312,8 +312,8 @@ def find_qdevice_faults(
             findings.append(_not_connected(report))
         elif connected and not report.votes:
             findings.append(_no_vote(report, inside=report.node in members))
-    if unread := [report for report in reports if report.unread]:
-        findings.append(_unread(unread))
+    if outdated := [report for report in reports if report.outdated_settings]:
+        findings.append(_unread(outdated))
     if unreachable:
         findings.insert(0, _unreachable(unreachable, len(reports)))
     return tuple(findings)
@@ -356,7 +356,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
         manual=f"Run `corotui qdevice add {report.host}`. The device stays in corosync.conf.",
     )
     if certificate is None:
-        if report.votes or not report.tells_certificates:
+        if report.votes or not report.certificates_readable:
             return
         yield Finding(
             Severity.ERROR,
@@ -447,14 +447,14 @@ def _unread(reports: Sequence[QdeviceReport]) -> Finding:
     first = reports[0]
     return Finding(
         Severity.WARNING,
-        "qdevice-settings-unread",
+        "qdevice-settings-outdated",
         f"The running corosync-qdevice settings differ from corosync.conf on {joined([r.node for r in reports])}.",
         node=first.node if len(reports) == 1 else None,
         why=(
             "corosync-qdevice reads its settings only at startup. The current vote relies on the old settings, and "
             "the new settings remain untested until the next restart."
         ),
-        evidence=tuple(Evidence(text, report.node, _TOOL) for report in reports for text in report.unread),
+        evidence=tuple(Evidence(text, report.node, _TOOL) for report in reports for text in report.outdated_settings),
         remedies=(
             Remedy(
                 title="restart corosync-qdevice with the new settings",

@@ -12,7 +12,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring
 from corotui.ring.node_report import NodeReport, make_view, parse_report
-from corotui.ring.pacemaker import Pacemaker, Standing, ask_pacemaker
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, fetch_pacemaker
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript
 from corotui.ssh.shell import Shell
@@ -106,11 +106,11 @@ async def query_pacemaker(
 
     If Pacemaker is not running on that node, the next node is queried.
     """
-    views = [view for view in ring.nodes if view.has_pacemaker and view.answers]
+    views = [view for view in ring.nodes if view.has_pacemaker and view.is_responding]
     found: Pacemaker | None = None
     for view in sorted(views, key=lambda view: view.name not in ring.members):
         with suppress(CorotuiError):
-            found = await ask_pacemaker(await shell(view.name), purpose) or found
-        if found is not None and found.standing in (Standing.KNOWN, Standing.STARTING):
+            found = await fetch_pacemaker(await shell(view.name), purpose) or found
+        if found is not None and found.standing in (PacemakerStatus.KNOWN, PacemakerStatus.STARTING):
             break
     return found

@@ -15,7 +15,7 @@ from corotui.conf.convert import convert
 from corotui.conf.document import Document, conf_nodes, option_value
 from corotui.conf.edit import remove_option, set_option
 from corotui.conf.effects import effective_crypto, effective_transport
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.ring.model import Ring
 
@@ -82,4 +82,4 @@ def make_ready(document: Document, names: Mapping[str, str] | None = None) -> Do
 
 
 def _values(document: Document) -> Mapping[str, str]:
-    return summarise(document.data, DEFAULT_RELEASE).cmap
+    return summarize(document.data, DEFAULT_RELEASE).cmap

@@ -8,10 +8,10 @@ from dataclasses import replace
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import format_count, format_list, format_moment
+from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.ring.event_kinds import EventCause, EventFields, EventKind
 from corotui.ring.model import Ring, RingEvent
-from corotui.ring.pacemaker import MAINTENANCE_OFF, Failure, Origin, Pacemaker, PacemakerNode, Resource, Standing
+from corotui.ring.pacemaker import MAINTENANCE_OFF, Failure, Origin, Pacemaker, PacemakerNode, PacemakerStatus, Resource
 
 STOPPED = "pacemaker-stopped"
 """Finding code for a node on which corosync is running but Pacemaker is not."""
@@ -44,19 +44,19 @@ def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
         return ring
     found = pacemaker_findings(state, ring)
     highest = found[0].severity if found else Severity.OK  # the findings are sorted by severity
-    above = Severity.OK if highest is Severity.INFO else highest
-    return replace(ring, pacemaker=state, above=above, findings=by_severity([*ring.findings, *found]))
+    severity = Severity.OK if highest is Severity.INFO else highest
+    return replace(ring, pacemaker=state, pacemaker_severity=severity, findings=by_severity([*ring.findings, *found]))
 
 
 def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
     """Return the findings for Pacemaker. There are none until a DC is elected, because the state is unknown."""
-    if state.standing is Standing.STARTING:
+    if state.standing is PacemakerStatus.STARTING:
         return ()
-    if state.standing is Standing.UNUSED:
+    if state.standing is PacemakerStatus.UNUSED:
         what = "Pacemaker is installed but has no resources."
         return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed."),)
-    if state.standing is Standing.STOPPED:
-        nodes = [view.name for view in ring.nodes if view.has_pacemaker and view.answers]
+    if state.standing is PacemakerStatus.STOPPED:
+        nodes = [view.name for view in ring.nodes if view.has_pacemaker and view.is_responding]
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
             return ()
         return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
@@ -78,7 +78,7 @@ def _origin(state: Pacemaker, setting: str) -> tuple[Evidence, ...]:
     if origin is None:
         return ()
     by = f" by {origin.by}" if origin.by else ""
-    return (Evidence(f"set at {format_moment(origin.since)}{by}", state.asked, "/var/lib/pacemaker/cib"),)
+    return (Evidence(f"set at {format_datetime(origin.since)}{by}", state.asked, "/var/lib/pacemaker/cib"),)
 
 
 def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
@@ -174,7 +174,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                     ),
                 ),
             )
-        elif view is not None and view.answers and view.name in ring.members and node.state == "offline":
+        elif view is not None and view.is_responding and view.name in ring.members and node.state == "offline":
             stopped = _stopped(Severity.WARNING, [view.name], "Resources cannot run on this node.")
             yield stopped if node.name == view.name else _renamed(stopped, node.name)
         elif node.standby:
@@ -304,7 +304,7 @@ class ResourceTracker:
 
     def update(self, state: Pacemaker | None, lost_at: float | None) -> list[RingEvent]:
         """Return the events since the previous state. `lost_at` is when the cluster last lost a member."""
-        if state is None or state.standing is not Standing.KNOWN or state == self._before:
+        if state is None or state.standing is not PacemakerStatus.KNOWN or state == self._before:
             return []
         before = self._before
         self._before = state

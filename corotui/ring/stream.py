@@ -24,14 +24,14 @@ from functools import cache
 from typing import Final
 
 from corotui.cluster.events import Purpose
-from corotui.errors import AFTER_SILENCE, CommandError, NodeUnreachableError
+from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
 from corotui.ring.node_report import KnetCounters, NodeReport, knet_counters
 from corotui.ring.query import fetch_report
 from corotui.ring.tools import parse_int
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
 
-BEAT: Final = 6
+HEARTBEAT_SECONDS: Final = 6
 """Seconds between two heartbeats from a node. The SSH keepalive would take longer to detect a failure."""
 SAMPLE: Final = 12
 """Seconds between two samples of the statistics. With 16 nodes, a sample costs each node about 0.05 s of CPU."""
@@ -47,15 +47,15 @@ def start_command() -> str:
 @cache
 def node_part() -> str:
     """Return the script for the node, including its settings."""
-    settings = f"beat={BEAT}\nrest={SAMPLE // BEAT}\nlease={LEASE // BEAT}\n"
+    settings = f"beat={HEARTBEAT_SECONDS}\nrest={SAMPLE // HEARTBEAT_SECONDS}\nlease={LEASE // HEARTBEAT_SECONDS}\n"
     text = read_script("corotui.ring", "node_part.sh")
     return f"{settings}{with_functions(text)}\n#end"
 
 
-_HEARTBEAT_TIMEOUT = 2.5 * BEAT  # seconds without a line after which a node counts as lost
+_HEARTBEAT_TIMEOUT = 2.5 * HEARTBEAT_SECONDS  # seconds without a line after which a node counts as lost
 _DEBOUNCE = 0.3  # seconds to wait for related changes, such as those of one reload
 _START_TIMEOUT = 10.0  # seconds to wait for the script to print "ready"
-_LINES_PER_KEEPALIVE = LEASE // BEAT // 3  # sends three keepalives per lease
+_LINES_PER_KEEPALIVE = LEASE // HEARTBEAT_SECONDS // 3  # sends three keepalives per lease
 _STATISTIC = re.compile(r"(stats\.[a-z0-9._]{1,80}) (\d{1,20})", re.ASCII)
 
 
@@ -143,7 +143,7 @@ class _NodeStream:
                         await session.write_line("")
         except TimeoutError:
             what = f"no heartbeat was received for {_HEARTBEAT_TIMEOUT:.0f} s"
-            self._finish(NodeUnreachableError(what, node=self._report.node, stage="run", next_step=AFTER_SILENCE))
+            self._finish(NodeUnreachableError(what, node=self._report.node, stage="run", next_step=UNRESPONSIVE_ADVICE))
         except Exception as error:  # `next_report` raises it
             self._finish(error)
 

@@ -181,7 +181,7 @@ class MemberRegistry:
         """
         known = self.records()
         members = [(record.node, record.nodeid) for record in known if record.state is MemberState.MEMBER]
-        with self._open() as database, database.lazily():
+        with self._open() as database, database.unsynced_transaction():
             for node in nodes:
                 nodeid = nodeids.get(node.name)
                 if (node, nodeid) in members:
@@ -194,7 +194,7 @@ class MemberRegistry:
 
     def mark(self, name: str, state: MemberState) -> None:
         """Set the state of a node. Does nothing if the node is unknown or already in that state."""
-        with self._open() as database, database.lazily():
+        with self._open() as database, database.unsynced_transaction():
             database.execute(
                 "UPDATE member SET state = ?, since = ? WHERE name = ? AND state <> ?",
                 (state, time.time(), name, state),
@@ -224,7 +224,7 @@ class MemberRegistry:
 
     def clear_pending_changes(self, nodes: Iterable[str]) -> None:
         """Delete the pending changes of nodes that are up to date or are no longer members."""
-        with self._open() as database, database.lazily():
+        with self._open() as database, database.unsynced_transaction():
             database.executemany("DELETE FROM debt WHERE node = ?", [(node,) for node in nodes])
 
     def cancel_pending_changes(self, run: int) -> None:

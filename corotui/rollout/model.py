@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
-from corotui.cluster.commands import ServiceManager, ServiceVerb
+from corotui.cluster.commands import ServiceCommand, ServiceManager
 from corotui.cluster.dataclass_json import encode
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
@@ -62,7 +62,7 @@ class ConfRequest:
 class ServiceRequest:
     """A request to start, stop or restart corosync."""
 
-    verb: ServiceVerb
+    verb: ServiceCommand
     nodes: tuple[str, ...] = ()
     """The nodes in restart order, or empty for all nodes."""
     order: StartOrder | None = None
@@ -237,7 +237,7 @@ class ServiceChange:
 
     title: str
     """The title for display and for the journal, such as "Restart of node1, node2"."""
-    verb: ServiceVerb
+    verb: ServiceCommand
     nodes: tuple[str, ...]
     """The affected nodes, in the order in which they are changed."""
     present: tuple[str, ...]

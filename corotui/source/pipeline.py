@@ -153,7 +153,7 @@ async def install(
     packages. Cancelling rolls back the changed nodes. Finished builds are kept and reused.
     """
     connected = _connected(shells, facts)
-    refuse_running(facts)
+    refuse_if_corosync_running(facts)
     built = await build_all(connected, facts, directory, report, options or options_from_cluster(cluster))
     version = next(release.version for release in built.plan.releases if release.component == "corosync")
     installations = [
@@ -199,7 +199,7 @@ async def remove(
         before = baselines.load(name)
         if before is not None:
             installations.append(NodeInstallation(shell, facts[name], before.form, (), "", baselines, report, before))
-    refuse_running({installation.node: facts[installation.node] for installation in installations})
+    refuse_if_corosync_running({installation.node: facts[installation.node] for installation in installations})
     changed = {installation.node for installation in installations}
     # Remove the account first. If that fails, the baseline still exists and the next `build --remove` finds the node.
     had_account = await gather_or_raise([build_user.remove_build_user(shell) for shell in shells.values()])
@@ -247,7 +247,7 @@ def _connected(shells: Shells, facts: Mapping[str, NodeFacts]) -> dict[str, Shel
     return chosen.ok
 
 
-def refuse_running(facts: Mapping[str, NodeFacts]) -> None:
+def refuse_if_corosync_running(facts: Mapping[str, NodeFacts]) -> None:
     """Raise RefusedError if corosync is running on any node. Its files are never replaced while it runs."""
     running = [name for name, node in facts.items() if node.corosync.running]
     if running:

@@ -222,7 +222,7 @@ new corosync cannot run.
 """
 
 
-async def try_packages(shell: Shell, tool: str, version: str, packages: Sequence[str]) -> None:
+async def check_new_corosync(shell: Shell, tool: str, version: str, packages: Sequence[str]) -> None:
     """Raise RefusedError if the corosync in these packages cannot run on the node or rejects its configuration."""
     result = await _TRY.run(shell, tool, *packages)
     lines = causal_lines(lines_of(result.text))
@@ -313,7 +313,7 @@ class PackageSwap:
         if self.tool != "apt":
             packages = [f"{name}-{self.after}" for name in self.before]
             await self._run_preparation(shell, Dnf(self.tool).dry_run(packages))
-            await try_packages(shell, self.tool, self.after, packages)
+            await check_new_corosync(shell, self.tool, self.after, packages)
             return
         kept = await _KEEP_APT.run(shell, KEPT, *self.before)
         if not kept.ok:
@@ -331,7 +331,7 @@ class PackageSwap:
         await self._run_preparation(
             shell, Apt().install(self._install_arguments).replace(" install ", " install --download-only ", 1)
         )
-        await try_packages(shell, self.tool, self.after, self._install_arguments)
+        await check_new_corosync(shell, self.tool, self.after, self._install_arguments)
 
     async def _run_preparation(self, shell: Shell, line: str) -> str:
         result = await shell.run(line, privileged=True, timeout=TRANSACTION_TIMEOUT)
@@ -344,7 +344,7 @@ class PackageSwap:
         """Install the new packages. Raises WorkError if corosync does not have the new version afterwards."""
         await self._install(shell, self.install_line, BUILT_COROSYNC if self.built else self._name_before, self.after)
 
-    async def bring_back(self, shell: Shell) -> None:
+    async def roll_back(self, shell: Shell) -> None:
         """Reinstall the old packages. Raises WorkError if corosync does not have the old version afterwards."""
         await self._install(shell, self.rollback_line, self._name_before, self.version_before)
 
@@ -361,7 +361,7 @@ class PackageSwap:
             what = f"Expected corosync {version} after the installation, but found {actual}."
             raise WorkError(what, node=shell.node, changed="")
 
-    async def forget_kept(self, shell: Shell) -> None:
+    async def clean_up(self, shell: Shell) -> None:
         """Remove the packages that `prepare` saved and uploaded, and the package manager logs."""
         folders = f"{KEPT} {SENT} {FOLDER}/run"
         await shell.run(f"rm -rf -- {folders}; rmdir {FOLDER} 2>/dev/null; :", privileged=True)
@@ -443,7 +443,7 @@ class PackageVersions:
         """The installed version of the corosync package, or ""."""
         return self.installed.get("corosync", "")
 
-    def complete(self) -> tuple[str, ...]:
+    def installable_versions(self) -> tuple[str, ...]:
         """Return the versions that are available for every installed package, newest first."""
         offered = self.available.get("corosync", ())
         return tuple(
@@ -487,7 +487,7 @@ async def query_versions(facts: NodeFacts, shell: Shell) -> PackageVersions:
 _COROSYNC_3_2 = Version(3, 2)
 
 
-async def ask_offer(facts: NodeFacts, shell: Shell) -> str:
+async def query_upgrade_offer(facts: NodeFacts, shell: Shell) -> str:
     """Return the newest corosync version in the node's cached package lists if it is an upgrade to 3.2 or later.
 
     Return "" otherwise. Raises RefusedError if the node could not rejoin the cluster with that version.
@@ -497,10 +497,10 @@ async def ask_offer(facts: NodeFacts, shell: Shell) -> str:
         return ""
     result = await (QUERY_APT.run(shell) if tool == "apt" else _QUERY_RPM.run(shell, tool))
     versions = parse_versions(result.text)
-    offered = next(iter(versions.complete()), "")
+    offered = next(iter(versions.installable_versions()), "")
     release = version_or_none(upstream_version(offered))
     if release is None or release < _COROSYNC_3_2 or offered == versions.version:
         return ""
     sign = "=" if tool == "apt" else "-"
-    await try_packages(shell, tool, offered, [f"{name}{sign}{offered}" for name in versions.installed])
+    await check_new_corosync(shell, tool, offered, [f"{name}{sign}{offered}" for name in versions.installed])
     return offered

@@ -29,7 +29,7 @@ from corotui.cluster.commands import command as command_line
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, EventSink, Purpose
 from corotui.cluster.text import one_line
 from corotui.errors import (
-    AFTER_SILENCE,
+    UNRESPONSIVE_ADVICE,
     AuthenticationError,
     CommandError,
     CommandTimeoutError,
@@ -644,7 +644,7 @@ def connection_lost(node: str, error: ConnectionError) -> NodeUnreachableError:
         node=node,
         stage="run",
         changed="The command may or may not have finished on the node.",
-        next_step=AFTER_SILENCE,
+        next_step=UNRESPONSIVE_ADVICE,
     )
 
 

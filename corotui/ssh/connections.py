@@ -207,7 +207,7 @@ class OpeningShell:
         await (await self._connected()).put(path, data, **options)
 
 
-async def some_are_late(work: Collection[asyncio.Task[object]]) -> bool:
+async def wait_until_done_or_late(work: Collection[asyncio.Task[object]]) -> bool:
     """Wait for one task per node. Return False when all have finished, or True as soon as the rest are late.
 
     The remaining tasks are late if at least half have finished and no other finishes within `_GRACE_FRACTION` of the

@@ -45,7 +45,7 @@ shift
 """
 """The common start of all scripts."""
 
-SUMS = RemoteScript(PREAMBLE + 'say_sums "$@"\n', timeout=TIMEOUT, name="sums", reuse_shell=True)
+SUMS = RemoteScript(PREAMBLE + 'print_sums "$@"\n', timeout=TIMEOUT, name="sums", reuse_shell=True)
 """`sums ID TARGET …`: prints "sum TARGET SHA256" for each target."""
 
 KEYGEN = RemoteScript(
@@ -60,7 +60,7 @@ fi
 chmod 0400 "$1$new" || exit 1
 sync "$1$new" 2>/dev/null || sync
 settle "$1"
-say_sums "$1$new"
+print_sums "$1$new"
 """,
     timeout=TIMEOUT,
     name="keygen",
@@ -101,7 +101,7 @@ while [ $# -ge 3 ]; do
   fi
   rm -f "$1$test"
   settle "$1"
-  say_sums "$1"
+  print_sums "$1"
   shift 3
 done
 """,
@@ -140,7 +140,7 @@ while [ $# -ge 3 ]; do
   fi
   rm -f "$t$new" "$t$test"
   settle "$t"
-  say_sums "$t"
+  print_sums "$t"
 done
 exit $bad
 """,

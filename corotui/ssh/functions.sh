@@ -194,9 +194,9 @@ processes() {
 
 # Files
 
-# say_sums FILE...: print "sum FILE SHA256" for each file. The checksum is "-" for a missing file, and "unreadable" for
+# print_sums FILE...: print "sum FILE SHA256" for each file. The checksum is "-" for a missing file, and "unreadable" for
 # one that cannot be read or is not a regular file. Exit the script on timeout.
-say_sums() {
+print_sums() {
     local file hashes hash # callers use the same variable names; dash, ash and bash support `local`
     for file; do
         shift
@@ -221,10 +221,10 @@ say_sums() {
     fi
 }
 
-# sum_of FILE: print the checksum of a file, or "-" or "unreadable" as in `say_sums`.
+# sum_of FILE: print the checksum of a file, or "-" or "unreadable" as in `print_sums`.
 sum_of() {
     local line
-    line=$(say_sums "$1") || exit
+    line=$(print_sums "$1") || exit
     echo "${line##* }"
 }
 

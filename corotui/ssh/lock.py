@@ -23,10 +23,10 @@ from corotui.ssh.shell import LineSession, Shell
 
 LEASE = 20
 """Seconds without a heartbeat after which the node releases its lock."""
-PATIENCE = 1
+BUSY_WAIT_SECONDS = 1
 """Seconds to wait for a busy lock before giving up. This gives a killed holder time to exit."""
 
-BEAT = 2.0
+HEARTBEAT_SECONDS = 2.0
 """Seconds between heartbeats."""
 HELD_FOR = 15.0
 """Seconds after a confirmed heartbeat during which the lock is considered held. This is less than LEASE, so that a
@@ -63,7 +63,7 @@ while IFS= read -r -t {LEASE} line && [ -n "$line" ]; do
   case $line in
   "take "*)
     exec 9>> "$dir/lock" || exit 1
-    if ! flock -w {PATIENCE} 9; then
+    if ! flock -w {BUSY_WAIT_SECONDS} 9; then
       holder=$(head -n 1 "$dir/holder" 2>/dev/null)
       printf 'busy %s\\n' "${{holder#* }}"
       exit 0
@@ -141,7 +141,7 @@ class NodeLock:
             raise _lock_error(self.node, response)
 
     def show_step(self, holder: LockHolder) -> None:
-        """Update the holder's description on the node with the next heartbeat, within BEAT seconds."""
+        """Update the holder's description on the node with the next heartbeat, within HEARTBEAT_SECONDS seconds."""
         self._text = holder.to_text()
 
     async def release(self) -> None:
@@ -178,8 +178,8 @@ class NodeLock:
             self._opened.set_exception(error)
 
     async def _confirm_until_released(self) -> None:
-        """Send a heartbeat every BEAT seconds."""
-        while not await wait_for_event(self._released, BEAT):
+        """Send a heartbeat every HEARTBEAT_SECONDS seconds."""
+        while not await wait_for_event(self._released, HEARTBEAT_SECONDS):
             if self._confirmed is not None:
                 await self._request("hold")
 

@@ -9,7 +9,7 @@ import asyncssh
 from asyncssh.channel import SSHChannel
 
 from corotui.cluster.text import one_line
-from corotui.errors import AFTER_SILENCE, CorotuiError, NodeUnreachableError
+from corotui.errors import UNRESPONSIVE_ADVICE, CorotuiError, NodeUnreachableError
 from corotui.ssh.commands import CommandRun, CommandShell, Process, restart_clock
 from corotui.ssh.fanout import attempts
 from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProcess, fits_on_line
@@ -70,7 +70,7 @@ class RemoteShell(CommandShell):
                 node=self.node,
                 stage="run",
                 changed="The command was sent and may still run on the node.",
-                next_step=AFTER_SILENCE,
+                next_step=UNRESPONSIVE_ADVICE,
             )
         return super()._start_error(command)
 
@@ -111,7 +111,7 @@ class RemoteShell(CommandShell):
             raise self._unreachable(f"the connection was lost: {one_line(str(error))}") from None
         return _RemoteProcess(channel, session)
 
-    def _unreachable(self, what: str, next_step: str = AFTER_SILENCE) -> NodeUnreachableError:
+    def _unreachable(self, what: str, next_step: str = UNRESPONSIVE_ADVICE) -> NodeUnreachableError:
         """Return the error for a command that could not be started."""
         return NodeUnreachableError(what, node=self.node, stage="run", next_step=next_step)
 

@@ -166,7 +166,7 @@ class OutputSection:
         return self.exit_code == TIMEOUT_EXIT_CODE or bool(self.hung_tools)
 
     @property
-    def is_whole(self) -> bool:
+    def is_complete(self) -> bool:
         """True if the section's output is complete."""
         return self.exit_code is not None and not self.timed_out and self.limit is None
 

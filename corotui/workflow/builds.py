@@ -91,7 +91,7 @@ class Builds(Operations):
         Raises the error of an unreachable node, or an ExceptionGroup for several nodes.
         """
         shells = await self.shells.open()
-        if not self.store.unreached_nodes and any(not node.live for node in self.state.nodes):
+        if not self.store.unreachable_nodes and any(not node.live for node in self.state.nodes):
             await self.nodes.refresh_facts()
         self.store.require_reachable()
         return shells, self.state.facts

@@ -22,12 +22,12 @@ from corotui.facts.gather import gather_facts
 from corotui.facts.model import NodeFacts
 from corotui.ring.model import Ring
 from corotui.ring.ready import Need, ring_need
-from corotui.rollout.plan.refusals import by_name
-from corotui.source.upgrade import ask_offer
+from corotui.rollout.plan.refusals import format_nodes_by_value
+from corotui.source.upgrade import query_upgrade_offer
 from corotui.ssh.connections import Connections
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.prompts import Prompter
-from corotui.workflow.edit import whole_conf
+from corotui.workflow.edit import complete_conf
 from corotui.workflow.members import with_absolute_key
 from corotui.workflow.workflow import Workflow
 
@@ -56,9 +56,9 @@ class ClusterOverview:
             return Severity.ERROR
         if self.ring is None:
             return Severity.INFO
-        if not self.ring.quorate or self.ring.above is Severity.ERROR:
+        if not self.ring.quorate or self.ring.pacemaker_severity is Severity.ERROR:
             return Severity.ERROR
-        return self.ring.above if self.ring.healthy else Severity.WARNING
+        return self.ring.pacemaker_severity if self.ring.healthy else Severity.WARNING
 
     @property
     def need(self) -> Need | None:
@@ -72,7 +72,7 @@ class ClusterOverview:
             return str(self.error)
         if self.ring is None:
             return "no nodes yet"
-        if not self.ring.is_heard:
+        if not self.ring.any_reachable:
             return "no node could be reached"
         if not any(node.running for node in self.ring.nodes if node.reachable):
             return "corosync is not running"
@@ -81,7 +81,7 @@ class ClusterOverview:
         elif self.ring.quorate:
             state = "quorate, not healthy"
         else:
-            state = self.ring.quorum_words
+            state = self.ring.quorum_text
         pacemaker = f"; Pacemaker: {self.ring.pacemaker.summary}" if self.ring.pacemaker else ""
         ready = f"; {self.need.words}" if self.need is not None else ""
         return f"{state}, {self.ring.member_count} nodes{pacemaker}{ready}"
@@ -151,7 +151,9 @@ async def _upgrade_notes(workflow: Workflow) -> tuple[str, ...]:
     for name, node_facts in facts.items():
         authkey = node_facts.corosync.authkey
         keys.setdefault(authkey.sha256[:8] if authkey else "none", []).append(name)
-    offers = await on_nodes(await workflow.shells.open(list(facts)), lambda shell: ask_offer(facts[shell.node], shell))
+    offers = await on_nodes(
+        await workflow.shells.open(list(facts)), lambda shell: query_upgrade_offer(facts[shell.node], shell)
+    )
     nodes_by_note: dict[str, list[str]] = {}
     for name, offer in offers.by_node.items():
         if isinstance(offer, RefusedError):
@@ -160,7 +162,10 @@ async def _upgrade_notes(workflow: Workflow) -> tuple[str, ...]:
             nodes_by_note.setdefault(f"corosync {offer} is available and accepts this configuration.", []).append(name)
     notes = [f"{', '.join(names)}: {text}" for text, names in nodes_by_note.items()]
     if len(keys) > 1:
-        notes.insert(0, f"The nodes have different keys: {by_name(keys)}. Run `corotui apply` to distribute one key.")
+        notes.insert(
+            0,
+            f"The nodes have different keys: {format_nodes_by_value(keys)}. Run `corotui apply` to distribute one key.",
+        )
     return tuple(notes)
 
 
@@ -206,7 +211,7 @@ def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, 
 
     Raises WorkError if the node's corosync.conf is missing, truncated or has no nodelist.
     """
-    conf = whole_conf(seed.name, facts)
+    conf = complete_conf(seed.name, facts)
     if conf is None:
         raise WorkError(
             f"{CONF_PATH} does not exist, so there is no cluster to adopt.",

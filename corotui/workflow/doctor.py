@@ -15,7 +15,7 @@ from corotui.directory import Directory
 from corotui.doctor.diagnose import with_probe
 from corotui.doctor.examine import Examination, examine
 from corotui.doctor.gather import past_logs
-from corotui.doctor.past_events import AFTER, BEFORE, judge_past
+from corotui.doctor.past_events import SECONDS_AFTER, SECONDS_BEFORE, diagnose_past
 from corotui.doctor.report import Bundle, PastChange
 from corotui.ring import query as ring_query
 from corotui.ring.expected import names_from_conf
@@ -81,8 +81,8 @@ class Doctor(Operations):
     async def _explain_past(self, at: float) -> None:
         """Diagnose the faults around `at` from the history and the nodes' logs, and store them in `state.doctor`."""
         async with self.store.busy("reading the nodes' logs"):
-            since = at - BEFORE
-            until = at + AFTER
+            since = at - SECONDS_BEFORE
+            until = at + SECONDS_AFTER
             events = await asyncio.to_thread(latest_events, self.directory, since)
             shells = await self.shells.opening()
             logs = await past_logs(shells, since, until)
@@ -90,7 +90,7 @@ class Doctor(Operations):
             if not names:  # the logs use node IDs, and there is no corosync.conf to map them to names
                 views = (await ring_query.query_ring(shells, self.expected_ring)).nodes
                 names = {view.node_id: view.name for view in views if view.node_id is not None}
-            findings = judge_past(at, [event for event in events if event.at <= until], logs, names)
+            findings = diagnose_past(at, [event for event in events if event.at <= until], logs, names)
             self.store.update(doctor=findings)
 
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:

@@ -12,7 +12,7 @@ from corotui.conf.document import parse
 from corotui.directory import Directory
 from corotui.errors import RefusedError, UsageError, WorkError, raise_all
 from corotui.facts.model import IpNetwork, NodeFacts
-from corotui.network.proposals import judge_network
+from corotui.network.proposals import evaluate_network
 from corotui.ring.ready import make_ready
 from corotui.rollout.model import PlanOptions
 from corotui.workflow.link_selection import proposed_conf
@@ -67,7 +67,7 @@ class Edit(Operations):
         for network in networks:
             if network in written:
                 continue
-            proposal = proposals.get(network) or judge_network(facts, network)
+            proposal = proposals.get(network) or evaluate_network(facts, network)
             if not proposal.endpoints:
                 raise UsageError(f"No node has an address in {network}, so it cannot be a link.", changed="")
             if not proposal.usable:
@@ -157,11 +157,11 @@ class Edit(Operations):
         names = (self.local.node(source).name,) if source else self.state.node_names
         async with self.store.busy("reading corosync.conf on the nodes"):
             await self.nodes.refresh_facts(names)
-            raise_all(error for name, error in self.store.unreached_nodes.items() if name in names)
+            raise_all(error for name, error in self.store.unreachable_nodes.items() if name in names)
             files: dict[bytes, list[str]] = {}
             for name in names:
                 facts = self.state.facts[name]
-                conf = whole_conf(name, facts)
+                conf = complete_conf(name, facts)
                 if conf is not None and (source or not facts.corosync.sample):
                     files.setdefault(conf, []).append(name)
             if not files:
@@ -175,7 +175,7 @@ class Edit(Operations):
             self.save_conf(next(iter(files)))
 
 
-def whole_conf(node: str, facts: NodeFacts) -> bytes | None:
+def complete_conf(node: str, facts: NodeFacts) -> bytes | None:
     """Return a node's corosync.conf, or None if it has none. Raises WorkError if the file was truncated."""
     corosync = facts.corosync
     if corosync.conf is None or corosync.conf_file is None:

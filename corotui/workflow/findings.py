@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from corotui import prerequisites
-from corotui.cluster.finding import ALIKE_WHY, NAMES_ALIKE, Finding, Severity, by_severity
-from corotui.cluster.lookalikes import alike_sentences
+from corotui.cluster.finding import NAMES_ALIKE, SIMILAR_NAMES_EXPLANATION, Finding, Severity, by_severity
+from corotui.cluster.lookalikes import lookalike_messages
 from corotui.cluster.model import Install
 from corotui.conf.constants import BASE_PORT
 from corotui.conf.document import conf_nodes, parse, ring_addresses
 from corotui.conf.effects import effective_ip_version
-from corotui.conf.summary import ring_ports, summarise
+from corotui.conf.summary import ring_ports, summarize
 from corotui.facts.model import NodeFacts
 from corotui.network import findings as network
 from corotui.network.proposals import propose_links
@@ -69,7 +69,7 @@ def collect_findings(
     used = ring_addresses(document)
     ip_version = effective_ip_version(document.cmap(release), release)
     names_and_links = network.findings(facts, used, is_complete=is_complete, ip_version=ip_version) if facts else ()
-    ports = ring_ports(summarise(conf, release)) if conf is not None else ()
+    ports = ring_ports(summarize(conf, release)) if conf is not None else ()
     node_findings = prerequisites.findings(facts, install, ports or (BASE_PORT,)) if facts else ()
     return {
         Step.SOFTWARE: by_severity(node_findings),
@@ -106,11 +106,14 @@ def conf_findings(
     release = release_for(facts, install)
     document = parse(conf)
     in_file = [node.name for node in conf_nodes(document) if node.name]
-    known_alike = set(alike_sentences(facts, "Names of nodes"))  # `network.findings` reports these
+    known_alike = set(lookalike_messages(facts, "Names of nodes"))  # `network.findings` reports these
     alike = [
-        sentence for sentence in alike_sentences([*facts, *in_file], "Names of nodes") if sentence not in known_alike
+        sentence for sentence in lookalike_messages([*facts, *in_file], "Names of nodes") if sentence not in known_alike
     ]
     return (
-        *(Finding(Severity.WARNING, NAMES_ALIKE, sentence, place="corosync.conf", why=ALIKE_WHY) for sentence in alike),
+        *(
+            Finding(Severity.WARNING, NAMES_ALIKE, sentence, place="corosync.conf", why=SIMILAR_NAMES_EXPLANATION)
+            for sentence in alike
+        ),
         *conf_diagnostics(document, release, facts, latency_ms),
     )

@@ -127,7 +127,7 @@ def installation_plan(state: WorkflowState, observed: Fingerprint) -> FixPlan:
         source = "the distribution's package" if method is InstallMethod.PACKAGE else "a build from source"
         summary.insert(0, f"Install corosync on {missing} from {source}.")
     return FixPlan(
-        installs=state.awaited,
+        installs=state.packages_to_install,
         kind=FixKind.INSTALL,
         summary=tuple(summary),
         commands=remedy_commands(state.packages_missing),

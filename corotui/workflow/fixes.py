@@ -9,7 +9,7 @@ from functools import partial
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.directory import Directory
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError, known_errors, raise_all
 from corotui.remedies import run_remedies
@@ -78,7 +78,7 @@ class Fixes(Operations):
             summary += other_installations(state)
             return FixPlan(
                 findings=findings,
-                installs=state.awaited,
+                installs=state.packages_to_install,
                 proposed_conf=proposed_conf,
                 rollout=rollout,
                 kind=FixKind.SETUP,
@@ -99,7 +99,7 @@ class Fixes(Operations):
         async with self.store.busy("planning the fix"):
             observed: dict[str, object] = {**directory_digests(self.directory)}
             remedies = node_remedies(findings)
-            key_path = summarise(self.state.conf or b"", self.release).key_path
+            key_path = summarize(self.state.conf or b"", self.release).key_path
             shells = await self.shells.open(self._involved_nodes(remedies))
             snapshots = (await on_nodes(shells, partial(take_snapshot, key_path=key_path))).ok
             for name, snapshot in snapshots.items():
@@ -239,6 +239,8 @@ class Fixes(Operations):
             await self.builds.install_on(state.nodes_to_install)
         remedies = runnable_remedies(self.state.packages_missing)
         await self._run_remedies(remedies, lock, ProgressKind.INSTALL, "Installing")
-        awaited = self.state.awaited.items()
-        if still_missing := [f"{name} is still not installed on {', '.join(nodes)}." for name, nodes in awaited]:
+        missing_packages = self.state.packages_to_install.items()
+        if still_missing := [
+            f"{name} is still not installed on {', '.join(nodes)}." for name, nodes in missing_packages
+        ]:
             raise WorkError(" ".join(still_missing), changed="", next_step="See the log for the output of the nodes.")

@@ -10,14 +10,14 @@ from corotui.cluster.model import Cluster
 from corotui.conf import edit
 from corotui.conf.check import refusals
 from corotui.conf.document import conf_nodes, pacemaker_name, parse
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
-from corotui.conf.summary import summarise
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.conf.summary import summarize
 from corotui.conf.version import Version
 from corotui.errors import RefusedError, UsageError
 from corotui.facts.model import IpNetwork, NodeFacts
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.network.probing.observations import configured_paths, node_of
-from corotui.network.proposals import judge_network, why_not_beside, widened
+from corotui.network.proposals import evaluate_network, why_not_redundant, widened
 from corotui.source.releases import release_for
 from corotui.workflow.state import WorkflowState
 
@@ -27,7 +27,7 @@ def links_of_conf(
 ) -> dict[int, LinkProposal]:
     """Return the links in a corosync.conf by link number, with the configured node addresses."""
     links = {}
-    for path in configured_paths(summarise(conf, release), facts, proposals) if conf is not None else ():
+    for path in configured_paths(summarize(conf, release), facts, proposals) if conf is not None else ():
         network = _network_of(path.ends)
         known = next((link for link in proposals if link.network == network), None)
         if known is None or {end.address for end in known.endpoints} != {end.address for end in path.ends}:
@@ -64,7 +64,7 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
     )
 
 
-def judge_typed_link(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
+def validate_link_input(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
     """Validate the operator's input for an additional link: a network ("10.0.0.0/24") or an address in a known one.
 
     Return the network and a message about it. Raises UsageError if it cannot be used as a link.
@@ -73,14 +73,14 @@ def judge_typed_link(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
     if network is None:
         what = f"{text} is not a network. Use the form 10.0.0.0/24." if text else "Enter the network of the link."
         raise UsageError(what, changed="")
-    link = judge_network(state.facts, network)
+    link = evaluate_network(state.facts, network)
     selected = state.selected_links
     for number, used in selected.items():
         if used.network == network:
             raise UsageError(f"{network} is already link {number}.", changed="")
     if not link.usable:
         raise UsageError(f"{network} cannot be a link: {link.reason}.", changed="")
-    beside = "; ".join(dict.fromkeys(why for used in selected.values() if (why := why_not_beside(link, used))))
+    beside = "; ".join(dict.fromkeys(why for used in selected.values() if (why := why_not_redundant(link, used))))
     notes = "; ".join(filter(None, (beside, *link.notes)))
     message = f"{network} reaches every node."
     return network, f"{message} Note: {notes}." if notes else message
@@ -126,7 +126,7 @@ def conf_from_links(cluster: Cluster, links: Sequence[LinkProposal], facts: Mapp
             next_step="Choose another link, or use a newer corosync, which is configured with explicit addresses.",
         )
     in_cloud = any(node_facts.cloud is not None for node_facts in facts.values())
-    return generate_conf(RingSpec(cluster.name, nodes, release=release, networks=networks, cloud=in_cloud))
+    return generate_conf(ClusterSpec(cluster.name, nodes, release=release, networks=networks, cloud=in_cloud))
 
 
 def conf_with_links(state: WorkflowState) -> bytes:

@@ -18,8 +18,8 @@ from corotui.cluster.model import Node, Ssh
 from corotui.conf.document import ConfNode, Document, conf_nodes, parse
 from corotui.conf.edit import (
     EditResult,
-    adapted_to_nodes,
     add_listed_node,
+    describe_quorum_adjustments,
     remove_listed_node,
     rename_listed_node,
 )
@@ -56,7 +56,7 @@ class Members(Operations):
     nodes: Nodes
     edit: Edit
 
-    def go_without(self, names: Sequence[str]) -> None:
+    def skip_nodes(self, names: Sequence[str]) -> None:
         """Skip these nodes in later operations. Raises UsageError for an unknown name, or if no node would remain."""
         left_out = {self.local.node(name) for name in names}
         if left_out and left_out == set(self.directory.read_cluster().nodes):
@@ -183,7 +183,7 @@ class Members(Operations):
     def _link_addresses(self, name: str) -> tuple[str, ...]:
         """Return a new node's address in the network of each link. Raises UsageError if it lacks one."""
         if name not in self.state.facts:
-            raise self.store.unreached_nodes[name]
+            raise self.store.unreachable_nodes[name]
         addresses = []
         for number, link in self.state.conf_links.items():
             own = [address for _, address in self.state.facts[name].addresses() if address.network == link.network]
@@ -204,7 +204,7 @@ class Members(Operations):
     def _propose(self, edit: MemberEdit, conf: EditResult | None = None) -> None:
         after = parse(edit.conf or b"") if conf is None else conf.document
         # Compare with the original file, because successive removals can set two_node and then remove it again.
-        adapted = adapted_to_nodes(parse(edit.before[1] or b""), after)
+        adapted = describe_quorum_adjustments(parse(edit.before[1] or b""), after)
         edit = replace(edit, conf=edit.conf and after.data, notes=(*adapted, *edit.notes))
         self.local.refresh(member_edit=edit, plan=None)
 
@@ -253,7 +253,7 @@ class Members(Operations):
             return registry.pending_changes()
 
         # Use a thread, because writing state.db can take up to a second on a busy disk.
-        self.store.update(debts=await asyncio.to_thread(save))
+        self.store.update(pending_changes=await asyncio.to_thread(save))
 
 
 def with_absolute_key(node: Node) -> Node:
@@ -277,7 +277,7 @@ def listed_node(document: Document, node: Node) -> ConfNode | None:
     )
 
 
-def is_ring_up(data: bytes | None, facts: Mapping[str, NodeFacts]) -> bool:
+def is_cluster_running(data: bytes | None, facts: Mapping[str, NodeFacts]) -> bool:
     """True if corosync is running on a node in the nodelist, so that a new node would join a running cluster."""
     names = [node.name for node in conf_nodes(parse(data))] if data is not None else []
     return any(name in facts and facts[name].corosync.running for name in names)

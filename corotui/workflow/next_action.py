@@ -72,8 +72,8 @@ def _install(state: WorkflowState) -> Action:
     if (connect := _nodes(state)) is not _CONTINUE:
         return connect
     missing = state.nodes_without_corosync
-    awaited = state.awaited
-    if not awaited:
+    missing_packages = state.packages_to_install
+    if not missing_packages:
         return _CONTINUE
     method = state.cluster.install.method
     if missing and method is InstallMethod.PRESENT:
@@ -85,8 +85,8 @@ def _install(state: WorkflowState) -> Action:
                 "`present`."
             ),
         )
-    count = len(set().union(*awaited.values()))
-    return Action(f"Install {' and '.join(awaited)} on {format_count(count, 'node')}", ActionKind.INSTALL)
+    count = len(set().union(*missing_packages.values()))
+    return Action(f"Install {' and '.join(missing_packages)} on {format_count(count, 'node')}", ActionKind.INSTALL)
 
 
 def _network(state: WorkflowState) -> Action:
@@ -119,7 +119,7 @@ def _rollout(state: WorkflowState) -> Action:
         return Action("Roll out", ActionKind.APPLY, reason=reason)
     if plan.is_empty:
         return _CONTINUE
-    if state.awaited:  # for example, on a node that is being added
+    if state.packages_to_install:  # for example, on a node that is being added
         return _install(state)
     label = f"Roll out to {format_count(len(state.cluster.nodes), 'node')}"
     final = [refusal.sentence for refusal in plan.refusals if refusal.override is None]

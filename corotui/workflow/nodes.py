@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from corotui.cluster.events import Connection, Note
 from corotui.conf.document import names_to_resolve, parse
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.errors import RefusedError, UsageError
 from corotui.facts.gather import gather_all
 from corotui.facts.model import NodeFacts
@@ -23,7 +23,7 @@ from corotui.network.probing.observations import (
     on_free_ports,
     proposed_paths,
 )
-from corotui.network.probing.observe import PATIENCE, STEPS, observe
+from corotui.network.probing.observe import STEPS, TIMEOUT, observe
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells, on_each
 from corotui.workflow.link_selection import conf_with_links, proposed_conf
@@ -117,8 +117,8 @@ class Nodes(Operations):
                 return await observe(
                     shells,
                     paths,
-                    configured_qnetd(summarise(self.state.conf, self.release)) if self.state.conf else None,
-                    patience=_SHORT_TIMEOUT if any_hung else PATIENCE,
+                    configured_qnetd(summarize(self.state.conf, self.release)) if self.state.conf else None,
+                    patience=_SHORT_TIMEOUT if any_hung else TIMEOUT,
                     report=self.store.report,
                 )
         finally:
@@ -131,6 +131,6 @@ def paths_to_probe(state: WorkflowState) -> tuple[ProbePath, ...]:
     conf = None
     with suppress(RefusedError):
         conf = conf_with_links(state) if state.conf is not None else None
-    configured = configured_paths(summarise(conf, release), state.facts, state.links) if conf is not None else ()
+    configured = configured_paths(summarize(conf, release), state.facts, state.links) if conf is not None else ()
     paths = configured or proposed_paths(tuple(state.selected_links.values()), grammar=release.grammar)
     return on_free_ports(paths, state.facts)

@@ -25,7 +25,7 @@ from corotui.rollout.history.journal import UNDO, Journal, RunState, RunSubject
 from corotui.rollout.model import ConfRequest, Outcome, Plan, RolloutStatus
 from corotui.rollout.overrides import Overrides
 from corotui.rollout.qdevice import execute
-from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, look_at_host
+from corotui.rollout.qdevice.execute import DeviceChange, close_interrupted, query_host
 from corotui.rollout.qdevice.plan import (
     CERTIFICATES,
     SERVICE,
@@ -43,8 +43,8 @@ from corotui.rollout.qdevice.plan import (
     quorum_of,
     raise_if_host_refused,
     raise_if_refused,
-    steps_of_adding,
-    steps_of_removing,
+    steps_to_add,
+    steps_to_remove,
     with_device,
     without_device,
 )
@@ -54,7 +54,7 @@ from corotui.ssh.shell import Shell
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
-from corotui.workflow.ring import votes_words
+from corotui.workflow.ring import describe_votes
 from corotui.workflow.rollout import Rollout
 from corotui.workflow.state import ProgressKind
 
@@ -138,7 +138,7 @@ class Qdevice(Operations):
             await self._lock_and_verify(approved, locks)
             before = self.directory.read_conf()
             async with self.shells.host(host) as qnetd:
-                found = await look_at_host(qnetd, plan.cluster_name)
+                found = await query_host(qnetd, plan.cluster_name)
                 async with self._journaled(change) as run:
                     try:
                         async with locks:  # released before the rollout, which takes the locks itself
@@ -239,7 +239,7 @@ class Qdevice(Operations):
         except (CorotuiError, ExceptionGroup) as failure:
             problems += [f"{e.node}: {e.what}" if e.node else e.what for e in known_errors(failure)] or [str(failure)]
         run.journal.end(run.run_id, RunState.OPEN if problems else RunState.UNDONE)
-        execute.describe_undo(error, problems)
+        execute.describe_rollback(error, problems)
 
     async def _roll_out_approved(self, approved: Approved[QdevicePlan]) -> None:
         shown = approved.plan.rollout
@@ -269,7 +269,7 @@ class Qdevice(Operations):
         self, host: Node, qnetd: Shell, algorithm: Algorithm | None
     ) -> tuple[QdevicePlan, QnetdHost]:
         snapshot = await self._take_snapshot()
-        found = await look_at_host(qnetd, snapshot.cluster_name)
+        found = await query_host(qnetd, snapshot.cluster_name)
         raise_if_host_refused(found, self.state.facts, snapshot.cluster_name)
         count = len(self.state.nodes)
         chosen, reason = choose_algorithm(count)
@@ -293,7 +293,7 @@ class Qdevice(Operations):
             and all(report.votes and report.enabled for report in snapshot.reports),
             replaces=bool(device_host(snapshot.running_conf)),
         )
-        plan = replace(plan, steps=tuple(steps_of_adding(found, plan, after)), request=DeviceRequest(host, algorithm))
+        plan = replace(plan, steps=tuple(steps_to_add(found, plan, after)), request=DeviceRequest(host, algorithm))
         return await self._with_rollout(plan, snapshot, _ADDING), found
 
     async def _plan_removing(self) -> QdevicePlan:
@@ -310,7 +310,7 @@ class Qdevice(Operations):
             stops_first=count_votes(snapshot.ring) >= before.quorum,
             is_done=not written and not device_host(snapshot.running_conf) and not left,
         )
-        plan = replace(plan, steps=tuple(steps_of_removing(plan, after)))
+        plan = replace(plan, steps=tuple(steps_to_remove(plan, after)))
         return await self._with_rollout(plan, snapshot, _REMOVING)
 
     async def _with_rollout(self, plan: QdevicePlan, snapshot: _Snapshot, title: str) -> QdevicePlan:
@@ -364,7 +364,7 @@ def _finding_overrides(plan: Plan) -> Overrides:
 
 
 def _done(what: str, ring: Ring) -> Outcome:
-    votes = " ".join(f"{sentence}." for sentence in votes_words(ring))
+    votes = " ".join(f"{sentence}." for sentence in describe_votes(ring))
     return Outcome(RolloutStatus.DONE, f"{what} {votes}".rstrip(), ring=ring)
 
 

@@ -73,7 +73,7 @@ class WatchedRing(Operations):
                 record_change(change)
                 if isinstance(change, Ring):
                     self.store.update(ring=change)
-                    if change.is_heard:
+                    if change.any_reachable:
                         # A long pause means that this machine was suspended or offline.
                         if time.time() - reached_at > longest_pause(interval):
                             fill_gap_since(reached_at)
@@ -199,7 +199,7 @@ def voting_view(ring: Ring) -> NodeView | None:
     return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
 
 
-def votes_words(ring: Ring) -> list[str]:
+def describe_votes(ring: Ring) -> list[str]:
     """Return a one-line summary of the votes as a list, which is empty if no member reports them."""
     view = voting_view(ring)
     return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]

@@ -54,7 +54,7 @@ class SavedSession:
 
     def save_step(self, step: Step) -> None:
         """Save the operator's current step."""
-        with self._database.lazily():
+        with self._database.unsynced_transaction():
             self._database.execute("INSERT OR REPLACE INTO standing VALUES ('step', ?)", (step.value,))
 
     def save_links(self, networks: Sequence[IpNetwork]) -> None:
@@ -65,7 +65,7 @@ class SavedSession:
     def save_facts(self, facts: Mapping[str, NodeFacts]) -> None:
         """Save the facts of these nodes, keeping those of other nodes. A full disk is ignored."""
         rows = [(name, facts_of_node.taken_at, to_json(facts_of_node)) for name, facts_of_node in facts.items()]
-        with suppress(LocalWriteError), self._database.lazily():
+        with suppress(LocalWriteError), self._database.unsynced_transaction():
             self._database.executemany("INSERT OR REPLACE INTO facts VALUES (?, ?, ?)", rows)
 
     def delete_facts(self, node: str) -> None:

@@ -44,7 +44,7 @@ def other_installations(state: WorkflowState) -> Iterator[str]:
     """Yield a sentence for everything that an installation does in addition to installing a missing corosync."""
     if replaced := [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]:
         yield f"Replace corosync with the same build on {', '.join(replaced)}, where it is not running."
-    if nodes := state.awaited.get("Pacemaker"):
+    if nodes := state.packages_to_install.get("Pacemaker"):
         yield f"Install Pacemaker on {', '.join(nodes)}."
 
 

@@ -244,7 +244,7 @@ class WorkflowState:
     """The proposed membership change, if any. `cluster` and `conf` then already include the change."""
     without: tuple[str, ...] = ()
     """The nodes in cluster.toml that the operator chose to skip. They are omitted from `cluster`."""
-    debts: tuple[PendingChange, ...] = ()
+    pending_changes: tuple[PendingChange, ...] = ()
     """The changes that nodes have missed, as of the last plan."""
 
     @property
@@ -292,7 +292,7 @@ class WorkflowState:
         return tuple(name for name, facts in self.facts.items() if not facts.corosync.running)
 
     @property
-    def awaited(self) -> dict[str, tuple[str, ...]]:
+    def packages_to_install(self) -> dict[str, tuple[str, ...]]:
         """The nodes on which each package ("corosync", "Pacemaker") still has to be installed."""
         pacemaker = tuple(finding.node or "" for finding in self.packages_missing if finding.code != COROSYNC_MISSING)
         lacking = {"corosync": self.nodes_without_corosync, "Pacemaker": pacemaker}
@@ -376,7 +376,7 @@ class StateChanges(TypedDict, total=False):
     no_earlier_conf: str
     member_edit: MemberEdit | None
     without: tuple[str, ...]
-    debts: tuple[PendingChange, ...]
+    pending_changes: tuple[PendingChange, ...]
 
 
 class NodeChanges(TypedDict, total=False):

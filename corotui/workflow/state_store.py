@@ -117,7 +117,7 @@ class StateStore:
             self._listener_error = error
 
     @property
-    def unreached_nodes(self) -> dict[str, CorotuiError]:
+    def unreachable_nodes(self) -> dict[str, CorotuiError]:
         """The error of each node that is unreachable, rejected or disconnected, in the order of cluster.toml."""
         return {
             node.name: node.failure
@@ -129,7 +129,7 @@ class StateStore:
     def require_reachable(self, errors: Sequence[CorotuiError] = ()) -> None:
         """Raise the error of every unreachable node, together with `errors`. Several form an ExceptionGroup."""
         reported = {error.node for error in errors}
-        unreachable = [error for name, error in self.unreached_nodes.items() if name not in reported]
+        unreachable = [error for name, error in self.unreachable_nodes.items() if name not in reported]
         raise_all([*errors, *unreachable])
 
     @asynccontextmanager

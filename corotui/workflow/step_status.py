@@ -49,8 +49,10 @@ def _software(state: WorkflowState) -> StateAndSummary:
     errors = [finding for finding in state.errors_of(Step.SOFTWARE) if finding.code != COROSYNC_MISSING]
     if errors:
         return StepState.NEEDS_ATTENTION, f"{format_count(len(errors), 'error')} to fix"
-    if awaited := [f"{package} on {len(nodes)} of {len(state.nodes)}" for package, nodes in state.awaited.items()]:
-        return StepState.TODO, f"to install: {', '.join(awaited)}"
+    if missing := [
+        f"{package} on {len(nodes)} of {len(state.nodes)}" for package, nodes in state.packages_to_install.items()
+    ]:
+        return StepState.TODO, f"to install: {', '.join(missing)}"
     versions = {facts.corosync.version for facts in state.facts.values()}
     if len(versions) > 1:
         return StepState.NEEDS_ATTENTION, f"different versions: {', '.join(sorted(versions))}"

@@ -16,7 +16,7 @@ from corotui.cli.output import Output
 from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import format_moment
+from corotui.cluster.phrasing import format_datetime
 from corotui.directory import Directory
 from corotui.doctor import Examination
 from corotui.doctor.report import read_document
@@ -201,7 +201,7 @@ def test_report_is_written_privately_and_diagnosed_offline(
     assert (found[0]["code"], found[0]["node"]) == ("daemon-stopped", "node3")
     assert main(["doctor", "--from", str(file)]) == 1
     made_at = read_document(file.read_bytes(), name).made_at
-    assert in_order(capsys.readouterr().out.splitlines()[0], "ring", "3", format_moment(made_at))
+    assert in_order(capsys.readouterr().out.splitlines()[0], "ring", "3", format_datetime(made_at))
 
 
 def test_report_lists_unreachable_nodes(

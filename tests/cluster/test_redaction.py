@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.cluster.phrasing import excerpt
-from corotui.cluster.redaction import LEFT_OUT, redact, redact_json, redact_option
+from corotui.cluster.redaction import REDACTED, redact, redact_json, redact_option
 from corotui.cluster.text import outgoing_json, outgoing_line, outgoing_text
 from tests.support.hostile_text import hostile_text
 from tests.support.secrets.forms import Needles, Secret
@@ -126,7 +126,7 @@ LETTERS = string.ascii_letters + string.digits + "+/_-"
 @given(st.text(LETTERS, min_size=125, max_size=300), st.sampled_from(["There is no section {}.", "{} {{", "x: '{}'"]))
 def test_long_key_is_redacted_in_any_position(rest: str, sentence: str) -> None:
     key = f"aB1{rest}"
-    assert redact(sentence.format(key)) == sentence.format(LEFT_OUT)
+    assert redact(sentence.format(key)) == sentence.format(REDACTED)
 
 
 @pytest.mark.parametrize("length", [60, 100, 200])
@@ -160,11 +160,11 @@ def test_long_words_that_are_not_keys_are_unchanged(text: str) -> None:
 )
 def test_secrets_in_short_texts_are_redacted(text: str) -> None:
     assert len(text) < 64
-    assert LEFT_OUT in redact(text)
+    assert REDACTED in redact(text)
 
 
 def test_option_value_is_redacted_by_option_name() -> None:
-    assert redact_option("totem.key", SECRET) == LEFT_OUT
+    assert redact_option("totem.key", SECRET) == REDACTED
     assert redact_option("totem.token", "3000") == "3000"
 
 
@@ -188,7 +188,7 @@ def test_json_without_string_values_is_unchanged(value: object) -> None:
 
 
 def test_outgoing_line_is_redacted_before_it_is_escaped() -> None:
-    assert outgoing_line(f"  key: {SECRET}\x1b[2J") == f"  key: {LEFT_OUT}"
+    assert outgoing_line(f"  key: {SECRET}\x1b[2J") == f"  key: {REDACTED}"
 
 
 KEY_ENCODINGS: dict[str, Callable[[bytes], str]] = {

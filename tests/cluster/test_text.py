@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from corotui.cluster.text import (
     bounded_text,
-    cut_to_width,
     display_width,
     lines_of,
     one_line,
     same_length,
+    truncate_to_width,
     visible_bytes,
     visible_json,
     visible_line,
@@ -154,7 +154,7 @@ def test_json_escape_above_u_ffff_is_a_surrogate_pair() -> None:
 @given(hostile_text, st.integers(0, 40))
 def test_cut_to_width_returns_the_longest_prefix_that_fits(text: str, width: int) -> None:
     line = visible_line(text)
-    cut = cut_to_width(line, width)
+    cut = truncate_to_width(line, width)
     assert display_width(cut) <= width
     assert line.startswith(cut)
     assert cut == line or display_width(line[: len(cut) + 1]) > width

@@ -14,7 +14,7 @@ from _pytest.capture import CaptureResult
 
 from corotui.cli.main import main
 from corotui.conf.document import conf_nodes, parse
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.verdict import predict_verdict
 from corotui.conf.version import Version
 from corotui.directory import Directory
@@ -180,7 +180,7 @@ def test_format_rejects_corosync_option(file: Path, run: Conf) -> None:
 
 
 def test_convert_exits_1_if_corosync_3_rejects_the_result(file: Path, run: Conf) -> None:
-    file.write_bytes(generate_conf(RingSpec("db", SINGLE_NODE, Version(2, 4, 6))) + b"a word\n")
+    file.write_bytes(generate_conf(ClusterSpec("db", SINGLE_NODE, Version(2, 4, 6))) + b"a word\n")
     assert "refused  a word - " in run("convert", file, exit_code=1).err
 
 
@@ -213,7 +213,7 @@ def test_diff_format_and_convert_report_lines_that_corosync_rejects(file: Path, 
 
 
 def test_file_for_older_release_is_accepted_unless_release_is_given(file: Path, run: Conf) -> None:
-    file.write_bytes(generate_conf(RingSpec("db", SINGLE_NODE, Version(1, 4, 10), networks=("10.0.0.0",))))
+    file.write_bytes(generate_conf(ClusterSpec("db", SINGLE_NODE, Version(1, 4, 10), networks=("10.0.0.0",))))
     run("diff", file, file)
     run("format", file)
     run("diff", file, file, "--corosync", "3.1.7", exit_code=1)

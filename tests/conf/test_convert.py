@@ -7,7 +7,7 @@ import pytest
 from corotui.conf.check import REASONS, check
 from corotui.conf.convert import convert
 from corotui.conf.document import Document, conf_nodes, option_value, parse
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.verdict import predict_verdict
 from corotui.conf.version import Version, parse_version
 from corotui.errors import UsageError
@@ -27,7 +27,7 @@ def names_in(document: Document) -> list[str]:
 @pytest.mark.parametrize("crypto", [True, False])
 def test_valid_file_is_valid_after_conversion(corosync: str, links: int, crypto: bool) -> None:
     ring = ONE_LINK if links == 1 else NODES
-    old = parse(generate_conf(RingSpec("db", ring, parse_version(corosync), crypto)))
+    old = parse(generate_conf(ClusterSpec("db", ring, parse_version(corosync), crypto)))
     result = convert(old, names={node.addresses[0]: node.name for node in ring} if links > 1 else None)
     assert predict_verdict(result.document).test == 0
     assert [diagnostic for diagnostic in check(result.document) if diagnostic.severity == "error"] == []
@@ -98,7 +98,7 @@ def test_conversion_requires_nodes_if_file_lists_none() -> None:
 
 
 def test_conversion_assigns_names_by_address() -> None:
-    old = parse(generate_conf(RingSpec("db", ONE_LINK, Version(1, 4, 2))))
+    old = parse(generate_conf(ClusterSpec("db", ONE_LINK, Version(1, 4, 2))))
     result = convert(old, names={"10.77.0.2": "beta"})
     assert names_in(result.document) == ["", "beta", ""]
 
@@ -136,7 +136,7 @@ def test_conversion_of_1_4_file_enables_votequorum_without_service_section() -> 
 
 
 def test_corosync_3_file_is_unchanged() -> None:
-    old = parse(generate_conf(RingSpec("db", NODES, crypto=False)))
+    old = parse(generate_conf(ClusterSpec("db", NODES, crypto=False)))
     result = convert(old)
     assert result.document == old
     assert [entry.what for entry in result.report] == ["kept"]
@@ -203,7 +203,7 @@ def test_conversion_preserves_comments_of_braces_and_removed_sections() -> None:
 
 
 def test_conversion_preserves_member_comments_in_remaining_interface() -> None:
-    old = generate_conf(RingSpec("db", ONE_LINK, Version(1, 4, 10))).replace(b"mcastport: 5405", b"mcastport: 5410")
+    old = generate_conf(ClusterSpec("db", ONE_LINK, Version(1, 4, 10))).replace(b"mcastport: 5405", b"mcastport: 5410")
     result = convert(parse(old.replace(b"memberaddr: 10.77.0.2", b"# the old one\n memberaddr: 10.77.0.2")))
     assert b"        # the old one\n    }\n" in result.document.data
     assert predict_verdict(result.document).test == 0

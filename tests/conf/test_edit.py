@@ -16,7 +16,7 @@ from corotui.conf.check import check
 from corotui.conf.convert import convert
 from corotui.conf.document import Document, conf_nodes, config_version, option_value, parse
 from corotui.conf.edit import EditResult
-from corotui.conf.generate import TWO_NODE_COMMENT, NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import TWO_NODE_COMMENT, ClusterSpec, NodeSpec, generate_conf
 from corotui.errors import UsageError
 from corotui.rollout.qdevice.plan import Algorithm, with_device, without_device
 from tests.support.conf_examples import VALID
@@ -162,7 +162,7 @@ def test_remove_deletes_only_the_given_option_or_section() -> None:
 
 def ring(count: int) -> bytes:
     nodes = tuple(NodeSpec(f"node{number}", number, (f"10.0.0.{number}",)) for number in range(1, count + 1))
-    return generate_conf(RingSpec("db", nodes))
+    return generate_conf(ClusterSpec("db", nodes))
 
 
 def without(data: bytes, name: str) -> edit.EditResult:

@@ -7,15 +7,15 @@ import pytest
 from corotui.conf.check import check
 from corotui.conf.document import cluster_name, conf_nodes, config_version, option_value, parse
 from corotui.conf.effects import compute_effects
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.lint.context import Environment
 from corotui.conf.verdict import predict_verdict
 from corotui.conf.version import parse_version
 from corotui.errors import UsageError
 
 
-def ring(count: int, *, corosync: str = "3.1.7", links: int = 1) -> RingSpec:
-    return RingSpec(
+def ring(count: int, *, corosync: str = "3.1.7", links: int = 1) -> ClusterSpec:
+    return ClusterSpec(
         "db",
         tuple(
             NodeSpec(f"node{n}", n, tuple(f"10.{77 + link}.0.{n}" for link in range(links)))
@@ -75,7 +75,7 @@ def test_generated_1_4_file_lists_every_member() -> None:
 )
 def test_invalid_node_specification_is_rejected(nodes: tuple[NodeSpec, ...]) -> None:
     with pytest.raises(UsageError):
-        generate_conf(RingSpec("db", nodes))
+        generate_conf(ClusterSpec("db", nodes))
 
 
 @pytest.mark.parametrize("corosync", ["1.4.2", "2.4.6", "3.1.7"])
@@ -86,10 +86,10 @@ def test_cloud_cluster_gets_longer_token_timeout(corosync: str) -> None:
     assert compute_effects(document, release=parse_version(corosync)).token_ms >= 10_000
 
 
-def ring_of(corosync: str, *addresses: str) -> RingSpec:
+def ring_of(corosync: str, *addresses: str) -> ClusterSpec:
     """Return a cluster specification. Each string has one node's addresses, separated by spaces."""
     nodes = tuple(NodeSpec(f"node{n}", n, tuple(text.split())) for n, text in enumerate(addresses, 1))
-    return RingSpec("db", nodes, release=parse_version(corosync))
+    return ClusterSpec("db", nodes, release=parse_version(corosync))
 
 
 @pytest.mark.parametrize("corosync", ["2.4.6", "3.1.7"])

@@ -6,7 +6,7 @@ import pytest
 
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import ChangeKind, diff_documents, diff_running
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.conf.version import parse_version
 from corotui.rollout.plan.inputs import unapplied_settings
 from tests.support.conf_examples import NODES, TWO_NODE, VALID, conf, node
@@ -44,7 +44,7 @@ def test_explicit_derived_default_is_not_a_change(totem: str, quorum: str, versi
 def test_bindnetaddr_replaced_by_daemon_is_not_a_change(transport: str, version: str) -> None:
     release = parse_version(version)
     data = conf(f"transport: {transport}\ninterface {{\nbindnetaddr: 10.77.0.0\n}}", crypto="secauth: off")
-    running = dict(summarise(data, release).cmap) | {"totem.interface.0.bindnetaddr": "10.77.0.1"}
+    running = dict(summarize(data, release).cmap) | {"totem.interface.0.bindnetaddr": "10.77.0.1"}
     found = diff_running(running, parse(data), release=release)
     assert found is not None
     assert found.changes == ()

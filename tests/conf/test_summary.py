@@ -10,7 +10,7 @@ from corotui.conf import summary
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.effects import compute_effects
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.summary import file_mode, has_inline_key
 from corotui.conf.version import parse_version
 from corotui.rollout.node.key_file import KeyFile
@@ -19,7 +19,7 @@ from corotui.ssh.remote_script import split_sections
 from tests.support.assertions import assert_never_raises
 
 NODES = (NodeSpec("node1", 1, ("10.0.0.1",)), NodeSpec("node2", 2, ("10.0.0.2",)))
-CONF = generate_conf(RingSpec("db", NODES))
+CONF = generate_conf(ClusterSpec("db", NODES))
 TOTEM = b"totem {\n    version: 2\n"
 
 
@@ -48,27 +48,27 @@ def totem(*lines: str) -> bytes:
 def test_needs_key_depends_on_crypto_options_and_release(lines: tuple[str, ...], version: str, needs: bool) -> None:
     data = totem(*lines)
     release = parse_version(version)
-    assert summary.summarise(data, release).needs_key is needs
+    assert summary.summarize(data, release).needs_key is needs
     assert compute_effects(parse(data), release=release).encrypted is (needs or "transport: udpu" in lines)
 
 
 def test_inline_key_needs_no_key_file() -> None:
-    assert not summary.summarise(totem("secauth: on", f"key: {'x' * 128}"), DEFAULT_RELEASE).needs_key
+    assert not summary.summarize(totem("secauth: on", f"key: {'x' * 128}"), DEFAULT_RELEASE).needs_key
 
 
 def test_keyfile_option_overrides_default_key_path() -> None:
-    assert summary.summarise(totem("keyfile: /srv/key"), DEFAULT_RELEASE).key_path == "/srv/key"
-    assert summary.summarise(totem(), DEFAULT_RELEASE).key_path == AUTHKEY_PATH
+    assert summary.summarize(totem("keyfile: /srv/key"), DEFAULT_RELEASE).key_path == "/srv/key"
+    assert summary.summarize(totem(), DEFAULT_RELEASE).key_path == AUTHKEY_PATH
 
 
 @pytest.mark.parametrize("to_logfile", [b"yes", b"on", b"no"])
 def test_log_directory_is_required_even_if_to_logfile_is_off(to_logfile: bytes) -> None:
     text = TOTEM + b"}\nlogging {\n    to_logfile: " + to_logfile + b"\n    logfile: /var/log/cluster/corosync.log\n}\n"
-    found = summary.summarise(text, DEFAULT_RELEASE)
+    found = summary.summarize(text, DEFAULT_RELEASE)
     assert "/var/log/cluster" in found.directories
     assert found.logfiles == ("/var/log/cluster/corosync.log",), "`corosync -t` creates the log file"
     assert (
-        "/var/log/cluster" not in summary.summarise(text.replace(b"logfile: /", b"#: /"), DEFAULT_RELEASE).directories
+        "/var/log/cluster" not in summary.summarize(text.replace(b"logfile: /", b"#: /"), DEFAULT_RELEASE).directories
     )
 
 
@@ -77,7 +77,7 @@ def test_log_directory_is_required_even_if_to_logfile_is_off(to_logfile: bytes) 
 )
 def test_low_expected_votes_does_not_lower_quorum(count: int, expected: int, quorum: int, may_fail: int) -> None:
     nodes = tuple(NodeSpec(f"node{n}", n, (f"10.0.0.{n}",)) for n in range(1, count + 1))
-    text = generate_conf(RingSpec("db", nodes)).replace(
+    text = generate_conf(ClusterSpec("db", nodes)).replace(
         b"votequorum\n", b"votequorum\n    expected_votes: %d\n" % expected
     )
     effects = compute_effects(parse(text))
@@ -85,7 +85,7 @@ def test_low_expected_votes_does_not_lower_quorum(count: int, expected: int, quo
 
 
 def test_summary_lists_node_names_and_addresses() -> None:
-    found = summary.summarise(CONF, DEFAULT_RELEASE)
+    found = summary.summarize(CONF, DEFAULT_RELEASE)
     assert found.node_names == {1: "node1", 2: "node2"}
     assert found.addresses[2] == {0: "10.0.0.2"}
     assert not found.is_package_sample
@@ -95,21 +95,21 @@ def test_summary_lists_node_names_and_addresses() -> None:
 def test_missing_nodeid_is_derived_from_address(mask: str, first: int) -> None:
     text = totem("transport: udpu", mask, "interface {\nmcastport: 5505\n}")
     text += b"nodelist {\nnode {\nring0_addr: 192.168.0.1\n}\nnode {\nring0_addr: 192.168.0.2\n}\n}\n"
-    found = summary.summarise(text, parse_version("2.4.6"))
+    found = summary.summarize(text, parse_version("2.4.6"))
     assert found.addresses == {first: {0: "192.168.0.1"}, first + 1: {0: "192.168.0.2"}}
     assert summary.ring_ports(found) == (5505,)
-    assert summary.summarise(text.replace(b"192.168.0.2", b"db2"), parse_version("2.4.6")).addresses == {}
+    assert summary.summarize(text.replace(b"192.168.0.2", b"db2"), parse_version("2.4.6")).addresses == {}
 
 
 def test_ports_come_from_interface_sections_without_nodelist() -> None:
     rings = (f"interface {{\nringnumber: {n}\nbindnetaddr: 10.{n}.0.0\nmcastport: {5505 + 2 * n}\n}}" for n in (0, 1))
-    assert summary.ring_ports(summary.summarise(totem(*rings), parse_version("1.4.10"))) == (5505, 5507)
+    assert summary.ring_ports(summary.summarize(totem(*rings), parse_version("1.4.10"))) == (5505, 5507)
 
 
 @given(st.binary(max_size=400))
 def test_summary_never_raises_on_arbitrary_bytes(data: bytes) -> None:
     for version in ("3.1.7", "2.4.6", "1.4.10"):
-        assert_never_raises(summary.summarise, data, parse_version(version))
+        assert_never_raises(summary.summarize, data, parse_version(version))
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,7 @@ def test_directories_of_all_log_files_are_required() -> None:
     lines = [f"logger_subsys {{\n subsys: S{n}\n logfile: /var/log/{path}\n}}" for n, path in enumerate(subsystems)]
     conf = "\n".join(("logging {", "logfile: /var/log/c/x", *lines, "}")).encode()
     for release in ("3.1.7", "2.4.6", "1.4.10"):
-        found = summary.summarise(conf, parse_version(release))
+        found = summary.summarize(conf, parse_version(release))
         assert sorted(found.logfiles) == ["/var/log/a/x", "/var/log/a/y", "/var/log/b/x", "/var/log/c/x"]
         assert set(found.directories) >= {"/var/log/a", "/var/log/b", "/var/log/c"}
         assert len(found.directories) == len(set(found.directories))

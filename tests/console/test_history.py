@@ -12,7 +12,7 @@ from corotui.console.render.layout import RenderContext
 from corotui.console.render.ring import Run, render_history
 from corotui.directory import Directory
 from corotui.ring.history.legacy import legacy_event
-from corotui.ring.pacemaker import Pacemaker, Resource, Standing
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
 from corotui.rollout.history.journal import Journal, RunState
 from corotui.workflow.state import Progress, ProgressKind
 from tests.support import console_states
@@ -66,7 +66,7 @@ async def test_expected_outage_during_an_operation_is_not_shown_as_failure() -> 
 
 def header(width: int, *resources: Resource, **ring_changes: object) -> str:
     state = console_states.ring()
-    ring = replace(state.ring, pacemaker=Pacemaker(Standing.KNOWN, resources=resources), **ring_changes)
+    ring = replace(state.ring, pacemaker=Pacemaker(PacemakerStatus.KNOWN, resources=resources), **ring_changes)
     return render_header(replace(state, ring=ring), RenderContext(width, NOW)).plain
 
 

@@ -109,7 +109,7 @@ def test_log_clipboard_and_files_contain_no_control_characters_or_secrets(
     clipboard = Clipboard(sent.append, tmp_path)
     clipboard.copy(f"{HOSTILE}\n  key: 5ecret", "all")
     clipboard.save_log(log.entries)
-    BackgroundTasks(lambda text: None, tmp_path / "console.log").record_defect(ValueError(HOSTILE))
+    BackgroundTasks(lambda text: None, tmp_path / "console.log").record_internal_error(ValueError(HOSTILE))
     written = [path.read_text("utf-8") for path in tmp_path.iterdir()]
     texts = [*(row.line.plain for row in rows), *written, "".join(capsys.readouterr())]
     assert len(written) == 3

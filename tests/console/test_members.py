@@ -25,7 +25,7 @@ async def test_proposed_removal_can_be_discarded() -> None:
 async def test_skipping_a_node_is_shown_and_can_be_reverted() -> None:
     async with console(LISTED) as ui:
         await ui.press("down", "w")
-        assert ("go_without", ("node2",)) in ui.workflow.calls
+        assert ("skip_nodes", ("node2",)) in ui.workflow.calls
         assert "Continuing without node2" in ui.text
         await ui.press("w")
         assert ui.workflow.state.without == ()

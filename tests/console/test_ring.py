@@ -15,7 +15,7 @@ from corotui.console.style import DARK, StyleContext
 from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.legacy import legacy_event
-from corotui.ring.history.store import CELLS, HistoryEntry, RingHistory, Watched, look_back, make_sample
+from corotui.ring.history.store import CELLS, HistoryEntry, RingHistory, Watched, load_moment, make_sample
 from corotui.ring.log import KEPT, MergedLog
 from corotui.ring.membership import merge_views
 from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring
@@ -109,7 +109,7 @@ async def test_at_command_shows_the_state_at_a_typed_time(
 
 
 def test_timeline_distinguishes_events_quiet_periods_and_gaps(directory: Directory) -> None:
-    moment = look_back(directory, JOINED, NOW)
+    moment = load_moment(directory, JOINED, NOW)
     line = moment.line
     assert line.marks[line.cell_of(LEFT, CELLS)] is Severity.WARNING
     assert line.marks[line.cell_of(JOINED, CELLS)] is Severity.INFO
@@ -119,8 +119,8 @@ def test_timeline_distinguishes_events_quiet_periods_and_gaps(directory: Directo
 
 
 def test_time_before_the_first_sample_has_no_state(directory: Directory) -> None:
-    assert look_back(directory, NOW - 9 * HOUR, NOW) is None
-    assert look_back(directory, LEFT, NOW, changes=-1) is None
+    assert load_moment(directory, NOW - 9 * HOUR, NOW) is None
+    assert load_moment(directory, LEFT, NOW, changes=-1) is None
 
 
 LOG = (

@@ -12,7 +12,7 @@ from corotui.console.help_topics import help_topic
 from corotui.console.render.layout import RenderContext
 from corotui.console.tour import FAULT, HEIGHT, Stage, Tour, TourScreen, instructions, render_guide
 from corotui.practice.faults import FAULTS_BY_NAME
-from corotui.ring.pacemaker import Pacemaker, Standing
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.rollout.model import Outcome, RolloutStatus
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
@@ -52,7 +52,7 @@ def test_each_stage_advances_when_its_goal_is_reached() -> None:
 
 
 def test_resources_stage_appears_only_with_pacemaker() -> None:
-    above = replace(rolled_out("the one before"), ring=replace(RING.ring, pacemaker=Pacemaker(Standing.KNOWN)))
+    above = replace(rolled_out("the one before"), ring=replace(RING.ring, pacemaker=Pacemaker(PacemakerStatus.KNOWN)))
     tour = Tour("node3", Stage.ROLL_BACK).advance(above)
     assert tour.stage is Stage.RESOURCES
     assert tour.next(above).stage is Stage.END
@@ -96,7 +96,7 @@ def test_guide_commands_include_the_practice_cluster_name() -> None:
 
 async def test_space_injects_the_fault_once(monkeypatch: pytest.MonkeyPatch) -> None:
     injected: list[tuple[str, ...]] = []
-    monkeypatch.setattr(tour_screen, "name_of_directory", lambda directory: "db")
+    monkeypatch.setattr(tour_screen, "cluster_name_for_directory", lambda directory: "db")
     monkeypatch.setattr(tour_screen, "inject", lambda fault, node, *, name: injected.append((fault, node, name)))
     async with console(RING, screen_type=TourScreen) as ui:
         assert "Break it" in ui.text

@@ -66,7 +66,7 @@ def test_read_only_use_does_not_migrate_the_file(directory: Directory, path: Pat
     subprocess.run([sys.executable, "-c", f"{killed}; file.commit(); os._exit(0)", path], check=True)
     before = state_files(path)
     with closing(opened(directory, FIRST, SECOND)) as database:
-        with database.lazily():
+        with database.unsynced_transaction():
             database.execute("INSERT INTO step VALUES ('seen', 2.0)")
         assert database.execute("SELECT * FROM step").fetchall() == [("1", None), ("a", 1.0), ("seen", 2.0)]
     assert state_files(path) == before

@@ -161,7 +161,7 @@ def test_sudo_user_owns_files_created_in_their_directory(tmp_path: Path, monkeyp
 
 def record_internal_error(directory: Directory) -> None:
     path = directory.state_dir / "console.log"
-    message = BackgroundTasks(lambda _: None, path).record_defect(ValueError("x"))
+    message = BackgroundTasks(lambda _: None, path).record_internal_error(ValueError("x"))
     raise_reported_refusal(message, path)
 
 

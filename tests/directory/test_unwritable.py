@@ -111,7 +111,7 @@ def test_unwritable_history_is_read(directory: Directory) -> None:
 def test_optional_write_to_unwritable_database_is_dropped(directory: Directory) -> None:
     directory.open_database().close()
     set_writable(directory.path, writable=False)
-    with closing(directory.open_database()) as database, database.lazily():
+    with closing(directory.open_database()) as database, database.unsynced_transaction():
         database.execute("INSERT INTO standing VALUES ('step', 'ring')")
     with closing(directory.open_database()) as database:
         assert database.execute("SELECT * FROM standing").fetchall() == []

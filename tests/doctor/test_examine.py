@@ -7,7 +7,7 @@ import time
 import pytest
 
 from corotui.cluster.finding import (
-    ANSWER_UNUSABLE,
+    OUTPUT_UNUSABLE,
     CopyAuthkey,
     CopyConf,
     Finding,
@@ -16,7 +16,7 @@ from corotui.cluster.finding import (
     RollOut,
     Severity,
 )
-from corotui.cluster.redaction import LEFT_OUT
+from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import outgoing_json
 from corotui.doctor import Examination, examine
 from corotui.doctor.causes import general_checks
@@ -287,7 +287,7 @@ async def test_inline_key_is_redacted_in_findings(nodes: Nodes) -> None:
     nodes["node3"].conf("transport: knet", "transport: knet\n    key: 5ecret-of-node3")
     results = await findings(nodes)
     texts = [item.text for finding in results for item in finding.evidence]
-    assert any(in_order(text, "totem.key", LEFT_OUT) for text in texts)
+    assert any(in_order(text, "totem.key", REDACTED) for text in texts)
     assert "5ecret" not in repr([finding.to_json() for finding in results])
 
 
@@ -684,7 +684,7 @@ async def test_truncated_output_does_not_raise() -> None:
 async def test_member_with_garbled_output_is_answer_unusable(nodes: Nodes, garbled: str) -> None:
     nodes["node3"].ring["quorumtool"] = (0, garbled)
     finding = await only_error(nodes)
-    assert (finding.code, finding.node) == (ANSWER_UNUSABLE, "node3")
+    assert (finding.code, finding.node) == (OUTPUT_UNUSABLE, "node3")
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, Risk, RollOut, Severity
-from corotui.doctor.remedies import with_needed
-from corotui.errors import AFTER_SILENCE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
+from corotui.doctor.remedies import with_related_fixes
+from corotui.errors import UNRESPONSIVE_ADVICE, AuthenticationError, CorotuiError, HostKeyError, NodeUnreachableError
 from tests.support.doctor_assertions import in_order, numbers_in
 from tests.support.package_conf import PACKAGE_CONF
 from tests.support.recorded_evidence import RecordedNode, conf_of, cut_off, findings, remove_from_ring
@@ -45,7 +45,7 @@ async def test_with_needed_adds_second_fix_and_orders_start_last(nodes: Nodes) -
     nodes["node3"].conf("crypto_cipher: aes256", "crypto_cipher: aes128")
     found = await findings(nodes)
     for code in ("authkey-differs", "conf-differs"):
-        chosen = with_needed([finding for finding in found if finding.code == code], found)
+        chosen = with_related_fixes([finding for finding in found if finding.code == code], found)
         assert [finding.code for finding in chosen] == ["authkey-differs", "conf-differs"]
 
 
@@ -200,7 +200,7 @@ async def test_member_has_manual_fix_without_directory_conf(nodes: Nodes) -> Non
         ),
         (AuthenticationError("sudo refused", node="node3", stage="sudo", next_step="Run `sudo true`."), "sudo true"),
         (NodeUnreachableError("refused", node="node3", stage="connect", next_step="Start sshd."), "Start sshd"),
-        (NodeUnreachableError("no route", node="node3", stage="connect"), AFTER_SILENCE),
+        (NodeUnreachableError("no route", node="node3", stage="connect"), UNRESPONSIVE_ADVICE),
     ],
 )
 async def test_unreachable_node_fix_comes_from_connection_error(nodes: Nodes, error: CorotuiError, words: str) -> None:

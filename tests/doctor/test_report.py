@@ -17,11 +17,11 @@ import pytest
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.cluster.redaction import LEFT_OUT
+from corotui.cluster.redaction import REDACTED
 from corotui.doctor import archives as archive_reader
 from corotui.doctor import bounded_tar, examine, past_events
 from corotui.doctor.archives import ArchivedNode, is_archive
-from corotui.doctor.past_events import judge_archive, judge_past
+from corotui.doctor.past_events import diagnose_archive, diagnose_past
 from corotui.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError
 from corotui.messages import find_message
@@ -107,7 +107,7 @@ async def test_report_contains_no_secrets(nodes: Nodes) -> None:
     needles = Needles(secrets)
     for text in (write_document(bundle, findings), render_page(bundle, findings)):
         assert needles.search(text.encode(), "report") == []
-        assert LEFT_OUT in text
+        assert REDACTED in text
 
 
 class Tags(HTMLParser):
@@ -188,7 +188,7 @@ def sos(node: RecordedNode, log: str = "") -> bytes:
 def severities(*archives: bytes) -> dict[str, str]:
     """Return the severity of each finding in the archives, by code."""
     nodes = [node for data in archives for node in read_archive(data, "x")]
-    return {finding.code: finding.severity.value for finding in judge_archive(nodes)}
+    return {finding.code: finding.severity.value for finding in diagnose_archive(nodes)}
 
 
 def test_archives_of_healthy_cluster_have_no_findings(nodes: Nodes) -> None:
@@ -211,14 +211,14 @@ def test_only_longest_log_in_archive_is_used(nodes: Nodes) -> None:
             f"{top}/sos_commands/logs/journalctl_--no-pager": f"{line * 2}sshd[2]: x\n",
         }
     )
-    (finding,) = judge_archive(read_archive(data, "x"))
+    (finding,) = diagnose_archive(read_archive(data, "x"))
     assert (finding.node, numbers_in(finding.evidence[0].source)) == (top, [3])
     assert find_message("token-late").next_steps[0] in finding.why
 
 
 def test_different_confs_in_archives_are_reported(nodes: Nodes) -> None:
     nodes["node3"].conf("transport: knet", "transport: udpu")
-    (finding,) = judge_archive([node for data in map(sos, nodes.values()) for node in read_archive(data, "x")])[:1]
+    (finding,) = diagnose_archive([node for data in map(sos, nodes.values()) for node in read_archive(data, "x")])[:1]
     assert finding.node == "node3"
     assert severities(*map(sos, nodes.values())).keys() >= {"conf-differs"}
 
@@ -230,7 +230,7 @@ def test_crm_report_archive_yields_all_nodes(nodes: Nodes) -> None:
         files[f"crm_report-x/{name}/journal_corosync.log"] = START + "[KNET  ] link: host: 2 link: 0 is down\n" * 3
     data = archive(files, "w:bz2")
     assert [node.name for node in read_archive(data, "x")] == ["node1", "node2", "node3"]
-    (finding,) = judge_archive(read_archive(data, "x"))
+    (finding,) = diagnose_archive(read_archive(data, "x"))
     assert (finding.code, numbers_in(finding.evidence[0].source)) == ("link-down", [3])
     assert nodes_in(finding.what)[-2:] == ["node2", "node3"]
 
@@ -325,7 +325,7 @@ LOST = (
 
 
 def test_past_event_includes_preceding_events_as_evidence() -> None:
-    [found] = judge_past(AT, EVENTS, {})
+    [found] = diagnose_past(AT, EVENTS, {})
     assert found.what == f"{EVENTS[2].text}, {format_clock(AT - 5)}."
     assert [item.text for item in found.evidence] == [
         f"{format_clock(AT - 9)} {EVENTS[1].text}",
@@ -334,13 +334,13 @@ def test_past_event_includes_preceding_events_as_evidence() -> None:
 
 
 def test_logged_cause_precedes_its_symptoms() -> None:
-    found = judge_past(AT, EVENTS, {"node1": [LOST], "node3": [DIGEST]})
+    found = diagnose_past(AT, EVENTS, {"node1": [LOST], "node3": [DIGEST]})
     assert [finding.node for finding in found] == ["node3", "node3", "node1"]
     assert "Digest does not match" in found[1].evidence[0].text
 
 
 def test_past_without_adverse_events_has_no_findings() -> None:
-    assert judge_past(AT, EVENTS[:1], {"node1": ["corosync[7]: [MAIN  ] Completed service synchronization"]}) == ()
+    assert diagnose_past(AT, EVENTS[:1], {"node1": ["corosync[7]: [MAIN  ] Completed service synchronization"]}) == ()
 
 
 NAMES = {1: "node1", 2: "node2", 3: "node3"}
@@ -366,7 +366,7 @@ def test_node_loss_is_reconstructed_from_logs() -> None:
     ]
     pause = logged(3, "[TOTEM ] Process pause detected for 4020 ms, flushing membership messages.")
     logs = {"node1": lines, "node2": lines, "node3": [pause]}
-    found = judge_past(AT, (), logs, NAMES)
+    found = diagnose_past(AT, (), logs, NAMES)
     assert [finding.code for finding in found] == [
         "ring-changed",
         "pause-detected",
@@ -381,7 +381,7 @@ def test_node_loss_is_reconstructed_from_logs() -> None:
 def test_clean_stop_is_reported_with_shutdown_message() -> None:
     stop = logged(2, "[CFG   ] Node 3 was shut down by sysadmin")
     left = logged(3, "[QUORUM] Members[2]: 1 2")
-    found = judge_past(AT, (), {"node1": [stop, left], "node2": [left], "node3": [stop]}, NAMES)
+    found = diagnose_past(AT, (), {"node1": [stop, left], "node2": [left], "node3": [stop]}, NAMES)
     assert [(finding.code, finding.node, finding.severity) for finding in found] == [
         ("ring-changed", "node3", Severity.INFO),
         ("shut-down-by-sysadmin", "node3", Severity.INFO),
@@ -397,5 +397,5 @@ def test_split_of_all_nodes_is_one_event() -> None:
         ]
         for number, name in NAMES.items()
     }
-    first = judge_past(AT, (), logs, NAMES)[0]
+    first = diagnose_past(AT, (), logs, NAMES)[0]
     assert in_order(first.what, event_text(logs, EventKind.CLUSTER_SPLIT), format_clock(AT + 2))

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from corotui.messages import explain, explain_line, explain_with_codes, last_line, start_reasons
 from corotui.messages.dictionary import Template, load_messages
-from corotui.messages.explain import summarise_log
+from corotui.messages.explain import summarize_log
 from tests.support.recorded_evidence import recorded_nodes
 
 # From exec/util.h of 3.1.10. 1 is a usage error, and 14 exists only in 1.4.
@@ -58,10 +58,10 @@ def test_address_change_on_reload_is_not_explained_as_out_of_range() -> None:
 
 def test_healthy_startup_logs_only_routine_messages() -> None:
     for node in recorded_nodes().values():
-        summary = summarise_log(node.doctor["journal"][1].split("\n"))
+        summary = summarize_log(node.doctor["journal"][1].split("\n"))
         assert summary.line_count > 10
         assert summary.unknown_count == 0
-        assert {entry.explanation.message.key for entry in summary.trouble} <= {"link-down"}, "a node was restarted"
+        assert {entry.explanation.message.key for entry in summary.problems} <= {"link-down"}, "a node was restarted"
 
 
 @pytest.mark.parametrize("recorded", sorted((FIXTURES.parent / "qdevice").glob("*.json")), ids=lambda path: path.stem)
@@ -161,12 +161,12 @@ def test_code_is_found_by_key_number_or_name() -> None:
 
 def test_log_summary_groups_lines_by_message() -> None:
     lines = ["[KNET  ] link: host: 2 link: 0 is down", "", "x", "[KNET  ] link: host: 3 link: 0 is down", "CS_OK"]
-    summary = summarise_log(lines)
+    summary = summarize_log(lines)
     assert [(entry.explanation.message.key, entry.count) for entry in summary.messages] == [
         ("link-down", 2),
         ("error 1", 1),
     ]
-    assert [entry.line for entry in summary.trouble] == [lines[3]]
+    assert [entry.line for entry in summary.problems] == [lines[3]]
     assert (summary.line_count, summary.unknown_count) == (4, 1)
     assert last_line(lines, "link-down") == lines[3]
     assert last_line(lines, "link-up") is None
@@ -183,7 +183,9 @@ def test_template_matches_first_occurrence(before: str, between: str) -> None:
 def test_membership_without_synchronization_is_reported() -> None:
     formed = "[TOTEM ] A new membership (1.841) was formed. Members joined: 1 3"
     ready = "[MAIN  ] Completed service synchronization, ready to provide service."
-    (explained,) = summarise_log([formed, ready, formed, "pmxcfs: cpg_send_message retry 10"], is_whole=True).trouble
+    (explained,) = summarize_log(
+        [formed, ready, formed, "pmxcfs: cpg_send_message retry 10"], is_complete=True
+    ).problems
     assert explained.explanation.message.key == "ring unsynchronised"
-    assert summarise_log([formed, ready], is_whole=True).trouble == ()
-    assert summarise_log([formed], is_whole=True).trouble == ()
+    assert summarize_log([formed, ready], is_complete=True).problems == ()
+    assert summarize_log([formed], is_complete=True).problems == ()

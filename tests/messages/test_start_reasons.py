@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.messages.start_reasons import causal_lines, is_taken_over
+from corotui.messages.start_reasons import causal_lines, is_reload_applied
 
 VERSION = "[TOTEM ] Received config version (118) is different than my config version (50)! Exiting"
 UNLOADED = "[SERV  ] Service engine unloaded: corosync vote quorum service v1.0"
@@ -60,7 +60,7 @@ NO_CRYPTO = "[TOTEM ] knet_handle_crypto_set_config (index 2) failed: -2"
     ids=["applied", "crypto", "compression", "quorum", "earlier", "old-crypto-stays", "no-reload"],
 )
 def test_rejected_reload_setting_is_detected_from_log(lines: tuple[str, ...], expected: bool) -> None:
-    assert is_taken_over(lines) is expected
+    assert is_reload_applied(lines) is expected
 
 
 LINES = st.lists(st.one_of(st.sampled_from((VERSION, UNLOADED, NO_RING, EXITED)), st.text(max_size=40)), max_size=30)

@@ -8,7 +8,7 @@ from ipaddress import ip_address, ip_network
 import pytest
 
 from corotui.conf import summary
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.facts.machine import parse_routes
 from corotui.facts.model import Address, Interface, NodeFacts, PortUse
@@ -45,7 +45,7 @@ V3 = Version(3, 1, 7)
 )
 def test_link_ports_depend_on_release(text: str, release: Version, ports: tuple[int, int]) -> None:
     body = text.replace("{ ", "{\n")
-    conf = summary.summarise(f"totem {{\nversion: 2\n{body}\n}}\n".encode(), release)
+    conf = summary.summarize(f"totem {{\nversion: 2\n{body}\n}}\n".encode(), release)
     assert (conf.ports[0], conf.ports[1]) == ports
 
 
@@ -80,7 +80,7 @@ nodelist {
     }
 }
 """
-    conf = summary.summarise(text, V3)
+    conf = summary.summarize(text, V3)
     first, second = configured_paths(conf, {"a": node(1), "peer": node(2)})
     assert (first.link, first.port, first.probed_port) == (0, 5505, 5505)
     assert [(end.node, end.interface, str(end.address), end.mtu) for end in first.ends] == [
@@ -94,7 +94,7 @@ nodelist {
 def test_configured_endpoint_includes_interface_state() -> None:
     text = b"totem {\nversion: 2\n}\nnodelist {\nnode {\nnodeid: 1\nname: a\nring0_addr: 10.0.0.1\n}\n}\n"
     off = replace(node(1).interfaces[0], up=False, enabled=False)
-    (path,) = configured_paths(summary.summarise(text, V3), {"a": replace(node(1), interfaces=(off,))})
+    (path,) = configured_paths(summary.summarize(text, V3), {"a": replace(node(1), interfaces=(off,))})
     (end,) = path.ends
     assert (end.prefix, end.state) == (24, "off")
     assert interface_remedy(end).commands == ("ip link set dev eth0 up",)
@@ -105,7 +105,7 @@ def test_address_on_lo_uses_mtu_of_default_route(route: str, mtu: int | None) ->
     text = b"totem {\nversion: 2\n}\nnodelist {\nnode {\nnodeid: 1\nname: a\nring0_addr: 10.255.0.1\n}\n}\n"
     lo = Interface("lo", mtu=65536, up=True, loopback=True, addresses=(Address(ip_address("10.255.0.1"), 32),))
     facts = replace(node(1), interfaces=(lo, *node(1).interfaces), routes=parse_routes(route))
-    (path,) = configured_paths(summary.summarise(text, V3), {"a": facts})
+    (path,) = configured_paths(summary.summarize(text, V3), {"a": facts})
     assert [(end.interface, end.mtu) for end in path.ends] == [("lo", mtu)]
 
 
@@ -113,14 +113,14 @@ def test_corosync_1_paths_come_from_bindnetaddr() -> None:
     text = b"totem {\nversion: 2\ninterface {\nringnumber: 0\nbindnetaddr: 10.0.0.0\nmcastport: 5405\n}\n}\n"
     ends = tuple(Endpoint(f"node{n}", "eth0", ip_address(f"10.0.0.{n}")) for n in (1, 2))
     proposal = LinkProposal(ip_network("10.0.0.0/24"), ends)
-    (path,) = configured_paths(summary.summarise(text, V1), {}, [proposal])
+    (path,) = configured_paths(summary.summarize(text, V1), {}, [proposal])
     assert (path.link, path.port, path.ends) == (0, 5405, ends)
 
 
 def test_configured_qnetd_returns_server() -> None:
     text = b"quorum {\nprovider: corosync_votequorum\ndevice {\nmodel: net\nnet {\nhost: qnetd.example\n}\n}\n}\n"
-    assert configured_qnetd(summary.summarise(text, V3)) == QnetdServer("qnetd.example", 5403)
-    assert configured_qnetd(summary.summarise(b"quorum {\nprovider: corosync_votequorum\n}\n", V3)) is None
+    assert configured_qnetd(summary.summarize(text, V3)) == QnetdServer("qnetd.example", 5403)
+    assert configured_qnetd(summary.summarize(b"quorum {\nprovider: corosync_votequorum\n}\n", V3)) is None
 
 
 @pytest.mark.parametrize("release", [V3, V2])
@@ -130,8 +130,8 @@ def test_proposed_paths_use_ports_of_generated_configuration(release: Version) -
     paths = proposed_paths(
         [LinkProposal(ip_network(addresses[0]), endpoints) for endpoints in ends], grammar=release.grammar
     )
-    text = generate_conf(RingSpec("db", (NodeSpec("node1", 1, addresses),), release))
-    assert tuple(path.port for path in paths) == summary.ring_ports(summary.summarise(text, release))
+    text = generate_conf(ClusterSpec("db", (NodeSpec("node1", 1, addresses),), release))
+    assert tuple(path.port for path in paths) == summary.ring_ports(summary.summarize(text, release))
 
 
 def test_used_port_is_replaced_by_next_free_port() -> None:

@@ -21,7 +21,7 @@ from corotui.cluster.finding import TOOL_HUNG, TRANSIENT_CODES, Severity
 from corotui.directory import Directory
 from corotui.doctor import examine
 from corotui.doctor.causes.daemon import SLOW_NODE
-from corotui.doctor.causes.quorum import LOST_LATELY
+from corotui.doctor.causes.quorum import RECENTLY_LOST
 from corotui.practice import PracticeCluster, instances, network, nspawn
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.query import query_ring
@@ -158,7 +158,7 @@ async def wait_until_healthy(practice: PracticeCluster, shells: Shells, *, limit
 async def assert_no_faults(practice: PracticeCluster, shells: Shells) -> None:
     """Allow only findings caused by load on the test machine or by faults that earlier tests injected."""
     found = (await examine(shells, cluster=Directory.open(practice.directory).read_cluster(), conf=None)).findings
-    assert {finding.code for finding in found} <= {SLOW_NODE, TOOL_HUNG, LOST_LATELY}, found
+    assert {finding.code for finding in found} <= {SLOW_NODE, TOOL_HUNG, RECENTLY_LOST}, found
 
 
 async def test_healthy_cluster_has_no_findings(ring: PracticeCluster) -> None:
@@ -172,7 +172,7 @@ async def test_examination_after_restart_has_only_transient_findings(ring: Pract
         await wait_until_healthy(ring, shells)
         inside(ring, VICTIM, "systemctl restart corosync")
         found = (await examine(shells, cluster=Directory.open(ring.directory).read_cluster(), conf=None)).findings
-        codes = {finding.code for finding in found} - {LOST_LATELY}
+        codes = {finding.code for finding in found} - {RECENTLY_LOST}
         assert codes <= TRANSIENT_CODES, "the membership may form slowly on a busy machine"
         await wait_until_healthy(ring, shells)
 

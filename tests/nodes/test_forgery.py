@@ -15,7 +15,7 @@ import pytest
 from corotui.cluster.model import Cluster
 from corotui.directory import Directory
 from corotui.doctor import examine
-from corotui.doctor.causes.quorum import LOST_LATELY
+from corotui.doctor.causes.quorum import RECENTLY_LOST
 from corotui.doctor.gather import gather
 from corotui.practice import PracticeCluster
 from corotui.prerequisites import findings
@@ -192,7 +192,7 @@ async def test_lines_that_nobody_writes_to_syslog_are_no_evidence(ring: Practice
         assert any("systemd" in line and "Started" in line for line in evidence.journal)
         assert not [line for line in evidence.journal if forged in line]
         found = (await examine(Shells(shells), cluster=cluster_of(ring), conf=None)).findings
-        assert {finding.code for finding in found} <= {LOST_LATELY}, "other tests have hurt the ring"
+        assert {finding.code for finding in found} <= {RECENTLY_LOST}, "other tests have hurt the ring"
 
 
 async def test_the_user_who_holds_the_port_is_named(ring: PracticeCluster) -> None:

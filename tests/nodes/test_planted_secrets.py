@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.nodes.practice_factory import PracticeFactory
-from tests.support.secrets.exercise import run_console, run_verb
-from tests.support.secrets.ground import Search, left_at_the_operator, left_on_nodes, plant
+from tests.support.secrets.exercise import run_command, run_console
+from tests.support.secrets.ground import Search, node_files, operator_files, plant
 from tests.support.secrets.watcher import ProcessWatcher
 
 pytestmark = [pytest.mark.nodes, pytest.mark.slow]
@@ -23,11 +23,11 @@ def test_planted_secrets_do_not_leak(practice_factory: PracticeFactory, tmp_path
         for directory in (str(ground.with_file), str(ground.with_inline_key)):
             report = ("report", "-o", f"{directory}.html")  # the report is searched with the other files
             for words in (("apply", "--yes", "-v"), ("doctor", "--json"), report):
-                found.add(" ".join(words), run_verb(ground, words[0], directory, *words[1:]))
+                found.add(" ".join(words), run_command(ground, words[0], directory, *words[1:]))
         for screen, data in run_console(ground, str(ground.with_inline_key)):
             found.add(screen, data)
     found.add("command lines and environments", watcher.seen)
-    for where, data in chain(left_at_the_operator(ground), left_on_nodes(ground)):
+    for where, data in chain(operator_files(ground), node_files(ground)):
         found.add(where, data)
     assert found.hits == []
     in_place = {(hit.secret, hit.where.rpartition("/")[2]) for hit in found.expected}

@@ -8,7 +8,7 @@ import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.network.probe_report import ProbeReport, report_probe
 from corotui.network.probing.observations import configured_paths, on_free_ports, proposed_paths
 from corotui.network.probing.observe import observe
@@ -63,7 +63,7 @@ async def test_two_simultaneous_faults_give_two_causes(idle: PracticeCluster) ->
 
 async def test_probe_uses_free_ports_while_corosync_is_running(idle: PracticeCluster) -> None:
     form_ring(idle)
-    conf = summarise(conf_text(idle).encode(), DEFAULT_RELEASE)
+    conf = summarize(conf_text(idle).encode(), DEFAULT_RELEASE)
     async with shells_to(idle) as shells:
         facts = await facts_of(shells)
         seen = await observe(Shells(shells), on_free_ports(configured_paths(conf, facts), facts))

@@ -64,7 +64,7 @@ class FakeLifecycle:
     def heal(self, *, name: str, report: object) -> tuple[ActiveFault, ...]:
         return (ActiveFault("host-firewall", "node1"),) if self.state == "up" else ()
 
-    def attached(self, name: str, node: str, words: list[str]) -> int:
+    def run_attached(self, name: str, node: str, words: list[str]) -> int:
         self.calls.append(("exec", name, node, *words))
         return 7
 
@@ -72,7 +72,7 @@ class FakeLifecycle:
 @pytest.fixture
 def fake(monkeypatch: pytest.MonkeyPatch) -> FakeLifecycle:
     fake = FakeLifecycle()
-    for function in ("up", "status", "down", "attached"):
+    for function in ("up", "status", "down", "run_attached"):
         monkeypatch.setattr(lifecycle, function, getattr(fake, function))
     for function in ("inject", "heal"):
         monkeypatch.setattr(f"corotui.cli.commands.practice.{function}", getattr(fake, function))

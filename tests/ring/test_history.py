@@ -134,7 +134,7 @@ def test_released_history_is_read_unchanged_and_migrated_by_a_writer(directory: 
         (EventKind.NODE_LEFT, ("node3",)),
         (EventKind.NODE_JOINED, ("node3",)),
     ]
-    assert store.look_back(directory, events[0].at + 1, events[1].at) is not None
+    assert store.load_moment(directory, events[0].at + 1, events[1].at) is not None
     assert path.read_bytes() == before
     new = RingEvent(events[1].at + 1, EventKind.CONFIG_RELOADED)
     with RingHistory(directory) as history:
@@ -161,8 +161,8 @@ def test_thinning_removes_old_samples_but_keeps_state_changes(history: RingHisto
     stopped = ring(*(node_view(name, taken_at=NOW) for name in NAMES[:2]), node_view("node3", running=False))
     for second in range(100):
         history.write(entry(NOW + second, seen=stopped if second == 42 else None))
-    history.keep_small(NOW + 7200)
-    history.keep_small(NOW + 7200)
+    history.prune(NOW + 7200)
+    history.prune(NOW + 7200)
     kept = [at for at in range(100) if (found := history.sample_at(NOW + at)) and found.at == NOW + at]
     assert kept == [0, 10, 20, 30, 40, 42, 43, 50, 60, 70, 80, 90]
 
@@ -175,7 +175,7 @@ def test_history_stays_within_size_and_event_limits(
     for number in range(600):
         flapping = ring(*(node_view(name, ring_id=f"1.{number:x}", taken_at=NOW) for name in NAMES))
         history.write(entry(NOW + number, f"event {number}", seen=flapping))
-        history.keep_small(NOW + number * 100)
+        history.prune(NOW + number * 100)
     assert history_path(directory).stat().st_size < 300 << 10
     assert texts(history)[-1] == "event 599"
     assert 100 <= len(texts(history)) <= 110

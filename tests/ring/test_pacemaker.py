@@ -11,7 +11,7 @@ import pytest
 from corotui.cluster.finding import Finding, Severity
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, Standing, parse_pacemaker, parse_status
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, parse_pacemaker, parse_status
 from corotui.ring.resources import ResourceTracker, with_pacemaker
 from corotui.ssh.remote_script import OutputSection
 from tests.support.changing_rings import GONE, between, healthy_ring, without_node3
@@ -76,7 +76,11 @@ def test_recorded_state_has_expected_findings_and_summary(
 ):
     ring = with_pacemaker(ring_of(*members), recorded_state(name))
     assert ring.pacemaker is not None
-    assert (ring.above, [item.code for item in ring.findings], ring.pacemaker.summary) == (above, codes, summary)
+    assert (ring.pacemaker_severity, [item.code for item in ring.findings], ring.pacemaker.summary) == (
+        above,
+        codes,
+        summary,
+    )
 
 
 def test_stopped_resource_finding_mentions_missing_fence_device() -> None:
@@ -189,9 +193,9 @@ def test_missing_pacemaker_is_none_and_unused_pacemaker_is_info() -> None:
     assert parse_pacemaker({"tools": OutputSection("", 0)}, NOW) is None
     state = parse_pacemaker({"tools": OutputSection("crm_mon", 0)}, NOW)
     assert state is not None
-    assert state.standing is Standing.UNUSED
+    assert state.standing is PacemakerStatus.UNUSED
     ring = with_pacemaker(ring_of(*NAMES), state)
-    assert ([item.severity for item in ring.findings], ring.above) == ([Severity.INFO], Severity.OK)
+    assert ([item.severity for item in ring.findings], ring.pacemaker_severity) == ([Severity.INFO], Severity.OK)
 
 
 def test_stopped_pacemaker_is_not_reported_after_corosync_stops_everywhere() -> None:

@@ -174,7 +174,7 @@ def test_full_shared_memory_is_distinguished_from_a_stopped_daemon() -> None:
 def test_access_denied_counts_as_running() -> None:
     refusing = view_of({"cmap": OutputSection("Failed to initialize the cmap API. Error CS_ERR_ACCESS", 1)})
     assert refusing.running
-    assert refusing.refuses
+    assert refusing.rejects_clients
 
 
 def test_unparsable_output_is_kept_as_error() -> None:

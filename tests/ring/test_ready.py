@@ -8,7 +8,7 @@ import pytest
 
 from corotui.conf.check import refusals
 from corotui.conf.document import parse
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.conf.version import parse_version
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
@@ -23,7 +23,7 @@ NAMES = ("node1", "node2", "node3")
 @pytest.mark.parametrize("name", configurations())
 def test_need_follows_running_settings_and_conversion_satisfies_it(name: str) -> None:
     conf = configurations()[name]
-    settings = summarise(conf, build("3.1.9")).cmap
+    settings = summarize(conf, build("3.1.9")).cmap
     ring = merge_views([replace(node_view(node), settings=settings) for node in NAMES], ExpectedRing(NAMES))
     assert ring_need(ring) is NEEDS.get(name, Need.KNET if "ud" in name else Need.ENCRYPTION)
     ready = make_ready(parse(conf))

@@ -77,7 +77,7 @@ def quorum_pipe(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pat
     monkeypatch.setenv("STATS", str(tmp_path / "stats"))
     write_statistics(tmp_path / "stats", latency=777)
     monkeypatch.setattr(stream, "with_functions", lambda text: with_functions(f"{FAKE_FUNCTIONS}{text}"))
-    monkeypatch.setattr(stream, "BEAT", 1)
+    monkeypatch.setattr(stream, "HEARTBEAT_SECONDS", 1)
     monkeypatch.setattr(stream, "SAMPLE", 1)
     stream.node_part.cache_clear()
     yield pipe

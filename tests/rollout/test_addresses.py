@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import ip_address
 
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.model import Plan
 from corotui.rollout.overrides import Override
@@ -20,7 +20,7 @@ def conf(addresses: tuple[str, ...] = ("10.0.0.1", "10.0.0.2"), *, second: bool 
         NodeSpec(name, number, (address, f"10.1.0.{number}") if second else (address,))
         for number, (name, address) in enumerate(zip(NAMES, addresses, strict=True), 1)
     )
-    data = generate_conf(RingSpec("db", nodes))
+    data = generate_conf(ClusterSpec("db", nodes))
     return data.replace(b"version: 2\n", b"version: 2\n    token: 5000\n", 1) if token else data
 
 

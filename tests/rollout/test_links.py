@@ -10,8 +10,8 @@ import pytest
 from corotui.cluster.events import Event, StepChanged
 from corotui.conf.constants import AUTHKEY_PATH, DEFAULT_RELEASE
 from corotui.conf.document import config_version, parse
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
-from corotui.conf.summary import summarise
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.conf.summary import summarize
 from corotui.directory import Directory
 from corotui.errors import RefusedError
 from corotui.ring.model import LinkView, NodeView, Ring
@@ -43,7 +43,7 @@ def conf(*, links: int = 2) -> bytes:
         NodeSpec(name, number, tuple(f"10.{link}.0.{number}" for link in range(links)))
         for number, name in enumerate(NAMES, 1)
     )
-    return generate_conf(RingSpec("db", nodes))
+    return generate_conf(ClusterSpec("db", nodes))
 
 
 BEFORE = conf()
@@ -53,7 +53,7 @@ MOVED = BEFORE.replace(b"10.1.0.2\n", b"10.1.0.77\n")
 async def plan_from(machines: Machines, target: bytes, running: bytes = BEFORE, *, version: str = "3.1.7") -> Plan:
     """Return the plan for the machines' files, with daemons that have loaded `running`."""
     taken = await take_snapshots(Shells(machines), key_path=AUTHKEY_PATH)
-    loaded = summarise(running, DEFAULT_RELEASE).cmap
+    loaded = summarize(running, DEFAULT_RELEASE).cmap
     snapshots = {name: replace(item, cmap=loaded) for name, item in taken.items()}
     return planned(target, snapshots, {name: facts(name, version=version) for name in NAMES})
 

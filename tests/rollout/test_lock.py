@@ -148,7 +148,7 @@ async def test_killed_lock_process_is_detected_and_lock_reacquired(machines: Mac
 
 async def test_lock_expires_without_heartbeats(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     """Simulates a network failure that sshd does not detect."""
-    monkeypatch.setattr("corotui.ssh.lock.BEAT", 60.0)
+    monkeypatch.setattr("corotui.ssh.lock.HEARTBEAT_SECONDS", 60.0)
     monkeypatch.setattr("corotui.ssh.lock.HELD_FOR", 1.0)
     short = hold_command().replace(f"-t {LEASE} ", "-t 2 ")
     assert short.count("-t 2 ") == 1

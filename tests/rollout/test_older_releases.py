@@ -13,7 +13,7 @@ import pytest
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import Archive, Cluster, Install, InstallMethod, Node
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.errors import WorkError
 from corotui.facts.daemons import Service
@@ -31,7 +31,7 @@ from tests.support.ring_outputs import recorded
 from tests.support.rollout.plan_builder import NAMES, planned
 
 CONF = generate_conf(
-    RingSpec(
+    ClusterSpec(
         "db",
         tuple(NodeSpec(name, number, (f"10.77.2.{number}",)) for number, name in enumerate(NAMES, 1)),
         release=Version(1, 4, 10),

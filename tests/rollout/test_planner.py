@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
-from corotui.conf.summary import summarise
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.conf.summary import summarize
 from corotui.facts.daemons import Service
 from corotui.facts.model import Address, Interface, NodeFacts
 from corotui.rollout.model import ConfAction, KeyAction, Plan, PlanOptions, ServiceAction, StartOrder
@@ -46,7 +46,7 @@ SAMPLE = PACKAGE_CONF.encode()
 
 def conf(cluster: str = "db", names: tuple[str, ...] = NAMES, *, crypto: bool = True) -> bytes:
     nodes = tuple(NodeSpec(name, number, (f"10.0.0.{number}",)) for number, name in enumerate(names, 1))
-    return generate_conf(RingSpec(cluster, nodes, crypto=crypto))
+    return generate_conf(ClusterSpec(cluster, nodes, crypto=crypto))
 
 
 def snapshot(name: str, data: bytes | None = None, *, key: str = "", running: bool = False) -> NodeSnapshot:
@@ -70,7 +70,7 @@ def plan(target: bytes, snapshots: Mapping[str, NodeSnapshot] | None = None, *ot
 
 def running_map(data: bytes) -> dict[str, str]:
     """Return the cmap of a daemon that has loaded this file."""
-    return dict(summarise(data, DEFAULT_RELEASE).cmap)
+    return dict(summarize(data, DEFAULT_RELEASE).cmap)
 
 
 def test_unconfigured_nodes_get_key_conf_and_start() -> None:

@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.errors import WorkError
 from corotui.rollout.execute import daemons as daemons_reload
 from corotui.rollout.execute.daemons import wait_until_applied
@@ -47,7 +47,7 @@ async def test_reload_is_not_confirmed_if_cmap_is_unreadable(
     ],
 )
 def test_unapplied_settings_lists_changed_options(before: bytes, after: bytes, unapplied: tuple[str, ...]) -> None:
-    loaded = {"runtime.config.totem.token": "1000", **summarise(CONF + before, DEFAULT_RELEASE).cmap}
+    loaded = {"runtime.config.totem.token": "1000", **summarize(CONF + before, DEFAULT_RELEASE).cmap}
     assert unapplied_settings(CONF + after, loaded, DEFAULT_RELEASE) == unapplied
     assert unapplied_settings(CONF + after, {}, DEFAULT_RELEASE) == ()
 
@@ -55,7 +55,7 @@ def test_unapplied_settings_lists_changed_options(before: bytes, after: bytes, u
 def test_unapplied_settings_lists_added_and_removed_nodes() -> None:
     without = CONF.replace(b"node {\n        name: node3", b"unused {\n        name: node3")
     for old, new, unapplied in ((without, CONF, "node node3 added"), (CONF, without, "node node3 removed")):
-        assert unapplied_settings(new, summarise(old, DEFAULT_RELEASE).cmap, DEFAULT_RELEASE) == (unapplied,)
+        assert unapplied_settings(new, summarize(old, DEFAULT_RELEASE).cmap, DEFAULT_RELEASE) == (unapplied,)
 
 
 RUNNING = {
@@ -96,7 +96,7 @@ async def test_reload_is_repeated_if_ping_timers_are_outdated(formed: Machines, 
     """corosync 3.1.0 to 3.1.10 keep outdated timers after a token change."""
     new = CONF.replace(b"config_version: 1", b"config_version: 2\n  token: 10000")
     plan = await formed.plan(new)
-    loaded = {**RUNNING, **summarise(new, DEFAULT_RELEASE).cmap}
+    loaded = {**RUNNING, **summarize(new, DEFAULT_RELEASE).cmap}
     values = "\n".join(f"{key} (str) = {value}" for key, value in loaded.items() if "ping_timeout" not in key)
     formed["node1"].install(
         "corosync-cmapctl",

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.ring.membership import find_lack, forecast_stop
+from corotui.ring.membership import describe_membership_problem, forecast_stop
 from corotui.ring.model import DeviceView, LinkView, NodeView, Ring
 from corotui.rollout.execute.daemons import find_rejoin_problem, refuse_stop
 from corotui.rollout.model import Plan
@@ -135,7 +135,7 @@ def test_healthy_cluster_has_no_rejoin_problem() -> None:
 @pytest.mark.parametrize("restarted", ["node2", "node3"])
 def test_rejoin_waits_for_problem_on_any_node(changes: dict[str, object], restarted: str) -> None:
     now = ring_with([view("node1"), view("node2", **changes), view("node3")])
-    problem = find_lack(now.nodes[1], NAMES)
+    problem = describe_membership_problem(now.nodes[1], NAMES)
     assert problem
     assert find_rejoin_problem(healthy(), now, [restarted]) == f"node2 {problem}"
 

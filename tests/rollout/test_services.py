@@ -8,10 +8,10 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.cluster.commands import ServiceVerb
+from corotui.cluster.commands import ServiceCommand
 from corotui.cluster.events import Purpose
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.directory import Directory
 from corotui.errors import NodeUnreachableError, RefusedError, UsageError
 from corotui.facts.gather import PROXMOX
@@ -29,11 +29,11 @@ from tests.support.rollout.plan_builder import CLUSTER, CONF, FACTS, NAMES, acti
 from tests.support.rollout.voting_ring import KilledError, commands, kill
 
 
-async def plan(machines: Machines, verb: ServiceVerb, *nodes: str, order: StartOrder | None = None) -> Plan:
+async def plan(machines: Machines, verb: ServiceCommand, *nodes: str, order: StartOrder | None = None) -> Plan:
     return await plan_service_change(Shells(machines), CLUSTER, CONF, FACTS, ServiceRequest(verb, nodes, order))
 
 
-async def run_command(machines: Machines, verb: ServiceVerb, *nodes: str) -> Outcome:
+async def run_command(machines: Machines, verb: ServiceCommand, *nodes: str) -> Outcome:
     return await machines.apply(await plan(machines, verb, *nodes))
 
 
@@ -98,7 +98,7 @@ async def test_start_waits_until_votes_are_counted(running: Machines, monkeypatc
 async def test_rolling_restart_is_refused_for_incompatible_unloaded_edit(running: Machines) -> None:
     """The file was edited on all nodes, and no daemon has loaded it."""
     situation = await take_situation(Shells(running), CLUSTER, CONF, FACTS)
-    loaded = summarise(situation.inputs.conf, DEFAULT_RELEASE).cmap
+    loaded = summarize(situation.inputs.conf, DEFAULT_RELEASE).cmap
     edited = situation.inputs.conf.replace(b"aes256", b"aes128")
     snapshots = {name: replace(item, conf=edited, cmap=loaded) for name, item in situation.inputs.snapshots.items()}
     edited_situation = replace(situation, inputs=replace(situation.inputs, snapshots=snapshots))

@@ -25,9 +25,9 @@ from corotui.source.upgrade import (
     InstalledPackage,
     PackageSwap,
     PackageVersions,
+    check_new_corosync,
     parse_versions,
     query_versions,
-    try_packages,
 )
 from corotui.ssh.fanout import Shells, StopRequest
 from corotui.ssh.local import LocalShell
@@ -54,7 +54,7 @@ nonsense
 def test_parse_versions_reads_installed_and_available_packages() -> None:
     versions = parse_versions(ANSWER)
     assert versions.installed == {"corosync": OLD, "libcfg7": OLD}
-    assert versions.complete() == (NEW, OLD)
+    assert versions.installable_versions() == (NEW, OLD)
     assert versions.version == OLD
 
 
@@ -124,7 +124,7 @@ async def test_new_corosync_is_tested_before_any_node_stops(
         f"cat {(FOLDER / f'version.{build}.txt').resolve()}" if build else "echo libknet.so.9: cannot open; exit 127"
     )
     offer_build(tools, f"case $1 in -v) {version} ;; *) {test} ;; esac")
-    query = try_packages(LocalShell(Node("node1", "localhost")), tool, NEW, [f"corosync={NEW}"])
+    query = check_new_corosync(LocalShell(Node("node1", "localhost")), tool, NEW, [f"corosync={NEW}"])
     if not expected:
         await query
         return
@@ -136,7 +136,7 @@ async def test_new_corosync_is_tested_before_any_node_stops(
 
 @given(st.text())
 def test_parse_versions_never_raises(text: str) -> None:
-    parse_versions(text).complete()
+    parse_versions(text).installable_versions()
 
 
 def node(version: str = OLD, *offered: str) -> PackageVersions:
@@ -168,7 +168,7 @@ def test_version_unavailable_on_any_node_is_refused(
 
 def test_version_without_its_libraries_is_not_offered() -> None:
     half = PackageVersions({"corosync": OLD, "libcfg7": OLD}, {"corosync": (NEW, OLD), "libcfg7": (OLD,)})
-    assert half.complete() == (OLD,)
+    assert half.installable_versions() == (OLD,)
 
 
 @pytest.mark.parametrize(("version", "number"), [("1:3.1.7-1+deb12u2", "3.1.7"), ("3.1.7-1.el9", "3.1.7"), ("x", "x")])
@@ -203,13 +203,13 @@ def swapped(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     async def install(swap: PackageSwap, shell: Shell) -> None:
         done.append(f"{shell.node} {swap.after}")
 
-    async def bring_back(swap: PackageSwap, shell: Shell) -> None:
+    async def roll_back(swap: PackageSwap, shell: Shell) -> None:
         done.append(f"{shell.node} {swap.before['corosync']}")
 
-    async def forget_kept(swap: PackageSwap, shell: Shell) -> None:
+    async def clean_up(swap: PackageSwap, shell: Shell) -> None:
         done.append(f"{shell.node} forget")
 
-    for function in (prepare, install, bring_back, forget_kept):
+    for function in (prepare, install, roll_back, clean_up):
         monkeypatch.setattr(PackageSwap, function.__name__, function)
     return done
 
@@ -248,12 +248,12 @@ async def test_node_that_fails_to_start_gets_previous_packages(
     async def install(swap: PackageSwap, shell: Shell) -> None:
         blocker.touch()
 
-    async def bring_back(swap: PackageSwap, shell: Shell) -> None:
+    async def roll_back(swap: PackageSwap, shell: Shell) -> None:
         swapped.append(f"{shell.node} back")
         blocker.unlink()
 
     monkeypatch.setattr(PackageSwap, "install", install)
-    monkeypatch.setattr(PackageSwap, "bring_back", bring_back)
+    monkeypatch.setattr(PackageSwap, "roll_back", roll_back)
     outcome = await running.apply(await plan(running))
     assert outcome.status is RolloutStatus.FAILED
     assert f"{OLD} and has rejoined" in outcome.problems["node1"]

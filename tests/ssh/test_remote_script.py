@@ -86,7 +86,7 @@ async def test_script_name_is_the_first_argument() -> None:
 def test_script_includes_only_the_functions_that_it_needs() -> None:
     assert with_functions("echo 1\n") == "echo 1\n"
     text = with_functions('sum_of "$1"\n')
-    assert all(f"\n{name}() {{" in text for name in ("sum_of", "say_sums", "limit"))
+    assert all(f"\n{name}() {{" in text for name in ("sum_of", "print_sums", "limit"))
     assert "daemon_pids" not in text
 
 
@@ -101,7 +101,7 @@ async def test_timed_out_tool_is_reported_and_other_sections_are_kept(shell: Loc
     assert time.monotonic() - started < 8
     assert sections["before"] == sections["after"] == OutputSection("fine", 0)
     assert sections["hung"] == OutputSection("", 124, ("sleep",))
-    assert (sections["piped"].timed_out, sections["piped"].is_whole) == (True, False)
+    assert (sections["piped"].timed_out, sections["piped"].is_complete) == (True, False)
     (timeout,), truncations = describe_limits(sections)
     assert timeout.startswith("sleep ")
     assert truncations == ()

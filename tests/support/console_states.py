@@ -9,7 +9,7 @@ from corotui.cluster.events import Connection, ProgressState
 from corotui.cluster.finding import Evidence, Finding, Remedy, Risk, Severity
 from corotui.cluster.model import Cluster
 from corotui.conf.document import parse
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.facts.model import Firewall
 from corotui.network.probe_report import report_probe
 from corotui.network.probing.observe import STEPS
@@ -29,7 +29,7 @@ from corotui.workflow.state import (
 from tests.support.simulated_probe import into, simulate
 from tests.support.states import NAMES, NODES, NOW, facts, link
 
-CONF = generate_conf(RingSpec("db", tuple(NodeSpec(f"node{i}", i, (f"10.77.0.{i}",)) for i in (1, 2, 3))))
+CONF = generate_conf(ClusterSpec("db", tuple(NodeSpec(f"node{i}", i, (f"10.77.0.{i}",)) for i in (1, 2, 3))))
 
 LOOPBACK = Finding(
     Severity.WARNING,

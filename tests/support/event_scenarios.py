@@ -15,7 +15,7 @@ from typing import Any
 from corotui.ring.events import ChangeTracker
 from corotui.ring.history.store import changes_in_gap
 from corotui.ring.model import DeviceView, Ring, RingEvent
-from corotui.ring.pacemaker import Origin, Pacemaker, Resource, Standing
+from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus, Resource
 from tests.support.changing_rings import (
     EXPECTED,
     GONE,
@@ -121,7 +121,9 @@ def _pacemaker() -> Iterator[Scenario]:
     def running(*nodes: str, origins: tuple[str, ...] = (), **changes: Any) -> Ring:
         resource = Resource("db", nodes=nodes, **changes)
         set_by = {setting: Origin(1.0, "alice with crm_attribute on node2") for setting in origins}
-        return replace(healthy_ring(), pacemaker=Pacemaker(Standing.KNOWN, resources=(resource,), origins=set_by))
+        return replace(
+            healthy_ring(), pacemaker=Pacemaker(PacemakerStatus.KNOWN, resources=(resource,), origins=set_by)
+        )
 
     yield "moved", between(running("node1"), running("node2", changes={"node1": 8.0, "node2": 30.0}), running("node3"))
     yield "resource failed", between(running("node1"), running(), running("node1"))

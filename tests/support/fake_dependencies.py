@@ -81,6 +81,6 @@ def use(**doubles: object) -> None:
         _replaced.setattr(_TARGETS[name], double)
 
 
-def use_real_ones() -> None:
+def restore_dependencies() -> None:
     """Restore the real dependencies."""
     _replaced.undo()

@@ -131,8 +131,8 @@ class FakeWorkflow(Workflow):
         statuses = tuple(NodeStatus(node.name) if other.name == name else other for other in self.state.nodes)
         self.update(cluster=replace(cluster, nodes=nodes), nodes=statuses)
 
-    def go_without(self, names: Sequence[str]) -> None:
-        self._call("go_without", tuple(names))
+    def skip_nodes(self, names: Sequence[str]) -> None:
+        self._call("skip_nodes", tuple(names))
         self.update(without=tuple(names))
 
     def propose_removal(self, name: str, *, dead: bool = False) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 from corotui.cluster.finding import Finding, Risk
 from corotui.cluster.model import Cluster, Node
 from corotui.doctor import examine
-from corotui.doctor.remedies import WAIT_FOR_RING
+from corotui.doctor.remedies import WAIT_FOR_QUORUM
 from corotui.errors import CommandTimeoutError, CorotuiError
 from corotui.ssh.fanout import Shells
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
@@ -155,7 +155,7 @@ class RecordedNode(FakeShell):
 
     def hears(self, **heard: bool) -> None:
         """Set which peers' pings have arrived by the second sample, four seconds after the first."""
-        self.answered(**{peer: 4 if is_heard else 0 for peer, is_heard in heard.items()})
+        self.answered(**{peer: 4 if any_reachable else 0 for peer, any_reachable in heard.items()})
 
     def answered(self, **pings: int) -> None:
         """Set how many of four pings each peer answered by the second sample. Equally many of its pings arrive."""
@@ -222,7 +222,7 @@ async def findings(nodes: Mapping[str, RecordedNode], *, conf: bytes | None = No
     for remedy in (remedy for finding in found for remedy in finding.remedies if remedy.commands):
         restarts = any("restart corosync" in line or "start corosync" in line for line in remedy.commands)
         if restarts and remedy.risk is not Risk.NONE:
-            assert WAIT_FOR_RING in remedy.verify, f"the next node is restarted before {remedy.node} is back"
+            assert WAIT_FOR_QUORUM in remedy.verify, f"the next node is restarted before {remedy.node} is back"
     return found
 
 

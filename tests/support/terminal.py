@@ -19,8 +19,8 @@ from pathlib import Path
 
 from tests.support.screen_emulator import Screen
 
-PATIENCE = 60.0  # seconds; only a hang takes that long
-LEFT_OUT = ("NO_COLOR", "COROTUI_THEME", "SSH_CONNECTION", "SSH_TTY", "TMUX", "COLORFGBG")
+TIMEOUT = 60.0  # seconds; only a hang takes that long
+UNSET_VARIABLES = ("NO_COLOR", "COROTUI_THEME", "SSH_CONNECTION", "SSH_TTY", "TMUX", "COLORFGBG")
 CONSOLE = ("-m", "corotui")
 KEYS = {
     "Enter": "\r",
@@ -59,7 +59,7 @@ class Terminal:
     ) -> None:
         self.master, slave = pty.openpty()
         self.resize(*size)
-        environment = {key: value for key, value in os.environ.items() if key not in LEFT_OUT}
+        environment = {key: value for key, value in os.environ.items() if key not in UNSET_VARIABLES}
         environment |= {"TERM": "xterm-256color", "COLORTERM": "truecolor", **(environ or {})}
         self.process = subprocess.Popen(
             [sys.executable, *program, *arguments],
@@ -80,7 +80,7 @@ class Terminal:
         """Resize the terminal. The emulated screen keeps its original size."""
         fcntl.ioctl(self.master, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
 
-    def read(self, until: Callable[[], bool], limit: float = PATIENCE) -> bool:
+    def read(self, until: Callable[[], bool], limit: float = TIMEOUT) -> bool:
         """Read until the condition is true, the timeout expires or the process ends. Return the condition."""
         end = time.monotonic() + limit
         while not until() and time.monotonic() < end:
@@ -101,7 +101,7 @@ class Terminal:
         threads = Path(f"/proc/{self.process.pid}/task").iterdir()
         return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e6
 
-    def wait_for(self, text: str, limit: float = PATIENCE) -> None:
+    def wait_for(self, text: str, limit: float = TIMEOUT) -> None:
         """Wait until the text is on the screen."""
         assert self.read(lambda: text in self.screen.words, limit), (
             f"no {text!r} within {limit:g} s on\n{self.screen.text}"
@@ -121,13 +121,13 @@ class Terminal:
     def end(self) -> int:
         """Read the remaining output and return the exit code."""
         self.read(lambda: False)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
     def hang_up(self) -> int:
         """Close the terminal, as a lost ssh session does, and return the exit code."""
         os.close(self.master)
         self.master = os.open(os.devnull, os.O_RDONLY)
-        return self.process.wait(PATIENCE)
+        return self.process.wait(TIMEOUT)
 
 
 @contextmanager

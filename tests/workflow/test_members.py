@@ -268,8 +268,8 @@ async def test_skipped_node_has_pending_change_until_next_rollout(
     machines["node3"].lost = True
     workflow = opened(directory, connect=FakeConnections(machines, down=["node3"]))
     with pytest.raises(UsageError):
-        workflow.members.go_without(["unknown"])
-    workflow.members.go_without(["node3"])
+        workflow.members.skip_nodes(["unknown"])
+    workflow.members.skip_nodes(["node3"])
     outcome = await rolled_out(workflow)
     assert outcome.status is RolloutStatus.DONE, outcome
     assert "node3" in outcome.what

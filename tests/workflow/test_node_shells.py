@@ -70,4 +70,4 @@ async def test_node_that_cannot_run_commands_is_not_retried_by_probe(directory: 
     await workflow.nodes.discover()
     await workflow.nodes.probe()
     assert [shells.errors for shells in probed] == [{"one": error}]
-    assert workflow.unreached_nodes == {"one": error}
+    assert workflow.unreachable_nodes == {"one": error}

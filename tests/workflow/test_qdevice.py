@@ -54,7 +54,7 @@ async def workflow(machines: dict[str, Machine], directory: Directory, monkeypat
 
     monkeypatch.setattr(qdevice.Qdevice, "_plan_adding", plan_adding)
     monkeypatch.setattr(qdevice.Qdevice, "_plan_removing", plan_removing)
-    monkeypatch.setattr(qdevice, "look_at_host", query_host)
+    monkeypatch.setattr(qdevice, "query_host", query_host)
     steps = ("prepare", "make_certificates", "start_device", "stop_device")
     for name in (*steps, "end_certificates"):
         monkeypatch.setattr(execute, name, nothing)

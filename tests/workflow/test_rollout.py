@@ -17,7 +17,7 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import CopyConf, Remedy, Risk, RollOut, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.version import Version
 from corotui.directory import Directory
 from corotui.doctor import Examination
@@ -549,6 +549,8 @@ def test_release_is_the_oldest_installed_or_planned_version(
 def test_findings_use_oldest_release_regardless_of_node_order(order: str) -> None:
     versions = {"a": "3.1.7", "b": "2.4.6"}
     known = installed(**{name: versions[name] for name in order})
-    conf = generate_conf(RingSpec("db", NODES)).replace(b"transport: knet", b"transport: knet\n    ip_version: ipv4-6")
+    conf = generate_conf(ClusterSpec("db", NODES)).replace(
+        b"transport: knet", b"transport: knet\n    ip_version: ipv4-6"
+    )
     refused = [found.code for found in conf_findings(conf, known, PACKAGE) if found.severity is Severity.ERROR]
     assert refused == ["conf-transport", "conf-choice"], "corosync 2.4.6 has neither knet nor this ip_version"

@@ -84,7 +84,7 @@ async def test_unreachable_node_is_recorded_without_raising(directory: Directory
     two = workflow.state.nodes[1]
     assert (two.connection, two.error, two.facts) == (Connection.FAILED, "no route", None)
     assert workflow.state.nodes[0].live
-    assert isinstance(workflow.unreached_nodes["node2"], NodeUnreachableError)
+    assert isinstance(workflow.unreachable_nodes["node2"], NodeUnreachableError)
     assert workflow.state.busy == ""
 
 

@@ -21,7 +21,7 @@ from corotui.conf.diagnostic import Diagnostic, Severity
 from corotui.conf.document import Document, conf_nodes, member_addresses, parse
 from corotui.conf.edit import format_document, set_key, unset_key
 from corotui.conf.effects import ConfEffects, compute_effects
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.host import HOST_KEYS, Host, host_from_json
 from corotui.conf.lint.context import Environment
 from corotui.conf.options import find_by_map_key, similar_names
@@ -247,7 +247,7 @@ def _explain(args: argparse.Namespace, out: Output) -> int:
 
 def _new(args: argparse.Namespace, out: Output) -> int:
     nodes = tuple(_parse_nodes(args.nodes))
-    spec = RingSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), bool(args.cloud))
+    spec = ClusterSpec(args.cluster, nodes, _release(args), not args.no_crypto, tuple(args.network), bool(args.cloud))
     return _print_conf(generate_conf(spec), out, {})
 
 

@@ -16,13 +16,13 @@ from corotui.cli.output import Output
 from corotui.cli.plan_output import print_plan
 from corotui.cli.session import exit_code, open_workflow
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, RollOut, Severity
-from corotui.cluster.phrasing import format_count, format_moment, parse_past
+from corotui.cluster.phrasing import format_count, format_datetime, parse_past
 from corotui.directory import Directory
 from corotui.directory.files import write_private
 from corotui.doctor import CAUSE_COUNT
 from corotui.doctor.archives import is_archive, read_archive
-from corotui.doctor.past_events import judge_archive
-from corotui.doctor.remedies import with_needed
+from corotui.doctor.past_events import diagnose_archive
+from corotui.doctor.remedies import with_related_fixes
 from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
 from corotui.rollout.model import Outcome
@@ -58,7 +58,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
         out.document({"at": at, "findings": findings})
         out.findings(findings, certainty=True)
         if not findings:
-            out.data(f"The recorded history and the nodes' logs show no problem at {format_moment(at)}.")
+            out.data(f"The recorded history and the nodes' logs show no problem at {format_datetime(at)}.")
         return exit_codes.DONE
     _print_findings(findings, time.monotonic() - began, out)
     if interrupted:
@@ -82,12 +82,12 @@ def _diagnose_files(paths: Sequence[str], out: Output) -> int:
         else:
             bundle = read_document(files[paths[0]].read(MAX_BYTES + 1), paths[0])
     if bundle is None:
-        findings = judge_archive(nodes)
+        findings = diagnose_archive(nodes)
         title = ", ".join(node.name for node in nodes)
         source = "the archived files, logs and command output"
     else:
         findings = bundle.diagnose()
-        made = format_moment(bundle.made_at)
+        made = format_datetime(bundle.made_at)
         title = f"{bundle.cluster.name}, {format_count(len(bundle.nodes), 'node')}, as of {made}"
         source = "the report"
     out.data(title)
@@ -167,7 +167,7 @@ async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tup
 
 def _fixable_findings(findings: Sequence[Finding], args: argparse.Namespace) -> tuple[Finding, ...]:
     """Return the findings that --fix selects. Raises RefusedError if corotui cannot fix them as requested."""
-    chosen = with_needed(_select_findings(findings, args.fix, args.node), findings)
+    chosen = with_related_fixes(_select_findings(findings, args.fix, args.node), findings)
     remedies = runnable_remedies(chosen)
     if not remedies:
         manual = " ".join(remedy.manual for finding in chosen for remedy in finding.remedies if remedy.manual)

@@ -18,7 +18,7 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.version import Version
 from corotui.errors import CorotuiError, FileError
 from corotui.messages import ExplainedMessage
-from corotui.messages.explain import summarise_log
+from corotui.messages.explain import summarize_log
 from corotui.messages.glossary import find_word
 from corotui.source.releases import read_manifest
 
@@ -92,8 +92,8 @@ def _option_of_line(text: str) -> str:
 
 
 def _explain_log(lines: Iterable[str], everything: bool, out: Output) -> int:
-    summary = summarise_log(lines, is_whole=True)
-    shown = summary.messages if everything else summary.trouble
+    summary = summarize_log(lines, is_complete=True)
+    shown = summary.messages if everything else summary.problems
     explanations = [{"line": logged.line, "count": logged.count, **_document(logged.explanation)} for logged in shown]
     counts = {"lines": summary.line_count, "unknown_lines": summary.unknown_count, "unknown": summary.unknown}
     out.document({"explanations": explanations, **counts})

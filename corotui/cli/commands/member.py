@@ -14,7 +14,7 @@ from corotui.cli.commands.services import prepare_request
 from corotui.cli.gate import Change, Gate, overrides_from, run_command
 from corotui.cli.output import Output
 from corotui.cli.parser import is_cluster
-from corotui.cluster.phrasing import format_moment
+from corotui.cluster.phrasing import format_datetime
 from corotui.directory import Directory
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
 from corotui.rollout.members import MemberRegistry
@@ -123,7 +123,7 @@ def _list(args: argparse.Namespace, out: Output) -> int:
         generation = pending.get(name)
         listed = {"name": name, "nodeid": record.nodeid, "host": host, "state": record.state, "since": record.since}
         members.append({**listed, "misses": generation})
-        line = f"{name:16} {record.nodeid or '-':>5}  {host:20} {record.state.value:7} {format_moment(record.since)}"
+        line = f"{name:16} {record.nodeid or '-':>5}  {host:20} {record.state.value:7} {format_datetime(record.since)}"
         out.data(line if generation is None else f"{line}  generation {generation} is pending")
     out.document({"members": members})
     if not records:

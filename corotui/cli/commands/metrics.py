@@ -22,7 +22,7 @@ from corotui.cli.session import open_workflow
 from corotui.cluster.text import outgoing_line
 from corotui.errors import WorkError
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, Standing
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.tools import ring_sequence
 
 
@@ -115,7 +115,7 @@ def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
         subsystem = "" if name.startswith("pacemaker_") else "corosync_"
         metrics[name] = kind(f"ha_cluster_{subsystem}{name}", text, labels=["cluster", *keys.split()])
     state = ring.pacemaker
-    pacemaker = _pacemaker_samples(state) if state is not None and state.standing is Standing.KNOWN else ()
+    pacemaker = _pacemaker_samples(state) if state is not None and state.standing is PacemakerStatus.KNOWN else ()
     for name, value, labels in (*_cluster_samples(ring), *_node_samples(ring, now), *pacemaker):
         if value is not None:  # labels are escaped, because they come from nodes and may be shown on a terminal
             metrics[name].add_metric([outgoing_line(str(label)) for label in (cluster, *labels)], value)

@@ -29,7 +29,7 @@ async def facts(args: argparse.Namespace, out: Output) -> int:
     async with open_workflow(args, out, show_waiting=True) as workflow:
         names = [workflow.local.node(name).name for name in dict.fromkeys(args.node or workflow.state.node_names)]
         await workflow.nodes.discover(names)
-        errors = {name: error for name, error in workflow.unreached_nodes.items() if name in names}
+        errors = {name: error for name, error in workflow.unreachable_nodes.items() if name in names}
         nodes = {name: workflow.state.facts[name] for name in names if name not in errors}
     out.document({"nodes": {name: to_json(facts) for name, facts in nodes.items()} | errors})
     for name in names:
@@ -111,7 +111,7 @@ async def _examine(
             await _use(workflow, networks, out)
         if args.prove:
             await workflow.nodes.probe()
-        return workflow.state, workflow.unreached_nodes
+        return workflow.state, workflow.unreachable_nodes
 
 
 def _conclude(findings: tuple[Finding, ...], failed: Mapping[str, CorotuiError], out: Output) -> int:

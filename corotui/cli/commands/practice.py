@@ -96,7 +96,7 @@ def _exec(args: argparse.Namespace, _: Output) -> int:
     if not command:
         example = f"corotui practice exec{name_flag(args.name)} node1 -- ip addr"
         raise UsageError(f"No command was given. Example: {example}", changed="")
-    return lifecycle.attached(args.name, args.node, command)
+    return lifecycle.run_attached(args.name, args.node, command)
 
 
 def _fault(args: argparse.Namespace, out: Output) -> int:

@@ -22,7 +22,7 @@ from corotui.rollout.qdevice.execute import DeviceChange, interrupted_change
 from corotui.rollout.qdevice.plan import Algorithm, DeviceRequest, QdevicePlan
 from corotui.workflow.members import with_ssh_defaults
 from corotui.workflow.qdevice import describe_device, require_outside
-from corotui.workflow.ring import votes_words, voting_view
+from corotui.workflow.ring import describe_votes, voting_view
 from corotui.workflow.workflow import Workflow
 
 
@@ -100,7 +100,7 @@ def print_status(
         out.data(f"qdevice {device.algorithm} on {device.host}:{device.port}, TLS {device.tls}")
         for row in (("node", "service", "connection", "vote", "certificate expires"), *map(_row, reports)):
             out.data("".join(f"{cell:14}" for cell in row).rstrip())
-        out.lines(votes_words(ring))
+        out.lines(describe_votes(ring))
     if unfinished:
         out.data(f"{out.mark('warning')} {unfinished}")
     out.findings(findings, title="")

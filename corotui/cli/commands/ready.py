@@ -46,7 +46,7 @@ async def ready(args: argparse.Namespace, out: Output) -> int:
                     f"  3. Run `{apply}` to convert corosync.conf and start the cluster.",
                 ]
             )
-        elif cluster.need or (cluster.need is None and cluster.ring is not None and cluster.ring.is_heard):
+        elif cluster.need or (cluster.need is None and cluster.ring is not None and cluster.ring.any_reachable):
             out.info(f"Run `{apply}` to review and apply the required change.")
     codes += [exit_codes.FAILED for cluster in clusters if cluster.need != Need.NOTHING]
     return max(codes, default=exit_codes.DONE)

@@ -21,7 +21,7 @@ from corotui.cli import exit_codes
 from corotui.cli.output import Output
 from corotui.cli.session import open_workflow, print_note
 from corotui.cluster.finding import Severity
-from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_moment, parse_past
+from corotui.cluster.phrasing import excerpt, format_age, format_clock, format_count, format_datetime, parse_past
 from corotui.cluster.text import lines_of
 from corotui.console.render.layout import plain_text
 from corotui.console.render.ring import render_ring
@@ -36,7 +36,7 @@ from corotui.ring.model import Ring, RingEvent
 from corotui.rollout.history.journal import Journal
 from corotui.ssh.prompts import NonInteractive
 from corotui.workflow.clusters import ClusterOverview, survey
-from corotui.workflow.ring import votes_words, voting_view
+from corotui.workflow.ring import describe_votes, voting_view
 from corotui.workflow.workflow import Workflow
 
 
@@ -87,7 +87,7 @@ def ring_exit_code(ring: Ring) -> int:
     """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
     if not all(node.reachable for node in ring.nodes):
         return exit_codes.UNREACHABLE
-    return exit_codes.DONE if ring.healthy and ring.above is not Severity.ERROR else exit_codes.FAILED
+    return exit_codes.DONE if ring.healthy and ring.pacemaker_severity is not Severity.ERROR else exit_codes.FAILED
 
 
 _MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
@@ -108,12 +108,12 @@ def check_state(ring: Ring) -> CheckState:
     A loss of quorum or a second quorate partition is CRITICAL, because it endangers the services. The state is UNKNOWN
     while nodes that may have quorum are unreachable.
     """
-    if not ring.is_heard or ring.unheard:
+    if not ring.any_reachable or ring.unheard:
         return CheckState.UNKNOWN
     is_split = any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings)
-    if not ring.quorate or is_split or ring.above is Severity.ERROR:
+    if not ring.quorate or is_split or ring.pacemaker_severity is Severity.ERROR:
         return CheckState.CRITICAL
-    return CheckState.OK if ring.healthy and ring.above is Severity.OK else CheckState.WARNING
+    return CheckState.OK if ring.healthy and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
 
 
 def check_line(cluster: str, ring: Ring) -> str:
@@ -269,20 +269,20 @@ def _print_changes(
     if args.csv:
         out.lines(csv_lines(changes))
     elif changes:
-        for day, daily_changes in groupby(changes, lambda change: format_moment(change.at).partition(" ")[0]):
+        for day, daily_changes in groupby(changes, lambda change: format_datetime(change.at).partition(" ")[0]):
             out.lines([day, *(event_line(change, out) for change in daily_changes)])
     else:
-        out.info(f"No events were recorded since {format_moment(since)}.")
+        out.info(f"No events were recorded since {format_datetime(since)}.")
 
 
 def _print_state(directory: Directory, history: HistoryReader, at: float, now: float, out: Output) -> None:
     past = past_ring(history, at, now)
     if past is None:
-        raise WorkError(f"The recorded history begins after {format_moment(at)}.", changed="")
+        raise WorkError(f"The recorded history begins after {format_datetime(at)}.", changed="")
     out.document({"at": at, "seen_at": past.seen_at, "gap": past.gap, "ring": past.ring})
-    out.data(f"State at {format_moment(at)} ({format_age(now - at)} ago)")
+    out.data(f"State at {format_datetime(at)} ({format_age(now - at)} ago)")
     if past.gap:
-        out.data(f"The cluster was not monitored at that time. Showing the state at {format_moment(past.seen_at)}.")
+        out.data(f"The cluster was not monitored at that time. Showing the state at {format_datetime(past.seen_at)}.")
     out.data()
     print_ring(out, directory.read_cluster().name, past.ring, now=past.seen_at)
     out.findings(past.ring.findings, title="Findings at that time:")
@@ -312,14 +312,14 @@ def csv_lines(changes: Iterable[RingEvent]) -> list[str]:
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
     state = ""
-    if ring.is_heard:
+    if ring.any_reachable:
         state = "healthy, " if ring.healthy else "not healthy, "
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # Only the console shows the events below the horizontal rule.
     rows = takewhile(lambda row: row.line != context.rule(), page)
     out.lines(
-        [f"{cluster}: {state}{membership_summary(ring)}", *votes_words(ring)], lines_of(plain_text(rows).rstrip())
+        [f"{cluster}: {state}{membership_summary(ring)}", *describe_votes(ring)], lines_of(plain_text(rows).rstrip())
     )
 
 
@@ -330,6 +330,6 @@ def event_line(event: RingEvent, out: Output) -> str:
 
 def membership_summary(ring: Ring) -> str:
     """Describe the number of members and the quorum state."""
-    if not ring.is_heard:
+    if not ring.any_reachable:
         return "no node is responding"
-    return f"{ring.member_count} nodes in the cluster, {ring.quorum_words}"
+    return f"{ring.member_count} nodes in the cluster, {ring.quorum_text}"

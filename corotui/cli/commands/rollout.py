@@ -12,7 +12,7 @@ from corotui.cli.gate import PROCEED, Change, Gate, options_from, run_command
 from corotui.cli.output import Output
 from corotui.cli.plan_output import as_fix_plan, plan_document, print_plan
 from corotui.cli.session import open_workflow, take_directory
-from corotui.cluster.phrasing import format_moment
+from corotui.cluster.phrasing import format_datetime
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.directory import Directory
@@ -33,7 +33,7 @@ async def plan(args: argparse.Namespace, out: Output) -> int:
         out.data(f"{out.mark('warning')} {open_run}")
     async with open_workflow(args, out, show_waiting=True) as workflow:
         workflow.edit.set_plan_options(options_from(args))
-        workflow.members.go_without(args.without)
+        workflow.members.skip_nodes(args.without)
         await workflow.connect_all()
         setup = await workflow.fixes.plan_setup()
         # If there is nothing to change, no rollout can have been left half done.
@@ -51,7 +51,7 @@ async def apply(args: argparse.Namespace, out: Output) -> int:
     """Fix prerequisites, install corosync and roll out corosync.conf."""
 
     async def work(gate: Gate) -> Outcome:
-        gate.workflow.members.go_without(args.without)
+        gate.workflow.members.skip_nodes(args.without)
         return await gate.run(partial(prepare_setup, gate.workflow, args, out))
 
     return await run_command(args, out, work)
@@ -135,7 +135,7 @@ def _list_generations(directory: Directory, out: Output) -> int:
     for generation, change in zip(generations, changes, strict=True):
         listed.append({**generation.to_json(), "changes": change})
         note = f" ({generation.remark})" if generation.remark else ""
-        out.data(f"{generation.number:4}  {format_moment(generation.at)}  {generation.sha256[:12]}  {change}{note}")
+        out.data(f"{generation.number:4}  {format_datetime(generation.at)}  {generation.sha256[:12]}  {change}{note}")
     out.document({"generations": listed})
     if not generations:
         out.info("No configuration has been rolled out from this directory yet.")

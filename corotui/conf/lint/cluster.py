@@ -11,7 +11,7 @@ from corotui.conf.cmap import parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, MAX_LINKS, MAX_NODES
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, Severity, add_below, remove_line, write_key, write_value
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
-from corotui.conf.host import Address, address_fault, intended_address, is_host_name, parse_address
+from corotui.conf.host import Address, address_problem, intended_address, is_host_name, parse_address
 from corotui.conf.lint.context import LintContext, PlacedAddress
 from corotui.conf.syntax import to_display
 
@@ -86,7 +86,7 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
         if before != line.number:
             why = f"Line {before} has the same address. corosync accepts this, but the cluster will not work."
             yield place.error("address-twice", f"{shown} is also the address of another node or link.", why)
-        if address is not None and (fault := address_fault(line.value)):
+        if address is not None and (fault := address_problem(line.value)):
             is_short = line.value.count(".") < 3
             intended = intended_address(line.value)
             why = "An IPv4 address has four numbers." if is_short else "A number with a leading 0 is read as octal."

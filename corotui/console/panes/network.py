@@ -16,7 +16,7 @@ from corotui.console.render.network import render_network
 from corotui.console.widgets import FormFields
 from corotui.errors import UsageError
 from corotui.facts.model import IpNetwork
-from corotui.workflow.link_selection import judge_typed_link
+from corotui.workflow.link_selection import validate_link_input
 from corotui.workflow.state import Step, WorkflowState
 
 
@@ -31,7 +31,7 @@ class LinkForm(Form):
         self._get_state = get_state
 
     def _validate(self) -> tuple[IpNetwork, str]:
-        return judge_typed_link(self._get_state(), self.form.values["network"])
+        return validate_link_input(self._get_state(), self.form.values["network"])
 
     def on_input_changed(self, event: Input.Changed) -> None:
         try:

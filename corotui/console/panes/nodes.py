@@ -120,9 +120,9 @@ class NodesPane(StepPane):
         self.console.open_dialog(NodeForm(self._save_new, like=nodes[-1] if nodes else None))
 
     def _save_new(self, node: Node) -> None:
-        from corotui.workflow.members import is_ring_up
+        from corotui.workflow.members import is_cluster_running
 
-        if is_ring_up(self.state.conf, self.state.facts):
+        if is_cluster_running(self.state.conf, self.state.facts):
             self.start(self._propose_addition, node)
             return
         edit = self.workflow.edit
@@ -167,7 +167,7 @@ class NodesPane(StepPane):
         self.console.go_to_step(Step.ROLLOUT)
 
     def _toggle_without(self, node: Node) -> None:
-        self.workflow.members.go_without(() if self.state.without else (node.name,))
+        self.workflow.members.skip_nodes(() if self.state.without else (node.name,))
 
 
 def _is_listed(state: WorkflowState, node: Node) -> bool:

@@ -14,7 +14,7 @@ from math import ceil, inf
 from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import format_age, format_clock, format_count, format_duration, format_moment
+from corotui.cluster.phrasing import format_age, format_clock, format_count, format_datetime, format_duration
 from corotui.console.activity_log import render_meaning
 from corotui.console.changes import plan_device, plan_request
 from corotui.console.dialogs.base import Sheet
@@ -46,10 +46,18 @@ from corotui.console.render.table import Column, render_table
 from corotui.console.session import Session
 from corotui.directory import Directory
 from corotui.messages import explain_line
-from corotui.ring.history.store import CELLS, FIGURES, LinkFigures, Moment, TimeLine, link_figures, look_back
+from corotui.ring.history.store import (
+    CELLS,
+    METRIC_STEPS,
+    LinkMetrics,
+    Moment,
+    TimeLine,
+    load_link_metrics,
+    load_moment,
+)
 from corotui.ring.log import MergedLog
 from corotui.ring.model import LinkView, LoggedLine, NodeView, RingEvent
-from corotui.ring.pacemaker import Pacemaker, Standing
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.ready import Need
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.model import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
@@ -91,7 +99,7 @@ def render_past(moment: Moment, context: RenderContext) -> list[Row]:
     text = f"HISTORY: {day}{format_clock(past.at)}, {context.ago(past.at)}. Esc returns to the present."
     rows = [Row(StyledLine(mark("old"), (text, "strong")))]
     if past.gap is not None:
-        unseen = f"The cluster was not monitored then. The last known state is from {format_moment(past.seen_at)}."
+        unseen = f"The cluster was not monitored then. The last known state is from {format_datetime(past.seen_at)}."
         rows += context.text(unseen, style="needs", first="  ")
     changes = [event for event in past.events if event.at == past.at]
     if changes:
@@ -146,7 +154,7 @@ def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
     return StyledLine((f"{clock} ", "context"), f"{line.node} " if has_name else "", first, line.text)
 
 
-def render_node(node: NodeView, figures: LinkFigures, span: str, context: RenderContext) -> list[Row]:
+def render_node(node: NodeView, figures: LinkMetrics, span: str, context: RenderContext) -> list[Row]:
     """Return a node's own view: its membership, links and counters.
 
     `figures` are the link statistics for the time span that is labeled `span`.
@@ -164,10 +172,10 @@ def render_node(node: NodeView, figures: LinkFigures, span: str, context: Render
     return [*context.text("   ".join(filter(None, facts))), *table, *context.note(", ".join(_counters(node)))]
 
 
-def _render_link_table(node: NodeView, figures: LinkFigures, span: str, context: RenderContext) -> list[Row]:
+def _render_link_table(node: NodeView, figures: LinkMetrics, span: str, context: RenderContext) -> list[Row]:
     """Return a row for each link of a node, with links that are down first."""
     steps = _sparkline_width(context.width)
-    stride = FIGURES // steps
+    stride = METRIC_STEPS // steps
 
     def samples(link: LinkView) -> Sequence[LinkView | None]:
         return figures.get((link.link, link.peer), ())[stride - 1 :: stride]
@@ -191,10 +199,10 @@ def _render_link_table(node: NodeView, figures: LinkFigures, span: str, context:
 
 def _sparkline_width(page_width: int) -> int:
     if page_width >= _WIDE:
-        return FIGURES
+        return METRIC_STEPS
     if page_width >= _MEDIUM:
-        return FIGURES // 2
-    return FIGURES // 4
+        return METRIC_STEPS // 2
+    return METRIC_STEPS // 4
 
 
 def _render_link_state(link: LinkView) -> StyledLine:
@@ -254,7 +262,7 @@ class RingPane(StepPane):
         self._history_lock = asyncio.Lock()
         self._log_of: str | None = None
         """The node whose log is shown, "" for the logs of all nodes, or None if no log is shown."""
-        self._figures: LinkFigures = {}
+        self._figures: LinkMetrics = {}
         self._spans = deque(_SPANS)
         """The names of the time spans. The first one is selected."""
         self._followed = ""
@@ -304,7 +312,7 @@ class RingPane(StepPane):
         ring = state.ring
         lines = self.console.logged
         above = ring.pacemaker if ring else None
-        pacemaker = render_pacemaker(above, context) if above and above.standing is Standing.KNOWN else []
+        pacemaker = render_pacemaker(above, context) if above and above.standing is PacemakerStatus.KNOWN else []
         if isinstance(selected, Run):
             own = [event for event in state.ring_events if selected.began <= event.at <= selected.until]
             return context.text(selected.title, style="strong") + render_events(own, context)
@@ -438,7 +446,7 @@ class RingPane(StepPane):
             now = self.style_context.now()
             if at is None:
                 at = self._moment.past.at if self._moment else now
-            moment = await asyncio.to_thread(look_back, self.workflow.directory, at, now, changes=changes)
+            moment = await asyncio.to_thread(load_moment, self.workflow.directory, at, now, changes=changes)
         if moment is None:
             self.console.show_message(
                 "The history has no more events." if changes else "No history exists for that time."
@@ -478,7 +486,7 @@ class RingPane(StepPane):
         while self._followed == node:
             now = self.style_context.now()
             began = now - _SPANS[self._spans[0]]
-            self._figures = await asyncio.to_thread(link_figures, self.workflow.directory, node, began, now)
+            self._figures = await asyncio.to_thread(load_link_metrics, self.workflow.directory, node, began, now)
             self.console.request_frame()
             await asyncio.sleep(_FIGURES_EVERY)
 

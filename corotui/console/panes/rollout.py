@@ -69,7 +69,9 @@ def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:
         texts.append(" ".join((text, *edit.notes)))
     if state.without:
         texts.append(f"Continuing without {format_list(state.without)}.")
-    texts += [f"{debt.node} is missing generation {debt.generation} of corosync.conf." for debt in state.debts]
+    texts += [
+        f"{change.node} is missing generation {change.generation} of corosync.conf." for change in state.pending_changes
+    ]
     return context.text(*texts, style="needs")
 
 

@@ -41,7 +41,7 @@ def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bo
     for status in state.nodes:
         nodes += _render_node(status, state, context, show_ok=show_ok)
     methods = [row for method in _METHODS for row in _render_method(method, state, context)]
-    is_install_next = state.awaited and not fixable_errors(state)
+    is_install_next = state.packages_to_install and not fixable_errors(state)
     return sections(
         render_progress(progress, context) if progress and is_own and (progress.running or progress.error) else [],
         *((methods, nodes) if is_install_next else (nodes, methods)),

@@ -32,7 +32,7 @@ def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[
     ring = state.ring
     nodes = StyledLine(format_count(len(state.cluster.nodes), "node"))
     membership = _render_membership(state, context)
-    lacks_quorum = ring is not None and not ring.quorate and ring.is_heard
+    lacks_quorum = ring is not None and not ring.quorate and ring.any_reachable
     services = ring.pacemaker.services if ring and ring.pacemaker else ()
     down = [resource for resource in services if resource.failed or resource.blocked or resource.is_missing]
     if down:
@@ -82,10 +82,10 @@ def _render_membership(state: WorkflowState, context: RenderContext) -> StyledLi
 def _render_quorum(ring: Ring) -> StyledLine:
     members = f"{ring.member_count} members"
     if ring.quorate:
-        is_healthy = ring.healthy and ring.above is Severity.OK
+        is_healthy = ring.healthy and ring.pacemaker_severity is Severity.OK
         return StyledLine(mark("up" if is_healthy else "needs"), f"quorate, {members}")
-    if not ring.is_heard:
+    if not ring.any_reachable:
         return StyledLine(mark("old"), "no node is responding")
     if not any(node.running for node in ring.nodes):
         return StyledLine(("○ ", "context"), "corosync is stopped")
-    return StyledLine(mark("failed"), (ring.quorum_words, "broken"), f", {members}")
+    return StyledLine(mark("failed"), (ring.quorum_text, "broken"), f", {members}")

@@ -13,7 +13,7 @@ from itertools import starmap, zip_longest
 from typing import Literal
 
 from corotui.cluster.phrasing import format_age
-from corotui.cluster.text import cut_to_width, display_width, outgoing_line
+from corotui.cluster.text import display_width, outgoing_line, truncate_to_width
 
 StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule"]
 """Semantic style names. The theme defines their appearance: "broken" is red, and "needs" (attention) is yellow."""
@@ -83,7 +83,7 @@ class StyledLine:
         for text, style in self.pieces:
             cells = display_width(text)
             if cells > available:
-                kept.append((cut_to_width(text, available) + "…", style))
+                kept.append((truncate_to_width(text, available) + "…", style))
                 break
             kept.append((text, style))
             available -= cells

@@ -21,10 +21,10 @@ from corotui.console.render.layout import (
 )
 from corotui.console.render.progress import render_progress
 from corotui.facts.interface_stack import format_speed
+from corotui.network.causes import Cell as Pair
+from corotui.network.causes import pairs_by_path
 from corotui.network.model import Endpoint, LinkProposal
 from corotui.network.probing.observations import Observations, PairObservation
-from corotui.network.verdict import Cell as Pair
-from corotui.network.verdict import pairs_by_path
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 
 _FEW_NODES = 5  # maximum number of nodes whose matrix fits beside the links on a wide screen

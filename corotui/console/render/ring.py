@@ -30,7 +30,7 @@ from corotui.console.render.layout import (
 from corotui.console.render.table import Column, render_table
 from corotui.ring.event_kinds import EventKind, Wording
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
-from corotui.ring.pacemaker import Pacemaker, Resource, Standing
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
 from corotui.ring.ready import ring_need
 
 _WIDE_CELL = 9
@@ -222,7 +222,7 @@ def _render_problem(node: NodeView, ring: Ring, context: RenderContext) -> list[
     elif not node.running:
         state = "down"
         text = node.error or "corosync is not running"
-    elif node.refuses:
+    elif node.rejects_clients:
         text = node.error
     elif not node.quorate:
         text = f"no quorum; members: {joined(node.members) or 'none'}"
@@ -292,7 +292,7 @@ def _render_device(ring: Ring) -> list[Row]:
 def _render_pacemaker_summary(ring: Ring, context: RenderContext) -> list[Row]:
     if ring.pacemaker is None:
         return []
-    style: StyleName = "" if ring.above is Severity.OK else "needs"
+    style: StyleName = "" if ring.pacemaker_severity is Severity.OK else "needs"
     return item(Pacemaker, context.text(ring.pacemaker.summary, first="Pacemaker   ", style=style))
 
 
@@ -315,7 +315,7 @@ def render_pacemaker(state: Pacemaker, context: RenderContext) -> list[Row]:
     return sections(
         context.table(["resource", "state", "nodes", "agent"], resources) if resources else [],
         context.table(["node", "state", ""], nodes) if nodes else [],
-        context.note(source if state.standing is Standing.KNOWN else state.summary),
+        context.note(source if state.standing is PacemakerStatus.KNOWN else state.summary),
     )
 
 

@@ -305,10 +305,10 @@ class ConsoleApp(ErrorBarrier, App[int]):
             place = str(traceback.extract_tb(error.__traceback__)[-1:])
             if place not in self._survived:
                 self._survived.add(place)
-                sentence = self.shown.background.record_defect(error)
+                sentence = self.shown.background.record_internal_error(error)
                 self.call_later(self.shown.show_message, sentence)  # a refresh is lost while a frame is drawn
         elif not self.fatal_error:
-            self.fatal_error = self.shown.background.record_defect(error)
+            self.fatal_error = self.shown.background.record_internal_error(error)
             self.end(1)
         return True
 

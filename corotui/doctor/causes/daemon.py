@@ -28,12 +28,12 @@ from corotui.doctor.causes.files import SCHED_RR, list_changes
 from corotui.doctor.context import DiagnosisContext, logged_at, summarise_conf_of
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import STATS, exited_recently
-from corotui.errors import AFTER_SILENCE
-from corotui.messages import explain_line, find_message, last_line, says, start_reasons
+from corotui.errors import UNRESPONSIVE_ADVICE
+from corotui.messages import explain_line, find_message, last_line, matches_entry, start_reasons
 from corotui.messages.start_reasons import Reason, causal_lines, match_reason
 from corotui.network.names import correct_names_remedy
 from corotui.prerequisites.corosync import conf_diagnostics
-from corotui.prerequisites.packages import bring_library, reinstall_corosync
+from corotui.prerequisites.packages import reinstall_corosync, restore_library
 from corotui.ssh.remote_script import MISSING_SECTION
 
 SLOW_NODE = "node-slow"
@@ -97,7 +97,7 @@ def unreachable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
         why = "The node cannot be diagnosed without a connection."
         if down and not up:
             evidence.append(Evidence(f"all links to {node.name} are down", seen_by, STATS))
-    manual = node.next_step or AFTER_SILENCE
+    manual = node.next_step or UNRESPONSIVE_ADVICE
     yield Finding(
         Severity.ERROR,
         NODE_UNREACHABLE,
@@ -165,7 +165,7 @@ def too_slow(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]
 
 def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     """`descriptors-used-up`: corosync is running but rejects all clients because it has no free file descriptors."""
-    lines = [line for line in node.journal if says(line, "descriptors-used-up")]
+    lines = [line for line in node.journal if matches_entry(line, "descriptors-used-up")]
     if lines:
         since = format_clock(logged_at(lines[0]) - node.clock_offset)
         yield Finding(
@@ -339,7 +339,7 @@ def stopped(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
     logged = (*(causal_lines(lines)[:2] if never_ran else ()), ended)
     evidence += [Evidence(line, node.name, "journal") for line in dict.fromkeys(logged) if line]
     remedy = remedies.start(context, node)
-    is_blocked = says(ended, *_NOT_ATTEMPTED) and CONF_PATH not in ended  # Debian 12's unit requires that file
+    is_blocked = matches_entry(ended, *_NOT_ATTEMPTED) and CONF_PATH not in ended  # Debian 12's unit requires that file
     if is_blocked or ((never_ran or reason) and any(map(_RESTRICTS.search, node.drop_ins))):
         evidence += unit_changes(node)
         files = format_list([line.partition(": ")[0] for line in node.drop_ins]) or "the reported problem"
@@ -384,9 +384,13 @@ def _since_start(node: NodeEvidence, node_id: int | None) -> list[str]:
     """Return the journal lines since the last start, excluding the messages about the shutdown of other nodes."""
     own = f"Node {node_id} was"
     lines = [
-        line for line in node.journal[-40:] if node_id is None or own in line or not says(line, "shut-down-by-sysadmin")
+        line
+        for line in node.journal[-40:]
+        if node_id is None or own in line or not matches_entry(line, "shut-down-by-sysadmin")
     ]
-    start = max((index for index, line in enumerate(lines) if says(line, "ready", "unit-starting")), default=-1)
+    start = max(
+        (index for index, line in enumerate(lines) if matches_entry(line, "ready", "unit-starting")), default=-1
+    )
     return lines[start + 1 :]
 
 
@@ -448,7 +452,7 @@ def _last_reason(lines: tuple[str, ...]) -> Reason | None:
     for line in reversed(lines):
         if reason := match_reason(line):
             return reason
-        if says(line, "unit-starting", "ready"):
+        if matches_entry(line, "unit-starting", "ready"):
             return None
     return None
 
@@ -562,7 +566,7 @@ def _conf_remedy(context: DiagnosisContext, node: NodeEvidence, text: str = "") 
 
 def _library_remedy(context: DiagnosisContext, node: NodeEvidence, library: str) -> Remedy:
     title = f"restore {library or 'the missing library'} on {node.name}"
-    return remedies.start(context, node, title, first=bring_library(node.facts, library))
+    return remedies.start(context, node, title, first=restore_library(node.facts, library))
 
 
 def _key_remedy(context: DiagnosisContext, node: NodeEvidence) -> Remedy:

@@ -197,7 +197,7 @@ def _compare(change: SettingChange, where: str) -> str:
 
 def _splits_link(change: SettingChange) -> bool:
     """True if nodes with the old and the new value cannot communicate on at least one link."""
-    return change.parts_nodes or change.is_presence or change.moved_link is not None
+    return change.splits_cluster or change.is_presence or change.moved_link is not None
 
 
 def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingChange, ...]]) -> Finding:

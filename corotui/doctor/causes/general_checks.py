@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui import prerequisites
-from corotui.cluster.finding import BEYOND_LIMITS, NAMES_ALIKE, TOOL_HUNG, Finding, Remedy, Severity
+from corotui.cluster.finding import NAMES_ALIKE, OUTPUT_TOO_LARGE, TOOL_HUNG, Finding, Remedy, Severity
 from corotui.cluster.limits import beyond_limits, hung_tools
 from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import BASE_PORT
@@ -34,7 +34,7 @@ _EXCLUDED = frozenset(
         "pacemaker-running",
         NAMES_ALIKE,
         TOOL_HUNG,
-        BEYOND_LIMITS,
+        OUTPUT_TOO_LARGE,
     }
 )
 _PORT = "port-in-use"

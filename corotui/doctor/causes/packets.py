@@ -28,9 +28,9 @@ from corotui.doctor.traffic import (
     receives_from,
 )
 from corotui.messages import last_line
+from corotui.network.causes import Cell, Region, explain
 from corotui.network.probe_report import describe
 from corotui.network.probing.observe import SizeTrial
-from corotui.network.verdict import Cell, Region, explain
 from corotui.ring.links import LINK_DOWN, LINK_MISSING, Outage, link_outages
 from corotui.ring.model import LinkEnds, LinkView
 

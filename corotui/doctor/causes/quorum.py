@@ -8,8 +8,8 @@ from dataclasses import replace
 from itertools import takewhile
 
 from corotui.cluster.finding import (
-    ANSWER_UNUSABLE,
-    BEYOND_LIMITS,
+    OUTPUT_TOO_LARGE,
+    OUTPUT_UNUSABLE,
     SETTLING,
     TOOL_HUNG,
     TRANSIENT_CODES,
@@ -27,9 +27,9 @@ from corotui.doctor.context import DiagnosisContext, logged_at
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.remedies import WAIT_FOR_PACEMAKER, reload_remedy
 from corotui.doctor.traffic import exited_recently, is_accounted_for
-from corotui.messages import last_line, says
+from corotui.messages import last_line, matches_entry
 from corotui.ring.membership import (
-    DEVICE_SILENT,
+    DEVICE_NOT_VOTING,
     MAJORITY_LOST,
     QUORUM_UNKNOWN,
     SEPARATE_RINGS,
@@ -51,7 +51,7 @@ _HOSTS = re.compile(
 _LEFT = re.compile(r" was formed\. Members.* left: ([\d ]+)", re.ASCII)
 _RESTART_WINDOW = 60.0  # seconds
 _DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
-LOST_LATELY = "lost-lately"
+RECENTLY_LOST = "lost-lately"
 """Code of the finding that a node failed recently and has rejoined."""
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
@@ -108,7 +108,7 @@ def qdevice_faults(context: DiagnosisContext) -> Iterator[Finding]:
     findings = find_qdevice_faults(reports, context.reference_summary.cluster_name or "", context.ring.members)
     yield from findings
     if not any(finding.severity is Severity.ERROR for finding in findings):
-        yield from (finding for finding in context.ring.findings if finding.code == DEVICE_SILENT)
+        yield from (finding for finding in context.ring.findings if finding.code == DEVICE_NOT_VOTING)
 
 
 def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -140,7 +140,7 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
         return  # the tools work, and the known error is changing the membership
     yield Finding(
         Severity.ERROR,
-        ANSWER_UNUSABLE,
+        OUTPUT_UNUSABLE,
         f"The other nodes list {node.name} as a member, but its own corosync tools do not confirm this.",
         why="A tool on the node is broken or was replaced, or the membership is changing.",
         evidence=(
@@ -161,7 +161,7 @@ def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
     errors = [
         finding for finding in ring.findings if finding.severity is Severity.ERROR and finding.code != "daemon-hung"
     ]
-    incomplete = (TOOL_HUNG, BEYOND_LIMITS)  # these report missing data, not a cause
+    incomplete = (TOOL_HUNG, OUTPUT_TOO_LARGE)  # these report missing data, not a cause
     if errors or any(
         finding.severity is Severity.WARNING and finding.code not in incomplete for finding in context.found
     ):
@@ -227,7 +227,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         "Set totem.token in corosync.conf higher than the longest pause, or remove the cause of the pauses. "
         "Common causes are snapshots, live migration and overcommitted hosts."
     )
-    logged = [logged_at(line) - node.clock_offset for line in node.journal if says(line, "not-scheduled")]
+    logged = [logged_at(line) - node.clock_offset for line in node.journal if matches_entry(line, "not-scheduled")]
     often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
     yield Finding(
         Severity.WARNING,
@@ -249,8 +249,8 @@ def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Ite
 def _is_during_startup(lines: tuple[str, ...], mark: str) -> bool:
     """True if the line containing `mark` was logged during startup, before corosync loaded its services."""
     index = next((index for index, line in enumerate(lines) if mark in line), len(lines))
-    after = takewhile(lambda line: not says(line, "ready"), lines[index:])
-    return any(says(line, "services") for line in after)
+    after = takewhile(lambda line: not matches_entry(line, "ready"), lines[index:])
+    return any(matches_entry(line, "services") for line in after)
 
 
 def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
@@ -266,7 +266,7 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
         manual = f"Run `corotui doctor --at {last[:5]}` to diagnose the cluster at that time."
         yield Finding(
             Severity.WARNING if count >= _MANY_LOSSES else Severity.INFO,
-            LOST_LATELY,
+            RECENTLY_LOST,
             f"{name} dropped out of the cluster {when} and has rejoined.",
             node=name,
             why="The node's network, machine or corosync was unresponsive for longer than the token timeout.",
@@ -280,7 +280,7 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
 def _was_stopped(node: NodeEvidence | None, at: float) -> bool:
     """True if corosync shut down cleanly at about that time. Its leave message can be lost if all nodes restart."""
     return node is not None and any(
-        abs(at - logged_at(line) + node.clock_offset) < _DETECTION_TIME and says(line, "exiting-normally")
+        abs(at - logged_at(line) + node.clock_offset) < _DETECTION_TIME and matches_entry(line, "exiting-normally")
         for line in node.journal
     )
 
@@ -351,7 +351,7 @@ def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
             else:
                 yield line, ids if kind == "lost" else ids & failed
                 failed = set()
-        elif says(line, "processor-failed"):
+        elif matches_entry(line, "processor-failed"):
             failed = {*silent}
 
 

@@ -1,4 +1,4 @@
-"""The paths that a probe tests and its observations. `network.verdict` evaluates them."""
+"""The paths that a probe tests and its observations. `network.causes` evaluates them."""
 
 from __future__ import annotations
 

@@ -203,7 +203,7 @@ _RING_LINK = re.compile(r"\((\S+)->(\S+)\)\s+enabled\s+(connected|disconnected)\
 
 STEPS = ("listen", "send", "count")
 """The steps that each node performs, in order."""
-PATIENCE = 20.0
+TIMEOUT = 20.0
 """Seconds to wait after the first node is ready before starting without the remaining nodes."""
 _RESPONSE_TIMEOUT = 60.0  # seconds per response; even under load, the slowest takes only a few
 _MAX_OUTPUT_BYTES = 1 << 20  # total per node
@@ -214,7 +214,7 @@ async def observe(
     paths: Sequence[ProbePath],
     qnetd: QnetdServer | None = None,
     *,
-    patience: float = PATIENCE,
+    patience: float = TIMEOUT,
     report: EventSink = ignore_event,
 ) -> Observations:
     """Make every node send to and listen for every other node on all paths simultaneously.

@@ -62,7 +62,7 @@ async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[Log
         sections = await _SCRIPT.run(shell, str(1000 * age), purpose=Purpose.POLL)
         journal = sections.get("journal", MISSING_SECTION)
         ahead = seconds_ahead(text_of(sections, "clock"))
-        return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_whole else None
+        return parse_journal(shell.node, journal.text, ahead=ahead) if journal.is_complete else None
 
     return {node: lines for node, lines in (await on_nodes(shells, fetch_journal)).ok.items() if lines is not None}
 

@@ -99,7 +99,7 @@ class _Recorder:
             self._keep_ring()
             self._pending.append((change.at, change))
             return
-        if not change.is_heard:
+        if not change.any_reachable:
             return  # no node is reachable, so this is a gap that the journals will fill later
         now = time.time()
         if not 0 <= now - self._seen_at <= self._longest_pause:
@@ -173,7 +173,7 @@ class _Recorder:
             events = [*self._changes_before(samples[0], watched.began), *events]
         self._history.write(HistoryEntry(watched, tuple(samples), tuple(events)))
         self._is_compared = self._is_compared or bool(samples)  # set after the write, because a failed write is retried
-        self._history.keep_small(watched.ended)
+        self._history.prune(watched.ended)
         return True
 
     def _changes_before(self, first: RingSample, since: float) -> Sequence[RingEvent]:

@@ -387,7 +387,7 @@ class RingHistory(HistoryReader):
             [_row(event) for event in events],
         )
 
-    def keep_small(self, now: float) -> None:
+    def prune(self, now: float) -> None:
         """Thin out old samples and enforce the size limit, at most once a minute."""
         if 0 < self._next_cleanup - now <= _CLEANUP_INTERVAL:
             return
@@ -445,11 +445,11 @@ def history_path(directory: Directory) -> Path:
 
 _EVENTS: Final = 100
 """The number of recent events that are shown for a past point in time."""
-FIGURES: Final = 24
+METRIC_STEPS: Final = 24
 """The number of steps into which a period is divided for link metrics."""
 _MAX_SAMPLE_AGE: Final = 60.0
 """The maximum seconds by which a sample may precede a step and still represent that step."""
-LinkFigures = Mapping[tuple[int, str], Sequence[LinkView | None]]
+LinkMetrics = Mapping[tuple[int, str], Sequence[LinkView | None]]
 """The link's state at the end of each step, by link number and peer; None for steps that were not monitored."""
 _SPAN: Final = 24 * 3600
 """The length of a timeline, in seconds."""
@@ -495,7 +495,7 @@ class Moment:
     line: TimeLine
 
 
-def look_back(directory: Directory, at: float, now: float, *, changes: int = 0) -> Moment | None:
+def load_moment(directory: Directory, at: float, now: float, *, changes: int = 0) -> Moment | None:
     """Return the cluster state at a past time; None if it predates the history or there is no such event.
 
     `changes` selects the time: -1 for the last event before `at`, 1 for the next event after it, 0 for `at` itself.
@@ -509,20 +509,20 @@ def look_back(directory: Directory, at: float, now: float, *, changes: int = 0) 
         return Moment(past, time_line(history, past.at, now)) if past else None
 
 
-def link_figures(directory: Directory, node: str, since: float, until: float) -> LinkFigures:
-    """Return a node's link states over a period, in `FIGURES` steps. Raises the errors of `read_history`."""
+def load_link_metrics(directory: Directory, node: str, since: float, until: float) -> LinkMetrics:
+    """Return a node's link states over a period, in `METRIC_STEPS` steps. Raises the errors of `read_history`."""
     figures: dict[tuple[int, str], list[LinkView | None]] = {}
     if not history_path(directory).exists():
         return figures
-    step = (until - since) / FIGURES
+    step = (until - since) / METRIC_STEPS
     with read_history(directory) as history:
-        for number in range(FIGURES):
+        for number in range(METRIC_STEPS):
             sample = history.sample_at(since + (number + 1) * step)
             if sample is None or sample.at < since + number * step - _MAX_SAMPLE_AGE:
                 continue
             for view in views_of(sample):
                 for link in view.links if view.name == node else ():
-                    figures.setdefault((link.link, link.peer), [None] * FIGURES)[number] = link
+                    figures.setdefault((link.link, link.peer), [None] * METRIC_STEPS)[number] = link
     return figures
 
 

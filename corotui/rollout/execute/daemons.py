@@ -18,7 +18,7 @@ from corotui.conf.document import config_version, parse
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
-from corotui.ring.membership import find_lack, forecast_stop
+from corotui.ring.membership import describe_membership_problem, forecast_stop
 from corotui.ring.model import NodeView, Ring
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
 from corotui.rollout.history.journal import LEAVE, RING, START, TEST, UNDO, JournalEntry
@@ -143,7 +143,9 @@ def refuse_stop(plan: Plan, current: Ring, stopping: Sequence[str]) -> RefusedEr
 
 def problems_by_node(current: Ring, expected: Sequence[str]) -> dict[str, str]:
     """Return the problem of each node that does not see a complete, healthy cluster."""
-    problems = {view.name: find_lack(view, expected) for view in current.nodes if view.name in expected}
+    problems = {
+        view.name: describe_membership_problem(view, expected) for view in current.nodes if view.name in expected
+    }
     return {name: problem for name, problem in problems.items() if problem}
 
 
@@ -158,10 +160,10 @@ def find_rejoin_problem(before: Ring, current: Ring, restarted: Sequence[str]) -
     earlier_views = {view.name: view for view in before.nodes}
     for name in sorted(expected, key=lambda name: name not in restarted):  # the restarted nodes first
         earlier = earlier_views.get(name)
-        was_unreachable = earlier is not None and not earlier.answers
+        was_unreachable = earlier is not None and not earlier.is_responding
         if was_unreachable and name not in restarted:
             continue
-        if problem := find_lack(views.get(name), expected, quorate=before.quorate, before=earlier):
+        if problem := describe_membership_problem(views.get(name), expected, quorate=before.quorate, before=earlier):
             return f"{name} {problem}"
     # A quorum device votes again some seconds after the node is back.
     counted = _total_votes(before)
@@ -261,7 +263,7 @@ async def wait_for_ring(
 
 def is_complete_without_unreachable(current: Ring, expected: Sequence[str]) -> bool:
     """True if some nodes cannot be queried, but all other nodes see a complete cluster that includes them."""
-    problems = [find_lack(view, expected) for view in current.nodes if view.reachable]
+    problems = [describe_membership_problem(view, expected) for view in current.nodes if view.reachable]
     return 0 < len(problems) < len(current.nodes) and not any(problems)
 
 
@@ -484,7 +486,7 @@ async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResu
     results = dict((await _restore_together(run, [node for node in nodes if node not in in_ring])).by_node)
     if in_ring:
         current = await query_cluster(run)
-        members = [view.name for view in current.nodes if view.answers and view.name in current.members]
+        members = [view.name for view in current.nodes if view.is_responding and view.name in current.members]
         if not plan.rolling_nodes:
             back = await _reload_earlier(run, in_ring, members)
         elif await _keeps_later_version(run, members):
@@ -588,6 +590,6 @@ async def delete_saved_packages(run: RolloutRun, names: Collection[str]) -> None
     swaps = {node.name: node.packages for node in run.plan.nodes if node.packages is not None and node.name in names}
 
     async def clean_up(name: str) -> None:
-        await swaps[name].forget_kept(await run.shell(name))
+        await swaps[name].clean_up(await run.shell(name))
 
     await on_each(swaps, clean_up)

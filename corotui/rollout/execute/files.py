@@ -11,7 +11,7 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_PATH
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
-from corotui.messages.start_reasons import causal_lines, is_taken_over
+from corotui.messages.start_reasons import causal_lines, is_reload_applied
 from corotui.rollout.execute.proxmox import publish, publish_previous
 from corotui.rollout.execute.run import RolloutRun, read_sums
 from corotui.rollout.history.journal import COMMIT, STAGE, TEST
@@ -311,7 +311,7 @@ async def unapplied_reloads(run: RolloutRun) -> NodeResults[str]:
     reloaded = [node for node in run.plan.nodes if node.service_action is ServiceAction.RELOAD]
     logs = (await run.run_on_nodes_quietly(reloaded, lambda _, shell: recent_log(run, shell))).ok
     what = "corosync loaded the new configuration but did not apply all of it"
-    unapplied = (name for name, log in logs.items() if not is_taken_over(log))
+    unapplied = (name for name, log in logs.items() if not is_reload_applied(log))
     return NodeResults({name: WorkError(what, node=name, changed="") for name in unapplied})
 
 

@@ -15,7 +15,7 @@ from dataclasses import replace
 from corotui.cluster.events import ProgressState
 from corotui.cluster.limits import joined
 from corotui.errors import CorotuiError, WorkError
-from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, Standing, ask_pacemaker
+from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus, fetch_pacemaker
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import RESOURCES
 from corotui.rollout.model import Outcome, RolloutStatus
@@ -122,7 +122,7 @@ async def _missing_nodes(run: RolloutRun) -> list[str]:
     Every node is queried, because the others report a lost node as online until they detect the failure.
     """
     names = _with_pacemaker(run)
-    answers = (await on_each(names, lambda name: ask_pacemaker(run.shells.shell(name)))).ok
+    answers = (await on_each(names, lambda name: fetch_pacemaker(run.shells.shell(name)))).ok
     known = {name: state for name, state in answers.items() if state and state.quorate}
     offline = [node.name for state in known.values() for node in state.members if not node.online]
     return list(dict.fromkeys([*(name for name in names if name not in known), *offline]))
@@ -134,8 +134,8 @@ async def _poll_until(run: RolloutRun, is_done: Callable[[Pacemaker], bool]) -> 
     async for _ in attempts(_SETTLE_LIMIT, _PAUSE):
         for name in _with_pacemaker(run):
             with suppress(CorotuiError):
-                last = await ask_pacemaker(run.shells.shell(name)) or last
-                if last is not None and last.standing is Standing.KNOWN:
+                last = await fetch_pacemaker(run.shells.shell(name)) or last
+                if last is not None and last.standing is PacemakerStatus.KNOWN:
                     break
         if last is not None and is_done(last):
             break

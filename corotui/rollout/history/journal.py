@@ -13,9 +13,9 @@ from types import TracebackType
 from typing import Any, Final
 
 from corotui.cluster.events import ProgressState
-from corotui.cluster.phrasing import format_moment
+from corotui.cluster.phrasing import format_datetime
 from corotui.directory import Directory
-from corotui.directory.database import StateDatabase, newest_set_aside
+from corotui.directory.database import StateDatabase, newest_corrupt_database
 from corotui.directory.files import LocalWriteError
 from corotui.errors import known_errors
 from corotui.rollout.model import Outcome, RolloutStatus
@@ -176,7 +176,7 @@ class Journal:
         """
         now = time.time()
         has_ended = state in (ProgressState.DONE, ProgressState.SKIPPED)
-        with self.database.lazily() if has_ended else self.database:
+        with self.database.unsynced_transaction() if has_ended else self.database:
             self.database.executemany(
                 "INSERT INTO step (run, step, node, state, detail, at) VALUES (?, ?, ?, ?, ?, ?)",
                 [(run_id, step, node, state, detail, now) for node in nodes],
@@ -302,7 +302,7 @@ def describe_interrupted(directory: Directory) -> str:
         action = "finish it or roll it back"
     by = f" by {record.operator}" if record.operator else ""
     return (
-        f"{title}, started at {format_moment(record.began)}{by}, is unfinished. {progress} "
+        f"{title}, started at {format_datetime(record.began)}{by}, is unfinished. {progress} "
         f"Run `corotui recover` to {action}. No other change can be applied until then."
     )
 
@@ -312,7 +312,7 @@ def describe_lost_journal(directory: Directory) -> str:
 
     This is the case if a damaged state.db was set aside and no rollout has been recorded since.
     """
-    damaged = newest_set_aside(directory.state_dir)
+    damaged = newest_corrupt_database(directory.state_dir)
     if damaged is None:
         return ""
     with Journal(directory) as journal:

@@ -59,7 +59,7 @@ if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacem
 )
 """Stops Pacemaker, which first moves or stops its resources. Exits with 0 only if the daemon has stopped."""
 
-IS_BACK = (
+HAS_REJOINED = (
     "timeout 10 crm_mon -1 -n 2>/dev/null | "
     'grep -Eq "Node $(timeout 5 crm_node -n)( \\(.*\\))?: (online|standby|maintenance)"'
 )
@@ -71,7 +71,7 @@ _START_PACEMAKER = RemoteScript(
 if [ -d /run/systemd/system ]; then systemctl start pacemaker; else service pacemaker start; fi </dev/null >&2 || exit 1
 i=0
 while [ $i -lt "$1" ]; do
-  if [ -n "$(daemon_pids pacemakerd)" ] && {IS_BACK}; then exit 0; fi
+  if [ -n "$(daemon_pids pacemakerd)" ] && {HAS_REJOINED}; then exit 0; fi
   sleep 1
   i=$((i + 1))
 done
@@ -188,7 +188,7 @@ async def change(node: NodePlan, shell: Shell) -> str:
         await stop_pacemaker(shell)
     if node.packages is not None:
         if node.is_rollback:
-            await node.packages.bring_back(shell)
+            await node.packages.roll_back(shell)
         else:
             await node.packages.install(shell)
     await set_boot(node, shell)

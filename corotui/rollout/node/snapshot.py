@@ -60,7 +60,7 @@ key_directories() {
 }
 # The cmap does not show whether a quorum device is voting.
 quorum() { ! grep -q '^[[:space:]]*device' "$conf" || ask corosync-quorumtool -s -i; }
-section sums say_sums "$conf" "$conf$previous" "$key" "$key$previous"
+section sums print_sums "$conf" "$conf$previous" "$key" "$key$previous"
 section missing missing "$@"
 section key key_file
 section key-directories key_directories
@@ -170,7 +170,7 @@ _REQUIRED_SECTIONS = ("sums", "missing", "key", "conf", "conf-stat", "service", 
 
 def _require_complete(node: str, sections: Mapping[str, OutputSection]) -> None:
     """Raise WorkError if a required section is missing or incomplete."""
-    missing = [name for name in _REQUIRED_SECTIONS if not sections.get(name, MISSING_SECTION).is_whole]
+    missing = [name for name in _REQUIRED_SECTIONS if not sections.get(name, MISSING_SECTION).is_complete]
     if missing:
         hung, cut = describe_limits({name: section for name, section in sections.items() if name in _REQUIRED_SECTIONS})
         why = "; ".join((*hung, *cut)) or f"The output of the `{missing[0]}` check is missing"

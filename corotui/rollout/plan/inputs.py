@@ -17,7 +17,7 @@ from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import ConfNode, parse, running_nodes
 from corotui.conf.effects import ConfEffects, compute_effects, default_pings, is_encrypted
 from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents, diff_running
-from corotui.conf.summary import ConfSummary, summarise
+from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version
 from corotui.facts.model import NodeFacts
 from corotui.prerequisites.corosync import conf_environment
@@ -30,7 +30,7 @@ from corotui.source.releases import release_for
 from corotui.ssh.file_scripts import sha256_of
 
 
-def has_whole_map(running: Mapping[str, str], release: Version) -> bool:
+def has_complete_cmap(running: Mapping[str, str], release: Version) -> bool:
     """True if the daemon's cmap contains every setting of its file. This holds for 2.x and 3.x, but not for 1.x."""
     return release.grammar > 1 and "totem.version" in running
 
@@ -53,7 +53,7 @@ def running_diff(old: bytes | None, running: Mapping[str, str], new: bytes, rele
     daemon read it.
     """
     document = parse(new)
-    difference = diff_running(running, document, release=release) if has_whole_map(running, release) else None
+    difference = diff_running(running, document, release=release) if has_complete_cmap(running, release) else None
     if difference is None and old is not None:
         return diff_documents(parse(old), document, release=release)
     return difference
@@ -69,7 +69,7 @@ def unapplied_settings(conf: bytes, running: Mapping[str, str], release: Version
             return ("nodelist",)
         return tuple(change.what for change in difference.changes if change.apply_method != "none")
     # In 1.x, sections with the same name overwrite each other, so a missing key does not indicate a difference.
-    written = summarise(conf, release).cmap
+    written = summarize(conf, release).cmap
     return tuple(key for key, value in written.items() if key.startswith("totem.") and running.get(key, value) != value)
 
 
@@ -127,7 +127,7 @@ class PlanInputs:
     @cached_property
     def target_summary(self) -> ConfSummary:
         """The summary of the file to roll out."""
-        return summary.summarise(self.conf, self.target_release)
+        return summary.summarize(self.conf, self.target_release)
 
     @cached_property
     def target_effects(self) -> ConfEffects:
@@ -166,7 +166,7 @@ class PlanInputs:
     def summary_on(self, node: str) -> ConfSummary | None:
         """Return the summary of a node's current corosync.conf, or None if it has no such file."""
         conf = self.snapshots[node].conf
-        return None if conf is None else summary.summarise(conf, self.target_release)
+        return None if conf is None else summary.summarize(conf, self.target_release)
 
     def running_diff(self, node: str) -> ConfDiff | None:
         """Return the settings that change for a node's running daemon, or None if they cannot be determined."""
@@ -176,7 +176,7 @@ class PlanInputs:
     def has_unapplied_settings(self, node: str) -> bool:
         """True if a daemon with an incomplete cmap (1.x) is running with values that differ from its file."""
         snapshot = self.snapshots[node]
-        if snapshot.conf is None or has_whole_map(snapshot.cmap, self.target_release):
+        if snapshot.conf is None or has_complete_cmap(snapshot.cmap, self.target_release):
             return False
         return bool(unapplied_settings(snapshot.conf, snapshot.cmap, self.target_release))
 
@@ -283,7 +283,7 @@ class PlanInputs:
         started. A daemon that does not encrypt yet loads its key in the reload that enables encryption.
         """
         running = self.snapshots[node].cmap
-        if has_whole_map(running, self.target_release) and not is_encrypted(Cmap(running), self.target_release):
+        if has_complete_cmap(running, self.target_release) and not is_encrypted(Cmap(running), self.target_release):
             return False
         if self.key_changes(node):
             return True
@@ -331,7 +331,7 @@ def choose_service_actions(inputs: PlanInputs) -> ServiceActions:
         moved = ()
     if strictest is RequiredRestart.RELOAD and not one_version:
         # corosync-cfgtool(8): a reload with mixed versions is not supported
-        splits_cluster = any(change.parts_nodes for change in changes)
+        splits_cluster = any(change.splits_cluster for change in changes)
         strictest = RequiredRestart.STOP if splits_cluster else RequiredRestart.ROLLING
     by_node = {name: _service_action(inputs, name, required, strictest) for name in inputs.names}
     restarted = [name for name in required if by_node[name] is ServiceAction.RESTART]

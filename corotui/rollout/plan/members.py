@@ -169,7 +169,7 @@ class MemberPlanner:
         has_left = not snapshot.running and not snapshot.conf
         if has_left or not self._is_ours(snapshot):
             return None
-        own = summary.summarise(snapshot.conf or b"", self.inputs.target_release)
+        own = summary.summarize(snapshot.conf or b"", self.inputs.target_release)
         key = snapshot.key if own.key_path == self.inputs.target_summary.key_path else None
         return LeavingNode(
             record.node,
@@ -186,7 +186,7 @@ class MemberPlanner:
         """True if a former member has this cluster's configuration, or no configuration."""
         if snapshot.conf is None or snapshot.sha256_of(CONF_PATH) in self.inputs.known_digests:
             return True
-        own = summary.summarise(snapshot.conf, self.inputs.target_release)
+        own = summary.summarize(snapshot.conf, self.inputs.target_release)
         return own.cluster_name == self.inputs.target_summary.cluster_name and not own.is_package_sample
 
     def _refuse_unreachable(self) -> Iterator[Refusal]:

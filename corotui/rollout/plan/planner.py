@@ -75,7 +75,7 @@ async def plan_rollout(
     former_shells = shells.for_nodes(record.node.name for record in members.former)
     shells = shells.for_nodes(node.name for node in cluster.nodes)
     shells.raise_all()
-    target = summary.summarise(conf, release_for(facts, cluster.install))
+    target = summary.summarize(conf, release_for(facts, cluster.install))
     snapshots = await take_snapshots(shells, key_path=target.key_path, directories=target.directories)
     former = await on_nodes(former_shells, lambda shell: take_snapshot(shell, key_path=target.key_path))
 

@@ -65,7 +65,7 @@ def find_proxmox_refusals(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iter
             "Run `pvecm updatecerts` on the node that is outside the cluster, or rejoin it with `pvecm add --force`.",
         )
     if inputs.current_conf is not None and written:
-        present = summary.summarise(inputs.current_conf, inputs.target_release).node_names
+        present = summary.summarize(inputs.current_conf, inputs.target_release).node_names
         if present != inputs.target_summary.node_names:
             yield _proxmox_refusal(
                 "Nodes of a Proxmox VE cluster must be added and removed with pvecm, which also manages certificates "

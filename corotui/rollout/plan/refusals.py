@@ -47,7 +47,7 @@ def _refuse_mixed_versions(inputs: PlanInputs) -> Iterator[Refusal]:
     if len(inputs.series) > 1:
         yield Refusal(
             "version-mix",
-            f"The nodes have different versions of corosync: {by_name(inputs.versions)}.",
+            f"The nodes have different versions of corosync: {format_nodes_by_value(inputs.versions)}.",
             next_step="Install the same version on all nodes.",
         )
     strict = [name for name, facts in inputs.facts.items() if facts.corosync.enforces_encryption]
@@ -69,7 +69,7 @@ def refuse_unready(build: str) -> Refusal:
     )
 
 
-def by_name(names: Mapping[str, Sequence[str]]) -> str:
+def format_nodes_by_value(names: Mapping[str, Sequence[str]]) -> str:
     """Format values and their nodes as "3.1.7 on node1, node2; 3.1.9 on node3"."""
     return "; ".join(f"{what} on {', '.join(nodes)}" for what, nodes in sorted(names.items()))
 

@@ -33,7 +33,7 @@ from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.rollout.plan.proxmox_refusals import PVE_CONF
-from corotui.rollout.plan.refusals import by_name
+from corotui.rollout.plan.refusals import format_nodes_by_value
 
 DIRECTORY = "this directory"
 """Placeholder for the node name in a step that runs on the operator's machine."""
@@ -223,9 +223,8 @@ def find_drift(inputs: PlanInputs) -> tuple[str, ...]:
 def _mixed_releases(inputs: PlanInputs) -> Iterator[str]:
     """Report different releases of one major version. Different major versions are refused instead."""
     if len(inputs.versions) > 1 and len(inputs.series) == 1:
-        yield (
-            f"A reload is not possible, because the nodes run different corosync releases ({by_name(inputs.versions)})."
-        )
+        releases = format_nodes_by_value(inputs.versions)
+        yield f"A reload is not possible, because the nodes run different corosync releases ({releases})."
 
 
 def _manual_edits(inputs: PlanInputs) -> Iterator[str]:

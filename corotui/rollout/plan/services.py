@@ -37,7 +37,7 @@ from corotui.rollout.plan.forecast import (
 from corotui.rollout.plan.inputs import (
     PlanInputs,
     ServiceActions,
-    has_whole_map,
+    has_complete_cmap,
     running_diff,
     running_links,
 )
@@ -170,7 +170,7 @@ def _refuse_incompatible_settings(inputs: PlanInputs, affected: Sequence[str], o
     for name in affected:
         own = inputs.snapshots[name].conf
         maps = (inputs.snapshots[other].cmap for other in sorted(inputs.main_ring - together - {name}))
-        running = next((cmap for cmap in maps if has_whole_map(cmap, inputs.target_release)), {})
+        running = next((cmap for cmap in maps if has_complete_cmap(cmap, inputs.target_release)), {})
         difference = running_diff(None, running, own or b"", inputs.target_release)
         if own is None or difference is None:
             continue
@@ -179,7 +179,7 @@ def _refuse_incompatible_settings(inputs: PlanInputs, affected: Sequence[str], o
             change
             for change in difference.changes
             # A different address isolates the node only if the cluster has no other link.
-            if change.parts_nodes or (links == {change.moved_link} and _is_other_address(change))
+            if change.splits_cluster or (links == {change.moved_link} and _is_other_address(change))
         ]
         if separating:
             yield Refusal(

@@ -53,7 +53,7 @@ async def take_situation(
     _require(shells, facts, needed or [node.name for node in cluster.nodes])
     reached = replace(cluster, nodes=tuple(node for node in cluster.nodes if node.name in reachable.ok))
     release = release_for(facts, cluster.install)
-    key_path = summary.summarise(conf or b"", release).key_path
+    key_path = summary.summarize(conf or b"", release).key_path
     snapshots = await take_snapshots(reachable, key_path=key_path)
     base = conf
     if base is None:
@@ -61,7 +61,7 @@ async def take_situation(
     if base is None:
         raise RefusedError("There is no corosync.conf on any node or in the cluster directory.")
     base = PlanInputs(reached, base, facts, snapshots).current_conf or base
-    running_key_path = summary.summarise(base, release).key_path
+    running_key_path = summary.summarize(base, release).key_path
     if running_key_path != key_path:
         snapshots = await take_snapshots(reachable, key_path=running_key_path)
     current = await ring_query.query_ring(reachable, expected_ring(cluster.nodes, base, release))

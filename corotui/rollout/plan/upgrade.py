@@ -158,7 +158,7 @@ def choose_version(versions: Mapping[str, PackageVersions], to: str) -> str:
     A node that already has the version does not need a repository that offers it.
     """
     _refuse_missing({name: packages.version for name, packages in versions.items()})
-    offered = [(*packages.complete(), packages.version) for packages in versions.values()]
+    offered = [(*packages.installable_versions(), packages.version) for packages in versions.values()]
     common = [version for version in dict.fromkeys(offered[0]) if all(version in offer for offer in offered)]
     matching = [version for version in common if not to or to in (version, upstream_version(version))]
     if matching:

@@ -222,7 +222,7 @@ cat "/etc/corosync/qnetd/nssdb/cluster-$1.crt"
 already created /run/corotui, which only root can access."""
 
 
-async def look_at_host(shell: Shell, cluster_name: str) -> QnetdHost:
+async def query_host(shell: Shell, cluster_name: str) -> QnetdHost:
     """Return the state of the qnetd host. Changes nothing. Raises the errors of `Shell.run`."""
     facts = await gather_facts(shell)
     sections = await _QUERY_HOST.run(shell, cluster_name)
@@ -287,7 +287,7 @@ timeout 5 bash -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2"
 """
 
 
-def describe_undo(error: BaseException, problems: Sequence[str]) -> None:
+def describe_rollback(error: BaseException, problems: Sequence[str]) -> None:
     """Add the result of the rollback to each error. `problems` is empty if the rollback succeeded."""
     for known in known_errors(error):
         if problems:
@@ -428,7 +428,7 @@ class DeviceChange:
 def _is_in_progress(run: RunRecord, directory: Directory) -> bool:
     """True if a process is still working on the run. It holds no lock between some steps, so its PID is checked."""
     holder = LockHolder("", str(directory.path), run.pid, run.began, boot=run.plan.get("boot", ""))
-    return run.state is RunState.RUNNING and (directory.is_locked or holder.runs_beside)
+    return run.state is RunState.RUNNING and (directory.is_locked or holder.is_other_local_process)
 
 
 def interrupted_change(directory: Directory) -> DeviceChange | None:

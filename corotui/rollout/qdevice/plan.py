@@ -156,7 +156,7 @@ class QnetdHost:
     """Addresses of the nodes that are connected under this cluster's name."""
 
 
-def steps_of_adding(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
+def steps_to_add(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
     """Yield the steps in an order that keeps quorum: certificates, configuration and reload, then the service.
 
     The service fails if it starts before its certificates and configuration exist.
@@ -223,7 +223,7 @@ def steps_of_adding(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> 
     )
 
 
-def steps_of_removing(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
+def steps_to_remove(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
     """Yield the steps that remove the device.
 
     If a running corosync-qdevice loses its configuration, it exits without unregistering, and corosync lists it until

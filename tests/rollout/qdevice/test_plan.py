@@ -29,8 +29,8 @@ from corotui.rollout.qdevice.plan import (
     quorum_of,
     raise_if_host_refused,
     raise_if_refused,
-    steps_of_adding,
-    steps_of_removing,
+    steps_to_add,
+    steps_to_remove,
     with_device,
     without_device,
 )
@@ -191,14 +191,14 @@ def test_steps_are_ordered_to_keep_quorum() -> None:
     after = quorum_of(result.data, DEFAULT_RELEASE, 3)
     names = ("node1", "node2", "node3")
     plan = QdevicePlan("add", "db", "arbiter", names, result.data, "lms", packages_missing=("node2",))
-    steps = list(steps_of_adding(host(installed=False, active=False), plan, after))
+    steps = list(steps_to_add(host(installed=False, active=False), plan, after))
     assert [step.step for step in steps] == [STEPS[0], STEPS[0], *STEPS[1:]]
     assert "Install corosync-qnetd" in steps[0].what
     assert "authority" in steps[0].what
     assert steps[1].where == "node2"
     assert all(step.undo and step.risk and step.command for step in steps)
-    removing = list(steps_of_removing(plan, after))
+    removing = list(steps_to_remove(plan, after))
     assert [step.step for step in removing] == ["service", "configuration", "certificates"]
     # If the nodes need the device's votes, the reload has to lower the expected votes first.
-    needed = list(steps_of_removing(replace(plan, stops_first=False), after))
+    needed = list(steps_to_remove(replace(plan, stops_first=False), after))
     assert [step.step for step in needed] == ["configuration", "service", "certificates"]

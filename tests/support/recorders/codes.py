@@ -37,7 +37,7 @@ CHECKS = {
     "doctor.diagnose:diagnose": "doctor",
     "prerequisites:findings": "prerequisites",
     "network.findings:findings": "network",
-    "network.verdict.report.probe_report:report_probe": "probe",
+    "network.causes.report.probe_report:report_probe": "probe",
     "network.probe_report:report_probe": "probe",
     "ring.membership:merge_views": "status",
     "ring.resources:with_pacemaker": "pacemaker",

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from corotui.cluster.model import Node
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.conf.summary import summarise
+from corotui.conf.summary import summarize
 from corotui.errors import NodeUnreachableError
 from corotui.ring.model import NodeView, Ring
 from corotui.ssh.local import LocalShell
@@ -224,7 +224,7 @@ def view(machine: Machine, members: tuple[str, ...], *, quorate: bool = True) ->
         votes=1,
         total_votes=len(members),
         quorum=2,
-        settings=summarise(loaded, DEFAULT_RELEASE).cmap,
+        settings=summarize(loaded, DEFAULT_RELEASE).cmap,
     )
 
 

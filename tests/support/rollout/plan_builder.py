@@ -10,8 +10,8 @@ from typing import Any
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import Cluster, Node
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
-from corotui.conf.generate import NodeSpec, RingSpec, generate_conf
-from corotui.conf.summary import summarise
+from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
+from corotui.conf.summary import summarize
 from corotui.directory import Directory
 from corotui.facts.daemons import Service
 from corotui.facts.model import Address, Corosync, Interface, NodeFacts
@@ -52,7 +52,7 @@ def ring_conf(count: int = 3, *, version: int | None = 1, extra: str = "", after
     """Return a corosync.conf for `count` nodes. `extra` goes into the totem section, and `after` at the end."""
     nodes = tuple(NodeSpec(f"node{number}", number, (f"10.0.0.{number}",)) for number in range(1, count + 1))
     line = "" if version is None else f"    config_version: {version}\n"
-    text = generate_conf(RingSpec("db", nodes)).replace(b"    config_version: 1\n", (line + extra).encode())
+    text = generate_conf(ClusterSpec("db", nodes)).replace(b"    config_version: 1\n", (line + extra).encode())
     return text + after.encode()
 
 
@@ -72,7 +72,7 @@ def on_node(
     """Return a snapshot with the file `data` and a daemon that has loaded `running` (None if stopped)."""
     cmap: dict[str, str] = {}
     if running is not None:
-        cmap = dict(summarise(running, DEFAULT_RELEASE).cmap)
+        cmap = dict(summarize(running, DEFAULT_RELEASE).cmap)
         cmap |= {f"runtime.members.{number}.status": "joined" for number in members}
         number = int(name.removeprefix("node"))
         cmap |= {"runtime.votequorum.this_node_id": str(number), "nodelist.local_node_pos": str(number - 1)}

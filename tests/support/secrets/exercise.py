@@ -13,7 +13,7 @@ _COMMAND_SIZE = (160, 48)  # columns and rows; wide enough for a key to fit on o
 _CONSOLE_SIZE = (80, 24)
 
 
-def run_verb(ground: Ground, *words: str) -> bytes:
+def run_command(ground: Ground, *words: str) -> bytes:
     """Run a command in a terminal, answer its prompts, and return all of its output."""
     answers = {
         b"sudo password for": ground.sudo_password.value.decode(),
@@ -46,9 +46,9 @@ def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
     """
     with terminal(directory, size=_CONSOLE_SIZE, environment=ground.environ) as session:
         passphrase_prompt = "is protected by a passphrase"  # appears immediately if the directory was opened before
-        assert session.read(
-            lambda: "↵" in session.screen.lines[-1] or passphrase_prompt in session.screen.words
-        ), session.screen.text
+        assert session.read(lambda: "↵" in session.screen.lines[-1] or passphrase_prompt in session.screen.words), (
+            session.screen.text
+        )
         if passphrase_prompt not in session.screen.words:
             session.press("Enter")
         for text, secret in (

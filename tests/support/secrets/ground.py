@@ -113,7 +113,7 @@ def _make_directories(ground: Ground) -> None:
         (path / "corosync.conf").write_text(conf)
 
 
-def left_on_nodes(ground: Ground) -> Iterator[tuple[str, bytes]]:
+def node_files(ground: Ground) -> Iterator[tuple[str, bytes]]:
     """Yield (location, content) for each node's logs, and its files that changed since the secrets were planted."""
     record = instances.load(ground.practice.name)
     assert record is not None
@@ -140,7 +140,7 @@ def _changed_files(folder: Path, node: str, top: str, since: float) -> Iterator[
                 continue  # deleted in the meantime, or not readable
 
 
-def left_at_the_operator(ground: Ground) -> Iterator[tuple[str, bytes]]:
+def operator_files(ground: Ground) -> Iterator[tuple[str, bytes]]:
     """Yield (location, content) for each of the operator's files, including state.db and its journal."""
     for path in sorted(ground.root.rglob("*")):
         if path.is_file():

@@ -12,8 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from corotui.facts.model import Firewall, NodeFacts
+from corotui.network.causes import Cause, find_causes
 from corotui.network.probing.observations import EndState, Observations, SendError
-from corotui.network.verdict import Cause, find_causes
 from tests.support.facts_builder import facts
 from tests.support.simulated_probe import SimulatedFault, between, into, out_of, simulate
 
