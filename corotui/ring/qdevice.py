@@ -447,7 +447,7 @@ def _unread(reports: Sequence[QdeviceReport]) -> Finding:
     first = reports[0]
     return Finding(
         Severity.WARNING,
-        "qdevice-settings-outdated",
+        "qdevice-settings-unread",
         f"The running corosync-qdevice settings differ from corosync.conf on {joined([r.node for r in reports])}.",
         node=first.node if len(reports) == 1 else None,
         why=(
