@@ -92,7 +92,7 @@ class QdeviceReport:
     """The daemon's status; None if it does not respond."""
     certificate: Certificate | None = None
     """The cluster certificate; None if it is missing or could not be read."""
-    certificates_readable: bool = False
+    tells_certificates: bool = False
     """Whether the certificates could be listed. This requires root and a working certutil."""
     ca: Certificate | None = None
     """The qnetd CA certificate; None if it is missing or could not be read."""
@@ -224,7 +224,7 @@ def parse_report(node: str, sections: Mapping[str, OutputSection]) -> QdeviceRep
         enabled=unit.enabled == "enabled",
         status=parse_status(text("device-tool")),
         certificate=parse_certificate(certificate.text),
-        certificates_readable=bool(certificate.text.strip()) and not certificate.timed_out,
+        tells_certificates=bool(certificate.text.strip()) and not certificate.timed_out,
         ca=parse_certificate(text("device-ca")),
         clock=parse_int(text("device-clock").strip()),
         unreachable=_connection_error(reach.text) if failed else "",
@@ -356,7 +356,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
         manual=f"Run `corotui qdevice add {report.host}`. The device stays in corosync.conf.",
     )
     if certificate is None:
-        if report.votes or not report.certificates_readable:
+        if report.votes or not report.tells_certificates:
             return
         yield Finding(
             Severity.ERROR,
