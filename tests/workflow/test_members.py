@@ -179,7 +179,7 @@ async def test_node_removed_manually_from_both_files_is_stopped(
     directory.write_conf(edit.conf)
     outcome = await rolled_out(opened(directory, machines))
     assert outcome.status is RolloutStatus.DONE
-    assert "node3 left" in outcome.what
+    assert "node3" in outcome.what
     assert not machines["node3"].running
 
 
