@@ -75,7 +75,7 @@ def running(name: str) -> Resource:
 
 
 def test_header_lists_running_resources_if_they_fit() -> None:
-    lines = [header(width, running("db"), running("vip")) for width in (80, 60)]
+    lines = [header(width, running("db"), running("vip")) for width in (80, 50)]
     assert ["db and vip running" in line for line in lines] == [True, False]
     assert all("quorate, 3 of 3 members" in line for line in lines)
 

@@ -180,7 +180,7 @@ def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> Non
         assert ui.screen.text.count("✗ unreachable") == 3
 
 
-def test_the_doctor_finds_a_firewall_and_fixes_it(ring: PracticeCluster, tmp_path: Path) -> None:
+def test_doctor_finds_and_fixes_a_firewall(ring: PracticeCluster, tmp_path: Path) -> None:
     where = directory(ring, tmp_path / "db")
     conf = execute(ring.name, "node1", ["cat", "/etc/corosync/corosync.conf"]).stdout
     (where / "corosync.conf").write_bytes(conf)

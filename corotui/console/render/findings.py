@@ -83,10 +83,10 @@ def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
 
 
 def summarize_findings(findings: Sequence[Finding]) -> str:
-    """Return the counts of findings, such as "2 to fix, 1 info, 14 passed"."""
+    """Return the counts of findings, such as "2 to fix, 1 info, 14 ok"."""
     severities = [finding.severity for finding in findings]
     to_fix = severities.count(Severity.ERROR) + severities.count(Severity.WARNING)
-    counts = ((to_fix, "to fix"), (severities.count(Severity.INFO), "info"), (severities.count(Severity.OK), "passed"))
+    counts = ((to_fix, "to fix"), (severities.count(Severity.INFO), "info"), (severities.count(Severity.OK), "ok"))
     return ", ".join(f"{count} {label}" for count, label in counts if count)
 
 
