@@ -73,8 +73,8 @@ def unmet_requirements() -> list[str]:
     return obstacles() or [f"The package {package} is missing." for package in missing_packages()]
 
 
-def ensure_requirements(*, ask: Callable[[str], bool], report: EventSink = ignore_event) -> None:
-    """Check that practice nodes can run here, and install missing packages if the `ask` prompt is confirmed.
+def ensure_requirements(*, confirm: Callable[[str], bool], report: EventSink = ignore_event) -> None:
+    """Check that practice nodes can run here, and install missing packages if `confirm` returns True.
 
     Raises RefusedError if practice nodes cannot run or if the packages may not be installed.
     """
@@ -85,7 +85,9 @@ def ensure_requirements(*, ask: Callable[[str], bool], report: EventSink = ignor
     if not packages:
         return
     names = " ".join(packages)
-    if not find_program("apt-get") or not ask(f"Practice nodes need the packages {names}. Install them with apt-get?"):
+    if not find_program("apt-get") or not confirm(
+        f"Practice nodes need the packages {names}. Install them with apt-get?"
+    ):
         raise RefusedError(
             f"Practice nodes need these packages: {names}.",
             next_step=f"Install them with `apt-get install {names}`, or run the command again with --yes.",

@@ -179,20 +179,20 @@ def up(
     shape: Shape | None = None,
     *,
     directory: Path | None = None,
-    ask: Callable[[str], bool] = decline,
+    confirm: Callable[[str], bool] = decline,
     report: EventSink = ignore_event,
 ) -> PracticeCluster:
     """Create a practice cluster, or add missing nodes to a running one. Do nothing if it already matches `shape`.
 
     `directory` is the cluster directory and must be new or empty. By default it is created under the state directory.
-    `ask` is called to confirm the installation of system packages. If creation is interrupted, everything is removed.
+    `confirm` approves the installation of system packages. If creation is interrupted, everything is removed.
 
     Raises RefusedError if a cluster with this name is running with a different shape, or if the host cannot run
     practice nodes.
     """
     validate_name(name)
     shape = (shape or Shape()).validated()
-    host_requirements.ensure_requirements(ask=ask, report=report)
+    host_requirements.ensure_requirements(confirm=confirm, report=report)
     with instances.lock(f"instance-{name}", wait=False):
         record = instances.load(name)
         if record is not None and _is_up(record):

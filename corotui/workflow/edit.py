@@ -84,13 +84,13 @@ class Edit(Operations):
         if options != self.state.plan_options:
             self.store.update(plan_options=options, plan=None)
 
-    def propose_conf(self, *, anew: bool = False) -> bytes:
+    def propose_conf(self, *, from_scratch: bool = False) -> bytes:
         """Set and return `state.proposed_conf`: the existing corosync.conf with the selected links, or a new file.
 
-        `anew` generates a new file even if one exists. Raises UsageError if no link reaches every node, and
+        `from_scratch` generates a new file even if one exists. Raises UsageError if no link reaches every node, and
         RefusedError if the links cannot be changed in the existing file.
         """
-        conf = proposed_conf(self.state, from_scratch=anew)
+        conf = proposed_conf(self.state, from_scratch=from_scratch)
         self.store.update(proposed_conf=conf)
         return conf
 

@@ -39,7 +39,9 @@ class FakeLifecycle:
     state: str = "up"
     lost_supervisor: bool = False
 
-    def up(self, name: str, shape: Shape, *, directory: Path | None, ask: object, report: object) -> PracticeCluster:
+    def up(
+        self, name: str, shape: Shape, *, directory: Path | None, confirm: object, report: object
+    ) -> PracticeCluster:
         assert callable(report)
         report(Note(text="A progress note."))
         self.calls.append(("up", name, shape, directory))

@@ -38,7 +38,7 @@ def test_ensure_requirements_refuses_unprivileged_user(monkeypatch: pytest.Monke
     (reason,) = host_requirements.obstacles()
     assert "sudo" in reason
     with pytest.raises(RefusedError) as refused:
-        host_requirements.ensure_requirements(ask=lambda question: True)
+        host_requirements.ensure_requirements(confirm=lambda question: True)
     assert refused.value.what == reason
 
 
@@ -90,7 +90,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Packages:
 
 def test_missing_packages_are_installed_after_one_prompt(machine: Packages) -> None:
     questions: list[str] = []
-    host_requirements.ensure_requirements(ask=lambda question: not questions.append(question))
+    host_requirements.ensure_requirements(confirm=lambda question: not questions.append(question))
     (question,) = questions
     assert "debootstrap systemd-container" in question
     assert machine.commands == ["-y", "update", "-y"]
@@ -102,5 +102,5 @@ def test_uninstalled_packages_are_refused_with_install_command(machine: Packages
     if not apt:
         machine.missing.add("apt-get")
     with pytest.raises(RefusedError, match=r"apt-get install debootstrap systemd-container.*--yes"):
-        host_requirements.ensure_requirements(ask=lambda question: not apt)
+        host_requirements.ensure_requirements(confirm=lambda question: not apt)
     assert machine.commands == []

@@ -162,7 +162,7 @@ class FakeWorkflow(Workflow):
         self._call("set_plan_options", options)
         self.update(plan_options=options)
 
-    def propose_conf(self, *, anew: bool = False) -> bytes:
+    def propose_conf(self, *, from_scratch: bool = False) -> bytes:
         self._call("propose_conf")
         self.update(proposed_conf=CONF)
         return CONF

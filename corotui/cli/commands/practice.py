@@ -58,10 +58,12 @@ def _start_cluster(args: argparse.Namespace, out: Output) -> PracticeCluster:
     given = vars(args)
     shape = Shape(**{key: given[key] for key in _SHAPE if key in given})
 
-    def ask(question: str) -> bool:
+    def confirm(question: str) -> bool:
         return bool(given.get("yes")) or prompt_yes_no(out, question)
 
-    return lifecycle.up(args.name, shape, directory=given.get("directory"), ask=ask, report=partial(print_note, out))
+    return lifecycle.up(
+        args.name, shape, directory=given.get("directory"), confirm=confirm, report=partial(print_note, out)
+    )
 
 
 def _status(args: argparse.Namespace, out: Output) -> int:

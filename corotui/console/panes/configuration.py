@@ -308,7 +308,7 @@ class ConfigurationPane(StepPane):
         self.console.confirm("Regenerate the configuration", self._propose, text="\n".join((text, *changes)))
 
     def _propose(self) -> None:
-        self.conf.load(self.workflow.edit.propose_conf(anew=True))
+        self.conf.load(self.workflow.edit.propose_conf(from_scratch=True))
 
     def text_to_copy(self) -> tuple[str, str]:
         return self.conf.data.decode("utf-8", "replace"), "corosync.conf"
