@@ -39,7 +39,10 @@ def cache_folder() -> Path:
 
 
 async def fetch_all(releases: Sequence[Release], *, mirror: str = "", cache: Path | None = None) -> dict[str, Path]:
-    """Fetch all archives concurrently and return their paths by component. The first failure cancels the rest."""
+    """Fetch all archives concurrently and return their paths by component.
+
+    If one download fails, the others are cancelled.
+    """
     paths = await gather_or_raise([fetch(release, mirror=mirror, cache=cache) for release in releases])
     return {release.component: path for release, path in zip(releases, paths, strict=True)}
 

@@ -30,7 +30,7 @@ _BY_SERIES: Mapping[int, tuple[str, ...]] = {
 
 
 def dependency_names(release: Release, form: str, *, systemd: bool = True) -> tuple[str, ...]:
-    """Return the names of the build dependencies. `form` is "deb", "rpm" or "prefix".
+    """Return the names of the build dependencies. `form` is the package format: "deb", "rpm" or "prefix".
 
     Pass `systemd=False` for a node that uses SysV init.
     """
@@ -111,7 +111,7 @@ class PlatformPlan:
     from_distribution: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Packages of the distribution that are used instead of a build, by component."""
     available_from_distribution: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Suitable distribution packages for components that are built anyway, by component."""
+    """Distribution packages, by component, that could be used instead of building that component."""
     build_dependencies: tuple[str, ...] = ()
     """Packages of the distribution that the build needs."""
     missing_dependencies: tuple[str, ...] = ()
@@ -134,12 +134,12 @@ class PlatformPlan:
 
 @dataclass(frozen=True, slots=True)
 class BuildPlan:
-    """The plan for all nodes."""
+    """The build and installation plan for all nodes of a cluster."""
 
     releases: tuple[Release, ...]
     """Releases to fetch, in build order."""
     platforms: tuple[PlatformPlan, ...]
-    """One plan for each platform, in the order of the nodes."""
+    """One plan for each platform, in the order in which the platforms first occur in the list of nodes."""
 
     def to_json(self) -> dict[str, object]:
         return {
@@ -162,7 +162,7 @@ class BuildResult:
 
     plan: BuildPlan
     packages: Mapping[str, tuple[Package, ...]]
-    """The packages by build node."""
+    """The built packages, keyed by the name of the node that built them."""
 
 
 def platform_of(facts: NodeFacts) -> Platform:
@@ -219,7 +219,7 @@ def _plan_platform(
     options: BuildOptions,
     packages: Mapping[str, NodePackages],
 ) -> PlatformPlan:
-    """Return the plan for the nodes `names` of one platform. `facts` describes the build node."""
+    """Return the build plan for the nodes in `names`, which share one platform. `facts` describes their build node."""
     builder = facts.node
     installed, available = packages.get(builder, (facts.packages, {}))
     offers = {**available, **installed}

@@ -48,7 +48,7 @@ def first_error(lines: Sequence[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Builder:
-    """A build node that is ready to build."""
+    """Runs builds on a build node whose build account and build dependencies are already set up."""
 
     shell: Shell
     os: Os

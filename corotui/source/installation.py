@@ -35,19 +35,19 @@ from corotui.ssh.shell import Shell
 
 @dataclass(frozen=True, slots=True)
 class PackageBaseline:
-    """The packages of one node before an installation."""
+    """The packages that a node had before corotui installed its own, recorded so that they can be restored."""
 
     node: str
     form: str
     """Package format: "deb", "rpm" or "prefix"."""
     packages: Mapping[str, str]
-    """The version of every package before the first transaction, by name."""
+    """The version of every package, by name, before corotui first ran the package manager."""
     ours: tuple[str, ...]
     """Names of the packages that corotui built and installed."""
     directories: tuple[str, ...] = ()
     """Directories that did not exist and were created."""
     after: Mapping[str, str] | None = None
-    """The version of every package after the last transaction, by name. None if no transaction has finished."""
+    """The version of every package, by name, after corotui last ran the package manager, or None if not recorded."""
     complete: bool = False
     """True if the built packages have been installed, and not only the build dependencies."""
 
@@ -70,7 +70,10 @@ class PackageBaseline:
         return tuple(to_remove), to_reinstall
 
     def with_changes_of_others(self, current: Mapping[str, str]) -> PackageBaseline:
-        """Return the baseline for another transaction, updated so that a rollback keeps changes made by others."""
+        """Return a copy of this baseline that includes the package changes made outside corotui.
+
+        Call this before running the package manager again, so that a rollback does not revert those changes.
+        """
         if not self.packages:
             return self
         after = self._known_after(current)
@@ -80,7 +83,7 @@ class PackageBaseline:
         return replace(self, packages=packages, after=current)
 
     def _known_after(self, current: Mapping[str, str]) -> Mapping[str, str]:
-        """Return the packages that are known to have been installed after the last transaction."""
+        """Return the packages that are known to have been on the node after corotui last ran the package manager."""
         if self.after is not None:
             return self.after
         present = {name: version for name, version in self.packages.items() if name in current}
@@ -157,7 +160,10 @@ COMPLETE_INSTALLATION = (
     "; ".join(f"[ -d {path} ] || install -d -m {mode} {path}" for path, mode in DIRECTORIES)
     + "; ldconfig; systemctl daemon-reload 2>/dev/null; :"
 )
-"""Post-installation steps that the built packages need. The command is harmless after other packages."""
+"""A shell command that completes the installation of the built packages.
+
+It is also safe to run after installing the distribution's packages.
+"""
 
 TOOLS = "tools"
 SEND = "send"
@@ -190,7 +196,10 @@ class NodeInstallation:
     installed: bool = False
     """True if the built packages were installed in this run."""
     is_first_install: bool = True
-    """False if corotui completed an earlier installation on the node. A failure does not roll that one back."""
+    """False if corotui has already completed an installation on this node in an earlier run.
+
+    In that case, a failure does not trigger a rollback.
+    """
 
     def __post_init__(self) -> None:
         self.manager = package_manager_for(self.facts.os, self.package_format)
@@ -215,7 +224,7 @@ class NodeInstallation:
         return False
 
     async def is_needed(self) -> bool:
-        """False if exactly these builds are already installed and corosync reports the expected version."""
+        """False if the node already has the builds in `packages` and corosync reports the expected version."""
         needed = not await self.has_builds() or await self._installed_version() != self.version
         if not needed:
             for step in (SEND, DRY_RUN, INSTALL):
@@ -223,7 +232,7 @@ class NodeInstallation:
         return needed
 
     async def has_builds(self) -> bool:
-        """True if exactly these builds are installed."""
+        """True if every package in `packages` is installed on the node with the same build ID."""
         names = [package.name for package in self.packages]
         marks = await self.shell.run(self.manager.build_ids(names), privileged=True, timeout=60)
         installed = set(marks.text.split("\n"))
@@ -260,9 +269,9 @@ class NodeInstallation:
         self.baselines.save(self.baseline)
 
     async def save_result(self, *, complete: bool = False) -> None:
-        """Record the packages after a transaction, to distinguish them from packages that others install later.
+        """Record the package list after a package manager run, so that later changes by others can be recognized.
 
-        `complete` is True if the built packages are now installed. Later calls never reset it.
+        `complete` is True if the built packages are now installed. Once recorded as True, it stays True.
         """
         assert self.baseline is not None
         self.baseline = replace(
@@ -338,7 +347,7 @@ class NodeInstallation:
         await self.shell.run(f"rm -rf {SENT} {FOLDER}/run && rmdir {FOLDER} 2>/dev/null; :", privileged=True)
 
     async def _snapshot(self) -> dict[str, str]:
-        """Return all installed packages.
+        """Return the version of every package installed on the node, by name.
 
         An empty list is an error, because a rollback would then treat every package as installed by corotui.
         """
@@ -379,7 +388,7 @@ class NodeInstallation:
 
     @contextmanager
     def _step(self, step: str, detail: str, *, done: str, limit: float | None = None) -> Iterator[None]:
-        """Report the progress of a step: `detail` while it runs, then `done` or the error."""
+        """Report the progress of a step, showing `detail` while it runs and `done` or the error when it ends."""
         self.report_step(step, ProgressState.RUNNING, detail, limit)
         try:
             yield

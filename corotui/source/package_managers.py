@@ -166,7 +166,7 @@ class Zypper:
 
 
 class Prefix:
-    """The fallback without a supported package manager: unpacks under /usr/local and records the installed files."""
+    """Installs under /usr/local and records the installed files, for systems without a supported package manager."""
 
     def list_installed(self) -> str:
         print_mark = '[ -e "$f" ] && echo "corotui-${f%.mark} $(cat "$f")"'
@@ -232,7 +232,7 @@ def package_manager_for(os: Os, form: str) -> PackageManager:
 
 
 def _prefix_names(file: str) -> tuple[str, str]:
-    """Return the component and the key from a file name of the form COMPONENT-VERSION-KEY.tar.gz."""
+    """Return the component name and the build key from a file name of the form COMPONENT-VERSION-KEY.tar.gz."""
     stem = file.rsplit("/", 1)[-1].removesuffix(".tar.gz")
     rest, _, key = stem.rpartition("-")
     return rest.rpartition("-")[0], key
@@ -242,7 +242,10 @@ _REASONS = ("E:", "Error", "error:", "Problem", "dpkg: error", "No space")
 """Prefixes of the lines in which a package manager reports why it failed."""
 
 _UNMET = ("Depends:", "nothing provides", "o space left", "is not signed")
-"""Substrings of lines that identify a missing or rejected item. These lines come first in a summary."""
+"""Substrings that mark package manager output about a missing dependency or a rejected package.
+
+Matching lines are listed first in an error summary.
+"""
 
 _MAX_SENTENCES = 4
 _MAX_CHARACTERS = 600

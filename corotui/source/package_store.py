@@ -29,9 +29,9 @@ class Package:
     name: str
     version: str
     key: str
-    """The key of the job that built the package."""
+    """The hash that identifies the build job that produced the package (see `Job.key`)."""
     file: str
-    """The file name in the store."""
+    """The name of the package file in the local PackageStore."""
     sha256: str
     """SHA-256 of the file in hex digits."""
     size: int

@@ -213,7 +213,9 @@ async def remove(
 async def baselines_recorded(
     shells: Shells, facts: Mapping[str, NodeFacts], directory: Directory, packages: Mapping[str, tuple[Package, ...]]
 ) -> AsyncIterator[None]:
-    """Record the nodes' packages around a block that installs built packages, so that `remove` can restore them.
+    """Record each node's package list before and after the `with` block, which installs built packages.
+
+    `remove` uses these records to restore the original packages.
 
     A node on which the block does not install the packages keeps its previous baseline.
     """
@@ -259,7 +261,10 @@ def refuse_if_corosync_running(facts: Mapping[str, NodeFacts]) -> None:
 
 
 async def _install_on_nodes(installations: Sequence[NodeInstallation], store: PackageStore) -> None:
-    """Finish each step on all nodes before the next, so that a failed dry run prevents installation everywhere."""
+    """Install the packages on the nodes, finishing each step on all nodes before starting the next step.
+
+    If the dry run fails on any node, no node installs the packages.
+    """
     _raise_failures(await on_all_nodes(installations, lambda installation: installation.send(store)), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.dry_run), installations)
     _raise_failures(await on_all_nodes(installations, NodeInstallation.save_baseline), installations)

@@ -23,7 +23,10 @@ _SYSTEMD_UNITS = {"deb": "/usr/lib/systemd/system", "prefix": "/etc/systemd/syst
 
 
 def needs_common(release: Release) -> bool:
-    """True if the release relies on merged tentative definitions, which need -fcommon in gcc 10 and later."""
+    """True if the release must be compiled with -fcommon on gcc 10 and later.
+
+    Such releases define the same global variable in several files and rely on the linker to merge the definitions.
+    """
     return release.component == "corosync" and release.major < 3
 
 
@@ -79,11 +82,11 @@ class Job:
     release: Release
     platform: Platform
     package_format: str
-    """`"deb"`, `"rpm"` or `"prefix"`."""
+    """The package format: "deb", "rpm" or "prefix"."""
     base: str
     """The directory on the build node that contains the directories of all jobs."""
     dependencies: tuple[Job, ...] = ()
-    """Jobs whose staged trees this one is built against."""
+    """The jobs that build the libraries this job needs. It is compiled against their staging directories."""
 
     @property
     def key(self) -> str:
@@ -117,12 +120,12 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class BuildStep:
-    """A step of a job."""
+    """One step of a build job, such as running ./configure."""
 
     name: str
-    """`"unpack"`, `"configure"`, `"make"` or `"package"`."""
+    """The name of the step: "unpack", "configure", "make" or "package"."""
     command: str
-    """One sh command line."""
+    """The shell command line that performs the step."""
 
 
 def make_jobs(releases: Sequence[Release], platform: Platform, package_format: str, base: str) -> tuple[Job, ...]:
@@ -134,7 +137,10 @@ def make_jobs(releases: Sequence[Release], platform: Platform, package_format: s
 
 
 def job_keys(releases: Sequence[Release], platform: Platform, package_format: str) -> tuple[str, ...]:
-    """Return the job keys for the releases. The keys do not depend on the build directory."""
+    """Return the key (a hash of the build inputs) of each release's build job.
+
+    The keys do not depend on the build directory.
+    """
     return tuple(job.key for job in make_jobs(releases, platform, package_format, ""))
 
 
@@ -223,7 +229,10 @@ def package_version(upstream: str) -> str:
 
 
 def package_command(job: Job) -> str:
-    """Return the command that creates out/*.deb from root/. SCRIPT must be in the job's directory as SCRIPT_NAME."""
+    """Return the command that packs the job's root/ directory into a Debian package in out/.
+
+    The packaging script (SCRIPT) must already be in the job's directory under the name SCRIPT_NAME.
+    """
     component = job.release.component
     settings = {
         "name": package_name(component),
@@ -304,7 +313,10 @@ def _stage(job: Job) -> str:
 
 
 def _copy_pkgconfig(job: Job) -> str:
-    """Return a command that copies the .pc files and points them at the staged tree, for dependent components."""
+    """Return a command that copies the pkg-config files and rewrites their paths to point to the staging directory.
+
+    Dependent components use the copies to find the library before it is installed.
+    """
     return (
         f"cd {quote(job.folder)} && rm -rf pc && mkdir pc && for f in $(find root -name '*.pc'); do "
         'sed "s#^\\([a-z_]*\\)=/usr#\\1=$PWD/root/usr#" "$f" > "pc/${f##*/}" || exit 1; done'

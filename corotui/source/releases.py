@@ -47,7 +47,7 @@ class Release:
     key: str = ""
     """Fingerprint of the signing key, or ""."""
     evidence: str = ""
-    """The source of the checksum."""
+    """Where the checksum was obtained."""
 
     @property
     def label(self) -> str:
@@ -79,7 +79,7 @@ class Vulnerability:
 
     @property
     def remedy(self) -> str:
-        """A note on which release has the fix."""
+        """A short phrase that names the release with the fix, or states that none is listed."""
         return f"fixed in {self.fixed}" if self.fixed else "no fixed release listed; distributions may have a fix"
 
 
@@ -108,12 +108,15 @@ class Manifest:
     def companion(self, corosync: str, component: str) -> Release | None:
         """Return the release of `component` that matches a corosync version, or None.
 
-        If that version has no set, the first (newest) set of its series is used.
+        If the manifest has no entry for that corosync version, the newest entry of the same release series is used.
         """
         return self.find(component, self._set(corosync).get(component, ""))
 
     def companions(self, release: Release) -> Mapping[str, str]:
-        """Return the matching component versions for a corosync release, or {} for any other component."""
+        """Return the versions of the other components to build with a corosync release.
+
+        Return {} if the release is not a corosync release.
+        """
         return self._set(release.version) if release.component == "corosync" else {}
 
     def vulnerabilities_of(self, release: Release) -> tuple[Vulnerability, ...]:
@@ -254,7 +257,7 @@ class BuildOptions:
     version: str = ""
     """Version of corosync, "" for the newest."""
     build_node: str = ""
-    """The node that builds, "" for the first of each platform."""
+    """The node on which to build, or "" to use the first node of each platform."""
     mirror: str = ""
     """A directory (URL or path) that is tried before the projects' download URLs."""
     own_releases: tuple[Release, ...] = ()
@@ -270,13 +273,19 @@ class BuildOptions:
 
 
 def options_from_cluster(cluster: Cluster) -> BuildOptions:
-    """Return the options set in [install]. Raises UsageError if an archive has an invalid name or checksum."""
+    """Return the build options from the [install] section of cluster.toml.
+
+    Raises UsageError if an archive has an invalid name or checksum.
+    """
     install = cluster.install
     return BuildOptions(install.version, install.build_node, install.mirror, _own(install))
 
 
 def releases_to_build(install: Install) -> tuple[Release, ...]:
-    """Return the releases that [install] selects, in build order. Raises the same errors as `select_releases`."""
+    """Return the releases selected by the [install] section of cluster.toml, in build order.
+
+    Raises the same errors as `select_releases`.
+    """
     return select_releases(read_manifest(), install.version, _own(install))
 
 
@@ -313,11 +322,12 @@ def _own(install: Install) -> tuple[Release, ...]:
 
 
 def release_for(facts: Mapping[str, NodeFacts], install: Install) -> Version:
-    """Return the oldest corosync release that any node has or will get. The editor, checks, plans and doctor use it.
+    """Return the oldest corosync release that is installed, or will be installed, on any node.
 
-    All nodes share one corosync.conf. An older release rejects newer options, so a file that is valid for the oldest
-    release is valid for all. A node without corosync is assumed to get the release that is built from source or, when
-    installing from packages, the same release as the other nodes. Returns DEFAULT_RELEASE if nothing is known.
+    The editor, the checks, the planners and the doctor use this release, because all nodes share one corosync.conf. An
+    older release rejects newer options, so a file that is valid for the oldest release is valid for all. A node without
+    corosync is assumed to get the release that is built from source or, when installing from packages, the same release
+    as the other nodes. Returns DEFAULT_RELEASE if nothing is known.
     """
     releases = [node.corosync.release for node in facts.values() if node.corosync.release is not None]
     if not facts or any(not node.corosync.version for node in facts.values()):

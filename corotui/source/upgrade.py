@@ -85,7 +85,10 @@ def find_builds(
 
 
 def _load(target: PlatformPlan, releases: Sequence[Release], store: PackageStore) -> tuple[Package, ...]:
-    """Return the stored packages of a platform, or (). The build may have used the distribution's libraries."""
+    """Return the built packages for a platform from the local store, or () if there are none.
+
+    Builds that used the distribution's libqb or kronosnet are also found.
+    """
     for from_distribution in ((), ("libqb",), ("kronosnet",), ("libqb", "kronosnet")):
         built = [release for release in releases if release.component not in from_distribution]
         if packages := store.load_all(job_keys(built, target.platform, target.package_format)):
@@ -112,7 +115,7 @@ def parse_installed(text: str) -> dict[str, InstalledPackage]:
 
 
 def is_installed(packages: Sequence[Package], installed: Mapping[str, InstalledPackage]) -> bool:
-    """True if exactly these builds are installed."""
+    """True if every package in `packages` is installed with the same build ID."""
     nothing = InstalledPackage("", "")
     return all(installed.get(package.name, nothing).build == package.mark for package in packages)
 
@@ -250,7 +253,7 @@ class PackageSwap:
     tool: str
     """The node's package tool, one of TOOLS."""
     service_manager: ServiceManager
-    """The node's service manager. The packages are prevented from starting corosync through it."""
+    """The node's service manager, which is used to prevent the packages from starting corosync."""
     before: Mapping[str, str]
     """The installed versions of the corosync and library packages to be replaced, by name."""
     after: str
@@ -299,7 +302,10 @@ class PackageSwap:
         return [f"{package.name}-" for package in self.built if package.name not in self.before]
 
     def _masked(self, line: str) -> str:
-        """Wrap `line` so that Debian's maintainer scripts cannot start corosync. They start even a stopped service."""
+        """Wrap the command `line` so that Debian's maintainer scripts cannot start corosync.
+
+        By default, these scripts start the service even if it was stopped before the upgrade.
+        """
         if self.service_manager is not ServiceManager.SYSTEMD:
             return f"RUNLEVEL=1 {line}"
         unmask = "systemctl --runtime unmask corosync.service"

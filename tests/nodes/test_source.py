@@ -192,7 +192,7 @@ def test_build_account_has_no_privileges(cluster: BuildCluster) -> None:
     assert "corotui-build" not in inside(cluster.practice, "node2", "getent passwd")
 
 
-def test_cancelled_install_restores_nodes(cluster: BuildCluster) -> None:
+def test_cancelled_install_restores_original_packages_on_all_nodes(cluster: BuildCluster) -> None:
     assert cluster.run().returncode == 0  # build first, so that the next package manager run is the installation
     with gate(cluster.practice, "node2", Gated.INSTALL) as open_gate:
         process = cluster.started("--install")
@@ -205,7 +205,7 @@ def test_cancelled_install_restores_nodes(cluster: BuildCluster) -> None:
     assert on_all(cluster.practice, PACKAGES) == cluster.packages
 
 
-def test_failed_node_is_rolled_back_and_others_keep_packages(cluster: BuildCluster) -> None:
+def test_install_failure_on_one_node_rolls_back_only_that_node(cluster: BuildCluster) -> None:
     inside(cluster.practice, "node3", f"mkdir -p {HEADERS}; mount -t tmpfs -o ro tmpfs {HEADERS}")
     try:
         failed = cluster.run("--install", "--json")
@@ -243,7 +243,7 @@ def test_apply_forms_quorate_cluster_from_built_packages(cluster: BuildCluster) 
     assert "node1, node2, node3" in document(refused)["what"]
 
 
-def test_remove_restores_previous_packages(cluster: BuildCluster) -> None:
+def test_build_remove_option_restores_the_original_packages(cluster: BuildCluster) -> None:
     on_all(
         cluster.practice, "systemctl stop corosync 2>/dev/null || :; rm -f /etc/corosync/authkey /etc/corosync/*.conf"
     )
@@ -272,7 +272,7 @@ def test_console_forms_quorate_cluster_from_built_packages(cluster: BuildCluster
     assert on_all(cluster.practice, PACKAGES) == cluster.packages
 
 
-def test_remove_reinstalls_distribution_libraries(cluster: BuildCluster) -> None:
+def test_build_remove_option_reinstalls_replaced_distribution_libraries(cluster: BuildCluster) -> None:
     """The built libqb replaces the distribution's libqb on node2, and the removal restores it."""
     inside(
         cluster.practice,
@@ -304,7 +304,7 @@ PREFIX_TESTS = (
 
 @dataclass(frozen=True)
 class PrefixNode:
-    """A node with an unknown operating system. It uses the root login and downloads the archives itself."""
+    """A node with an unknown operating system. corotui logs in as root, and the node downloads the archives."""
 
     practice: PracticeCluster
     cache: Path  # the local archive cache
@@ -315,7 +315,7 @@ class PrefixNode:
 def prefix_node(
     request: pytest.FixtureRequest, archives: dict[str, bytes], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[PrefixNode | None]:
-    """Run this build in parallel with the other tests, because `configure` uses only one CPU."""
+    """Build corosync on a separate node while the other tests run, because `configure` uses only one CPU."""
     if not any(item.name in PREFIX_TESTS for item in request.session.items):
         yield None
         return
