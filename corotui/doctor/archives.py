@@ -29,7 +29,7 @@ _MAX_LINES = 20_000
 _MAX_LINE = 600
 """Maximum length of a log line, in characters."""
 _MAX_LINE_BYTES = 4 * _MAX_LINE
-"""UTF-8 uses up to four bytes per character."""
+"""Maximum length of a log line in bytes. UTF-8 uses up to four bytes per character."""
 MAX_KEPT = 96 << 20
 """Maximum bytes kept from all files together. The full logs of 16 nodes need a third of this."""
 _CONF = "conf"
@@ -54,7 +54,10 @@ SOS_FILES = {
     "sos_commands/corosync/corosync-cmapctl_-m_stats": "stats",
     "sos_commands/corosync/corosync-objctl_-a": "objects",
 }
-"""The kind of each file, by path in an sos archive. The kind of a tool's output is its section in the ring script."""
+"""Maps each relevant path in an sos archive to the kind of data in the file.
+
+For the output of a corosync tool, the kind is the name of the section that holds that output in a `NodeReport`.
+"""
 _CRM_FILES = {
     "corosync.conf": _CONF,
     "journal_corosync.log": _LOG,
@@ -63,7 +66,7 @@ _CRM_FILES = {
     "sysinfo.txt": _PACKAGES,
     "corosync_status.txt": "cmap",
 }
-"""The kind of each file, by path in a node's directory of a crm archive. The kinds are the same as in SOS_FILES."""
+"""Like SOS_FILES, but for the paths in a node's directory of a `crm report` archive."""
 _PACKAGE = re.compile(r"^[^\w\n]{0,16}(?:corosync[-_ ]+|ii +corosync +)(\d{1,3}\.\d{1,3}\.\d{1,3})", re.MULTILINE)
 
 
@@ -80,7 +83,7 @@ class ArchivedNode:
     version: str = ""
     """The version of the corosync package, or "" if the archive does not include it."""
     outputs: Mapping[str, OutputSection] = field(default_factory=dict)
-    """The output of corosync's tools, by section name of the ring script."""
+    """The output of corosync's tools, keyed by the section names that `NodeReport` uses."""
 
 
 def is_archive(data: bytes) -> bool:

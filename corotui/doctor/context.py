@@ -67,10 +67,9 @@ class DiagnosisContext:
     release: Version = DEFAULT_RELEASE
     """The corosync release used to interpret the configurations."""
     checked: tuple[Finding, ...] = ()
-    """The results of the checks shared with `corotui check`. Several entries in the table of causes select from them.
-    """
+    """The findings of the checks shared with `corotui check`, computed once because several doctor checks use them."""
     found: tuple[Finding, ...] = ()
-    """The findings of earlier entries in the table of causes."""
+    """The findings of the checks that have already run."""
 
     def node(self, name: str) -> NodeEvidence | None:
         """Return the evidence from the named node, or None if the name is unknown."""

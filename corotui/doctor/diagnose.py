@@ -37,7 +37,7 @@ _PROBE_CURRENT = 60.0
 _PROBE_EXPIRED = 600.0
 """Maximum age in seconds at which a probe result is used as evidence."""
 _EVERYTHING = "*"
-"""Matches every finding code in `KnownCause.explains`."""
+"""A wildcard for `KnownCause.explains` that matches every finding code."""
 
 ClusterCheck = Callable[[DiagnosisContext], Iterable[Finding]]
 NodeCheck = Callable[[DiagnosisContext, NodeEvidence], Iterable[Finding]]
@@ -45,7 +45,7 @@ NodeCheck = Callable[[DiagnosisContext, NodeEvidence], Iterable[Finding]]
 
 @dataclass(frozen=True, slots=True)
 class KnownCause:
-    """An entry in the table of causes."""
+    """A known cause of cluster faults, with the check that detects it and the symptoms that it explains."""
 
     check: ClusterCheck
     """Yields a finding for each occurrence of the cause."""
@@ -184,7 +184,7 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(quorum.recently_lost, explains=("restarts",)),
     KnownCause(packets.links_flap, explains=(LINK_DOWN, PACKET_LOSS, "interface-down", "no-carrier")),
 )
-"""The table of causes, in order of precedence. Each check can use the findings of the entries above it."""
+"""All known causes, in the order in which they are checked. A check can use the findings of those before it."""
 CAUSE_COUNT = len(_CAUSES)
 """The number of checks in a diagnosis."""
 

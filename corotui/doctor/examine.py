@@ -39,7 +39,7 @@ class Examination:
 
 
 def _ignore(_: Examination) -> None:
-    """Discard an early result."""
+    """Do nothing. This is the default callback for preliminary results."""
 
 
 async def examine(

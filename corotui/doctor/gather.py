@@ -231,7 +231,10 @@ def _links(facts: NodeFacts) -> list[list[str]]:
 
 
 async def _routes(shell: Shell, links: Iterable[Sequence[str]]) -> tuple[str, tuple[str, ...]]:
-    """Return the output of _ROUTES and any failure message. A failure does not affect the remaining evidence."""
+    """Look up the node's routes to the link addresses, and return the output and any failure message.
+
+    A failure does not affect the remaining evidence.
+    """
     try:
         done = await shell.run(command("sh", "-s", "routes", *map(" ".join, links)), stdin=_ROUTES, timeout=5.0)
     except CorotuiError:

@@ -118,11 +118,11 @@ SECONDS_AFTER = 120.0
 _MAX_PAST_MESSAGES = 6
 """Maximum number of findings from one node's log. Messages that identify a cause are preferred."""
 _SHUTDOWN_MESSAGES = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
-"""Messages of a clean shutdown. They are not failures, but they explain why a node left."""
+"""Keys of the log messages of a clean shutdown. They are not failures, but they explain why a node left."""
 _SYMPTOM_MESSAGES = frozenset(
     {"quorum-lost", "link-down", "token-late", "processor-failed", "leave-unheard", "no-active-links", "link-not-taken"}
 )
-"""Messages that report a symptom and not its cause."""
+"""Keys of the log messages that report a symptom and not its cause."""
 
 
 def diagnose_past(

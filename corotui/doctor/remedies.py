@@ -46,8 +46,8 @@ def start(
 ) -> Remedy:
     """Return a remedy that starts corosync on a node, or restarts it if it is running.
 
-    `first` are commands and `action` is a file copy that must precede the start. `ending` are commands that terminate a
-    daemon running outside its service. A Proxmox VE node is never started with an older corosync.conf than the
+    The commands in `first` and the file copy in `action` run before the start. The commands in `ending` terminate a
+    daemon that is running outside its service. A Proxmox VE node is never started with an older corosync.conf than the
     cluster's.
     """
     title = title or f"start corosync on {node.name}"

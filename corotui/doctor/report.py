@@ -71,7 +71,7 @@ DATA_ID = "corotui-report"
 MAX_BYTES = 256 << 20
 """The maximum size of a report that corotui reads. A report for 384 nodes is less than half this size."""
 _LEGACY_LOOKALIKE = re.compile(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
-"""How older reports store the PID in `PortUse.process`. This is a stored format: do not reword it."""
+"""Matches the text in which older reports store a PID in `PortUse.process`. It is a stored format: do not reword it."""
 _DATA = re.compile(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 

@@ -13,7 +13,7 @@ from corotui.messages import matches_entry
 from corotui.ring.model import LinkEnds
 
 STATS = "stats.knet"
-"""The evidence source for data from knet's statistics."""
+"""The source shown for evidence that comes from knet's statistics."""
 _RECENT = 30.0  # seconds
 _RESTART_GAP = 4.0  # seconds
 _RECEIVE_COUNTERS = ("rx_ping_packets", "rx_pong_packets")

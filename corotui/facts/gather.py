@@ -24,7 +24,7 @@ _TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosy
 
 PROXMOX = "proxmox"
 PROXMOX_HA = "proxmox-ha"
-"""Proxmox VE has HA resources configured, so a node that loses quorum resets itself."""
+"""Marks a Proxmox VE node with HA resources configured. Such a node resets itself if it loses quorum."""
 MANAGERS = (PROXMOX, PROXMOX_HA, "pcsd", "crmsh")
 """Other cluster management tools, as reported by the facts script."""
 

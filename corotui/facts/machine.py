@@ -170,7 +170,7 @@ def _holder(line: str, daemons: Collection[str]) -> tuple[str, int | None]:
 
 
 MAX_ROUTES = 1_000
-"""Routes that are kept per node. script.sh prints as many, but the output of a node is not trusted."""
+"""Maximum number of routes kept per node. script.sh has the same limit, but a node's output is not trusted."""
 
 
 def parse_routes(text: str) -> tuple[Route, ...]:

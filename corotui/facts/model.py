@@ -65,7 +65,10 @@ class Address:
 
 @lru_cache(maxsize=1 << 14)
 def _network_of(ip: IpAddress, prefix: int) -> IpNetwork:
-    """Cached because link and firewall checks need thousands of networks, and each takes 5 µs to build."""
+    """Return the network that contains `ip`.
+
+    The result is cached because link and firewall checks need thousands of networks, and each takes 5 µs to build.
+    """
     return ip_network((ip, prefix), strict=False)
 
 
@@ -126,7 +129,7 @@ class Route:
     gateway: IpAddress | None = None
     """The next hop, or None for a directly connected network."""
     metric: int = 0
-    """Of two routes to the same network, the kernel uses the one with the lower metric."""
+    """The route's metric. Of two routes to the same network, the kernel uses the one with the lower metric."""
 
     @property
     def is_default(self) -> bool:
@@ -165,7 +168,7 @@ class Cloud:
     security_groups: tuple[str, ...] = ()
     """Security group names."""
     interfaces: tuple[CloudInterface, ...] = ()
-    """Empty if the metadata service did not respond."""
+    """The instance's network interfaces. Empty if the metadata service did not respond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -339,7 +342,7 @@ class NodeFacts:
     resolves: Mapping[str, tuple[IpAddress, ...]] = field(default_factory=dict)
     """The addresses that each cluster node name resolves to on this node. Names that were not looked up are absent."""
     clock: Clock | None = None
-    """None if the clock could not be read."""
+    """The offset and state of the node's clock, or None if the clock could not be read."""
     firewalls: tuple[Firewall, ...] = ()
     """The firewalls that are installed."""
     ports: tuple[PortUse, ...] = ()

@@ -74,7 +74,7 @@ class Message:
     templates: tuple[Template, ...]
     """The wording of the message in all releases. Empty for a code that has no message."""
     severity: MessageSeverity
-    """Messages with severity "info" also occur in a healthy cluster."""
+    """The severity of the message. Messages with severity "info" also occur in a healthy cluster."""
     means: str
     """The explanation shown to the user."""
     causes: tuple[str, ...] = ()

@@ -27,11 +27,11 @@ from corotui.network.probing.observations import (
 from corotui.prerequisites.filter_rules import Packet, filter_packet
 
 Cell = tuple[str, str]
-"""Sender and receiver."""
+"""One direction between two nodes, as a (sender, receiver) pair of names."""
 
 
 class Scope(StrEnum):
-    """The shape of a region, from widest to narrowest. The values appear in JSON output."""
+    """The extent of a network fault, from widest to narrowest. The values appear in JSON output."""
 
     LINK = "link"  # every pair
     SPLIT = "split"  # all pairs between different groups, in both directions
@@ -44,7 +44,7 @@ class Scope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Region:
-    """A part of the sender/receiver matrix."""
+    """The set of (sender, receiver) pairs that a network fault affects."""
 
     scope: Scope
     groups: tuple[tuple[str, ...], ...]
@@ -61,7 +61,7 @@ class Region:
         return list(Scope).index(self.scope), self.groups
 
     def cells(self, nodes: Iterable[str]) -> frozenset[Cell]:
-        """Return the region's cells in the matrix of these nodes."""
+        """Return the (sender, receiver) pairs among these nodes that belong to the region."""
         return frozenset(cell for cell in permutations(nodes, 2) if self._contains(*cell))
 
     def _contains(self, sender: str, receiver: str) -> bool:
@@ -114,7 +114,10 @@ def explain(nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Ce
 
 
 def _connected_groups(nodes: Sequence[str], clean: Collection[Cell]) -> tuple[tuple[str, ...], ...]:
-    """Return the groups of two or more nodes connected by clean cells. An isolated node is a separate fault."""
+    """Return the groups of two or more nodes that are connected without faults.
+
+    An isolated node is a separate fault.
+    """
     group_of = {node: frozenset({node}) for node in nodes}
     for sender, receiver in clean:
         group = group_of[sender] | group_of[receiver]
@@ -126,9 +129,9 @@ def _connected_groups(nodes: Sequence[str], clean: Collection[Cell]) -> tuple[tu
 def _sides(
     nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Cell], left: Collection[Cell]
 ) -> Iterator[Region]:
-    """Yield the inbound or outbound regions of single nodes that explain the cells in `left`.
+    """Yield regions that attribute the faulty pairs in `left` to the inbound or outbound traffic of single nodes.
 
-    Either the sender or the receiver may explain a cell. Cells with only one explanation are assigned first.
+    Either the sender or the receiver of a pair may be at fault. Pairs with only one explanation are assigned first.
     """
     regions = [Region(scope, ((node,),)) for scope in (Scope.INTO, Scope.OUT_OF) for node in nodes]
     sides = {region: region.cells(nodes) for region in regions}
@@ -143,7 +146,7 @@ def _sides(
 
 
 def _joined(regions: Collection[Region]) -> Iterator[Region]:
-    """Yield the regions, merging the two directions of a fault for a node and for each pair between two groups."""
+    """Yield the regions, merging two that describe opposite directions of the same fault."""
     for region in regions:
         both_sides = {Region(scope, region.groups) for scope in (Scope.INTO, Scope.OUT_OF)}
         if region in both_sides and both_sides <= {*regions}:
@@ -156,7 +159,7 @@ def _joined(regions: Collection[Region]) -> Iterator[Region]:
 
 
 PathKey = tuple[int, int]
-"""Link and port of a path."""
+"""Identifies a probed path by its link number and UDP port."""
 
 
 class Symptom(StrEnum):
@@ -274,7 +277,7 @@ class PathPairs:
 
     @property
     def key(self) -> PathKey:
-        """Link and port."""
+        """The link number and UDP port that identify the path."""
         return self.path.link, self.path.port
 
     def passed(self, cell: Cell) -> bool | None:
@@ -294,7 +297,7 @@ class PathPairs:
 
     @property
     def open_cells(self) -> frozenset[Cell]:
-        """The cells whose packets are known to arrive."""
+        """The (sender, receiver) pairs whose packets are known to arrive."""
         return frozenset(cell for cell in self.pairs if self.passed(cell))
 
     @property
@@ -303,7 +306,7 @@ class PathPairs:
         return self.open_cells >= self.all_cells
 
     def explain(self, marked: Collection[Cell], clean: Collection[Cell] | None = None) -> tuple[Region, ...]:
-        """Return the regions that explain the marked cells. `clean` defaults to all other cells."""
+        """Return the regions that cover the faulty pairs in `marked`. `clean` defaults to all other pairs."""
         return explain(tuple(self.ends), marked, self.pairs.keys() - {*marked} if clean is None else clean)
 
     def cause(self, symptom: Symptom, region: Region, amount: float = 0.0) -> Cause:
@@ -391,7 +394,7 @@ def _endpoint_causes(path: PathPairs) -> Iterator[Cause]:
 
 
 Reason = tuple[Symptom, Owner, str, str, DroppingRule | None]
-"""Symptom, owner, host, by and rule of a cause."""
+"""The direct evidence about one pair of nodes: the `Cause` fields `symptom`, `owner`, `host`, `by` and `rule`."""
 
 
 def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reason | None:
@@ -471,9 +474,9 @@ _LEVELS = 4
 
 
 def _worst_first(path: PathPairs, values: Mapping[Cell, float], least: float) -> Iterator[tuple[Region, Cell]]:
-    """Yield the regions with values of at least `least`, highest first, each with its highest cell.
+    """Yield the regions whose values are at least `least`, worst first, each with its worst (sender, receiver) pair.
 
-    Values of at least half the maximum belong to the same fault. Values below a third of it count as clean.
+    Values of at least half the maximum belong to the same fault. Values below a third of it count as unaffected.
     """
     left = dict(values)
     for _ in range(_LEVELS):
@@ -491,7 +494,7 @@ MIN_LOSS = 0.005
 MIN_LOST_PACKETS = 5
 """Fewer lost packets than this are not reported."""
 _SIGNIFICANCE = 5.0
-"""A subset has a separate fault if its loss exceeds that of the rest by this many standard deviations."""
+"""Node pairs have a separate fault if their packet loss exceeds that of the rest by this many standard deviations."""
 Counts = Mapping[Cell, tuple[int, int]]
 """The number of packets lost and sent, by sender and receiver."""
 
@@ -514,7 +517,7 @@ def _lossy(path: PathPairs) -> Iterator[Cause]:
 
 
 def _excess_loss(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
-    """Return the subset of cells with significantly more loss than the others, or an empty set.
+    """Return the (sender, receiver) pairs with significantly more packet loss than the others, or an empty set.
 
     The subsets considered are a single pair, everything that one node receives or sends, and the traffic between two
     sites.
@@ -538,7 +541,7 @@ def _excess_loss(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
 
 
 def _between_halves(counts: Counts, cells: frozenset[Cell], nodes: Sequence[str]) -> frozenset[Cell]:
-    """Return the cells between two groups of nodes that lose fewer packets internally than to each other."""
+    """Return the (sender, receiver) pairs between two groups of nodes that lose fewer packets within each group."""
 
     def share(node: str, group: Collection[str]) -> float:
         """Return the fraction of packets lost between `node` and `group`."""

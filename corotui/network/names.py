@@ -76,7 +76,11 @@ class Resolution:
         return next(owners, "")
 
     def wrong(self, node: str, name: str) -> list[IpAddress]:
-        """Return the addresses of `name` on `node` that the named node (or, for other names, any node) lacks."""
+        """Return the incorrect addresses that `name` resolves to on `node`.
+
+        For a node's name, an address is incorrect if that node does not have it. For any other name, it is incorrect if
+        no node has it.
+        """
         if name in self.facts:
             return [ip for ip in self.real(node, name) if name not in self.owners.get(ip, ())]
         return [ip for ip in self.real(node, name) if ip not in self.owners] if self.is_complete else []
@@ -278,7 +282,7 @@ def _families(resolution: Resolution) -> Iterator[Finding]:
     """Report names that resolve to IPv6 on only some nodes, and node names of which only some resolve to IPv6."""
 
     def uses_ipv6(node: str, name: str) -> bool:
-        """Follows totemip_parse in exec/totemip.c."""
+        """True if corosync on `node` would use an IPv6 address for `name` (totemip_parse in exec/totemip.c)."""
         versions = {ip.version for ip in resolution.real(node, name)}
         prefers_ipv6 = resolution.ip_version.startswith("ipv6")
         return 6 in versions and (prefers_ipv6 or (resolution.ip_version == "ipv4-6" and 4 not in versions))

@@ -97,7 +97,10 @@ class NodesNetwork:
 
     @cached_property
     def holders(self) -> Mapping[IpAddress, tuple[Candidate, ...]]:
-        """The holders of each address. Host-internal and link-local addresses may repeat, so they are excluded."""
+        """The candidates that have each IP address, one per node.
+
+        Host-internal and link-local addresses may legitimately repeat, so they are excluded.
+        """
         holders: dict[IpAddress, dict[str, Candidate]] = {}
         for candidate in self.candidates:
             if candidate.kind not in (LinkKind.HOST_ONLY, LinkKind.LINK_LOCAL):

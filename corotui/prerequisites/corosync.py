@@ -25,7 +25,7 @@ from corotui.prerequisites.packages import (
 )
 
 OLDEST_RELEASE = Version(1, 4)
-"""Older series lack udpu (added in 1.3) and the tools that corotui uses."""
+"""The oldest supported corosync release. Older series lack udpu (added in 1.3) and the tools that corotui uses."""
 
 
 def is_installed(facts: NodeFacts) -> bool:

@@ -32,7 +32,7 @@ class Packet:
     outgoing: bool = False
     """True if this node sends the packet, in which case `sources` are its own addresses."""
     is_reply: bool = False
-    """True if a packet was already sent the other way between the same ports, so a stateful filter accepts this one."""
+    """True if the packet answers one sent the other way between the same ports, so a stateful filter accepts it."""
 
     def is_seen_by(self, family: str) -> bool:
         """Return True if this nftables family, or iptables tool, filters the packet's IP version."""
@@ -50,9 +50,9 @@ class Condition(NamedTuple):
     what: str
     """The field that is compared, or "" if the condition is not recognized."""
     values: tuple[str, ...] = ()
-    """The field must have one of these values."""
+    """The values that the packet's field is compared with. The condition matches if the field has one of them."""
     is_inverted: bool = False
-    """True if the field must have none of the values."""
+    """True if the condition is negated, so that the field must have none of `values`."""
 
     def holds(self, packet: Packet) -> bool | None:
         """Return whether the packet matches, or None if that is unknown or depends on the peer."""

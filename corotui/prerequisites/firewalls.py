@@ -16,7 +16,10 @@ from corotui.prerequisites.filter_rules import FilterOutcome, Packet, filter_pac
 
 BASE_PORT_RANGE = (BASE_PORT, BASE_PORT + 7)
 FIREWALLD_SERVICE = "high-availability"
-"""Predefined service: UDP 5404-5412, plus TCP 2224, 3121, 5403 and 21064 (pcsd, pacemaker_remote, qnetd, dlm)."""
+"""The predefined firewalld service for clusters.
+
+It opens UDP 5404-5412, plus TCP 2224, 3121, 5403 and 21064 (pcsd, pacemaker_remote, qnetd, dlm).
+"""
 
 FRONT_ENDS = {"firewalld": "firewalld", "ufw": "filter"}
 """The nftables table that each front end manages. A rule added to it directly is lost at the next reload."""
@@ -180,7 +183,7 @@ def _span(ports: PortRange, between: str = "-") -> str:
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """A chain that drops cluster traffic, with the means to open it."""
+    """A firewall chain that drops cluster traffic. It can build the remedy that allows the traffic."""
 
     node: str
     """Name of the node."""

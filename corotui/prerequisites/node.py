@@ -19,10 +19,16 @@ FREE_SPACE_LIMITS: Mapping[str, tuple[int, int]] = {
     "/var/log": (8 * MIB, 128 * MIB),
     "/dev/shm": (16 * MIB, 64 * MIB),  # noqa: S108 - a directory that corosync uses, not a temporary file
 }
-"""Free bytes per path below which corosync fails now, and below which it may fail later (buffers, blackbox, log)."""
+"""Two free space thresholds in bytes for each directory.
+
+Below the first, corosync fails now. Below the second, it may fail later as its buffers, blackbox and log grow.
+"""
 
 MAX_CLOCK_OFFSET_MS = 1000.0
-"""corosync does not need synchronized clocks, but correlating the logs of several nodes does."""
+"""The tolerated clock offset, in ms.
+
+corosync does not need synchronized clocks, but correlating the logs of several nodes does.
+"""
 
 
 def findings(facts: Mapping[str, NodeFacts], ports: Collection[int]) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ from typing import Final
 
 
 class EventKind(StrEnum):
-    """What happened. guide/monitoring.md lists the fields of each kind."""
+    """The type of a cluster event. guide/monitoring.md lists the fields of each kind."""
 
     NODE_JOINED = "node-joined"
     NODE_LEFT = "node-left"
@@ -55,7 +55,7 @@ class EventKind(StrEnum):
 
 
 HISTORY_ONLY: Final = frozenset({EventKind.OPERATION, EventKind.NOT_MONITORED, EventKind.UNKNOWN})
-"""Kinds that appear in the history, and that a watch never emits."""
+"""Event kinds that appear only in the history. Live monitoring never emits them."""
 
 
 class QuorumChange(StrEnum):
@@ -68,7 +68,7 @@ class QuorumChange(StrEnum):
 
     @property
     def kind(self) -> EventKind:
-        """The kind of the event if nothing but quorum changed."""
+        """The event kind to use if this quorum change is the only thing that happened."""
         return EventKind[f"QUORUM_{self.name}"]
 
 
@@ -99,16 +99,16 @@ class EventSource(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class EventFields:
-    """The values of an event. JSON omits the fields that are not set."""
+    """The structured data of an event. Fields that are not set are omitted from the JSON."""
 
     nodes: tuple[str, ...] = ()
-    """The nodes that joined, left, were lost, split off or restarted; for a link, the nodes of its scope."""
+    """The nodes that joined, left, were lost, split off or restarted, or the nodes affected by a link event."""
     members: tuple[str, ...] = ()
     """The members after the change."""
     member_count: int | None = None
     """The number of members after the change."""
     quorate: bool | None = None
-    """Whether these members have quorum."""
+    """Whether the cluster has quorum after the change."""
     quorum: QuorumChange | None = None
     """How quorum changed with this event."""
     cause: EventCause | None = None
@@ -120,11 +120,11 @@ class EventFields:
     peers: tuple[str, ...] = ()
     """The nodes that lost the link to the affected node."""
     seconds: float | None = None
-    """The duration of a pause, delay or outage; the signed size of a clock change."""
+    """The duration of a pause, delay or outage in seconds, or the signed size of a clock change."""
     value: int | None = None
     """The measured latency (microseconds), packet loss (percent) or retransmit rate (per second)."""
     usual: int | None = None
-    """The usual value of that measurement."""
+    """The normal value of the metric that `value` reports."""
     votes: int | None = None
     """The votes of the nodes, without the quorum device."""
     votes_needed: int | None = None

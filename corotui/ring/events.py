@@ -48,7 +48,7 @@ class NodeTracker:
         self._since: dict[str, float] = {}
         """The start time of each node's fault that has not been reported yet."""
         self._pauses: dict[str, tuple[float, int]] = {}
-        """Member -> when it joined, and the time of its last known pause."""
+        """For each member, the time at which it joined and the time of its last known scheduling pause."""
         self._clock_jumps: dict[str, tuple[float, float]] = {}
 
     def update(
@@ -126,7 +126,7 @@ class DeviceTracker:
 
     def __init__(self) -> None:
         self._votes: bool | None = None
-        """The last reported state; None until a member has reported a device."""
+        """Whether the quorum device was voting when last reported; None until a member has reported a device."""
         self._differs_since: float | None = None
 
     def update(
@@ -209,7 +209,7 @@ class LateTokenTracker:
     def __init__(self) -> None:
         self._known: dict[str, tuple[float, float]] = {}
         self._late: tuple[float, float] | None = None
-        """The time of the first delay, and the longest delay in seconds."""
+        """The start time and the longest duration in seconds of the token delays that have not been reported yet."""
         self._reported_at = -inf
 
     def update(

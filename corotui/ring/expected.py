@@ -45,7 +45,7 @@ class ExpectedRing:
     nodes: tuple[str, ...]
     """Names of the cluster's nodes, in the order of cluster.toml."""
     names: Mapping[int, str] = field(default_factory=dict)
-    """Node id -> name, from corosync.conf."""
+    """The node names from corosync.conf, by node ID."""
     total_votes: int | None = None
     """Votes of all nodes and the quorum device; None if they are not checked."""
     expected_votes: int | None = None

@@ -42,7 +42,7 @@ class Hook:
     events: tuple[str, ...] = ("*",)
     """Glob patterns for the event text, such as "node3 *"."""
     kinds: tuple[EventKind, ...] = ()
-    """The kinds of events; empty for all."""
+    """The event kinds that trigger the hook; empty for all kinds."""
     severity: Severity = Severity.INFO
     """The minimum severity of an event."""
     wait: float = 5.0
@@ -56,7 +56,7 @@ class Hook:
         return self.command[0] if self.command else urlsplit(self.url).hostname or "webhook"
 
     def matches(self, event: RingEvent) -> bool:
-        """True if the event passes all filters. A pattern may match the released sentence or the current one."""
+        """True if the event passes all filters. A pattern may match its current wording or that of earlier releases."""
         if event.severity.rank > self.severity.rank:
             return False
         if self.kinds and event.kinds.isdisjoint(self.kinds):

@@ -30,7 +30,7 @@ class Outage:
     link: int
     scope: LinkScope
     nodes: tuple[str, ...]
-    """The node that is an end of every lost connection, or the pair; empty if all nodes are affected."""
+    """The single node or the pair of nodes that the outage affects; empty if it affects all nodes."""
     pairs: set[LinkEnds]
     since: float
     flaps: bool = False
@@ -39,19 +39,19 @@ class Outage:
 
     @property
     def node(self) -> str | None:
-        """The node that is an end of every lost connection, None if there is no such single node."""
+        """The one node that all lost connections have in common, or None if there is no such node."""
         return self.nodes[0] if self.scope is LinkScope.NODE else None
 
     @property
     def ends(self) -> str:
-        """The affected connections in a finding: "to node3", "node1-node2" or "between all nodes"."""
+        """A phrase for the affected connections: "to node3", "node1-node2" or "between all nodes"."""
         if self.scope is LinkScope.ALL:
             return "between all nodes"
         return f"to {self.node}" if self.node else "-".join(self.nodes)
 
     @property
     def name(self) -> str:
-        """The link as the `place` of a finding."""
+        """A label such as "link 1 to node3", which is used as the `place` of a finding."""
         return f"link {self.link} {self.ends}"
 
     @property
@@ -61,7 +61,7 @@ class Outage:
 
     @property
     def peers(self) -> tuple[str, ...]:
-        """The nodes that lost the connection to `node`; empty without such a node."""
+        """The nodes that lost their connection to `node`; empty if `node` is None."""
         if self.node is None:
             return ()
         return tuple(sorted({name for ends in self.pairs for name in ends[1:]} - {self.node}))
@@ -231,7 +231,7 @@ class LinkTracker:
         return events
 
     def _report_outages(self, down: Collection[LinkEnds], links: Mapping[LinkEnds, bool], at: float) -> list[RingEvent]:
-        """Return an event for each outage of these links, and remembers the outage."""
+        """Return an event for each outage of these links, and remember the outage."""
         events: list[RingEvent] = []
         for outage in link_outages(down, links, at)[:MAX_LISTED]:
             before = next((other for other in self._outages if other.fields == outage.fields), None)
@@ -293,21 +293,21 @@ class _Baseline:
     """Tracks the normal range of a metric for each link, and which links are outside that range."""
 
     high: EventKind
-    """The event for a link that leaves the range."""
+    """The kind of event to emit when a link's metric leaves the normal range."""
     normal: EventKind
-    """The event for a link that returns to the range."""
+    """The kind of event to emit when a link's metric returns to the normal range."""
     times: int
-    """A value is outside the range if it exceeds the baseline by this factor and also by `margin`."""
+    """A value is abnormal if it exceeds the baseline by this factor and also by `margin`."""
     margin: int
     """The minimum absolute difference from the baseline."""
     _seen: dict[LinkEnds, deque[int]] = field(default_factory=dict)
     _since: dict[LinkEnds, float] = field(default_factory=dict)
-    """The time at which each link left or re-entered the range, if that has not been reported yet."""
+    """The time at which each link left or re-entered the normal range, if that has not been reported yet."""
     _reported: dict[LinkEnds, EventFields] = field(default_factory=dict)
-    """For each link that was reported as outside the range, the group of links in that event."""
+    """For each link that was reported as abnormal, the event fields that identify its group of links."""
 
     def update(self, values: Mapping[LinkEnds, int], at: float) -> list[RingEvent]:
-        """Return events for links that left or re-entered the range. Links with a common node share one event."""
+        """Return events for links that left or re-entered the normal range, grouping links with a common node."""
         reported = list(dict.fromkeys(self._reported.values()))
         left: dict[LinkEnds, tuple[int, int]] = {}  # the value and the usual value
         self._seen = {ends: seen for ends, seen in self._seen.items() if ends in values}

@@ -35,7 +35,7 @@ class MergedLog:
 
     def __init__(self) -> None:
         self.lines: list[LoggedLine] = []
-        """Oldest first."""
+        """The log lines, oldest first."""
 
     def add(self, line: LoggedLine) -> None:
         """Insert a line in time order. Drop the oldest line if the log is full."""

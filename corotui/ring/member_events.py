@@ -23,32 +23,35 @@ _MAX_SKIPPED = 8  # memberships that are remembered until most nodes have caught
 
 
 class MemberTracker:
-    """Follows the membership that most nodes with quorum report."""
+    """Tracks the membership that most nodes with quorum report, and turns its changes into events."""
 
     def __init__(self) -> None:
         self.ring: Partition | None = None
-        """The followed membership, None before the first one."""
+        """The membership that is currently tracked, or None until a node has reported one."""
         self.joined_at: dict[str, float] = {}
-        """Its members, each with the time when it joined; 0 for those of the first membership."""
+        """The time at which each current member joined; 0 for nodes that were already members when tracking began."""
         self.reformed: RingEvent | None = None
         """The pending event for a new membership with the same members."""
         self._last_views: dict[str, NodeView] = {}
-        """The last view of each node that reported the membership which was followed at that time."""
+        """For each node, its last view that agreed with the membership being tracked at the time."""
         self._token_losses: dict[str, int] = {}
-        """Each node's count of lost tokens when it first reported the followed membership."""
+        """Each node's count of lost tokens when it first reported the tracked membership."""
         self._exited: set[str] = set()
-        """Members whose daemon has exited since they were in the followed membership."""
+        """Members of the tracked membership whose corosync daemon has since exited."""
         self._cut_off: set[str] = set()
-        """Nodes that continue in another partition."""
+        """Nodes that are still running in another partition."""
         self._skipped: dict[str, Partition] = {}
-        """Newer memberships that too few nodes have reported, by ring ID; without minority partitions."""
+        """Newer memberships that too few nodes have reported so far, by ring ID. Minority partitions are excluded."""
         self._quorum: QuorumChange | None = None
-        """LOST or UNKNOWN while the followed membership has no quorum."""
+        """LOST or UNKNOWN while the tracked membership has no quorum, otherwise None."""
         self._moved_at: float | None = None
         """The time since which some nodes, but not all, have reported a new membership."""
 
     def observe(self, views: Sequence[NodeView]) -> None:
-        """Remember evidence that the next view of a node may replace. Call this for every state, before `update`."""
+        """Record daemon exits and short-lived memberships, which later views may no longer show.
+
+        Call this for every cluster state, before `update`.
+        """
         if self.ring is None:
             return
         for view in views:
@@ -62,7 +65,7 @@ class MemberTracker:
                 self._skipped.setdefault(part.ring_id, part)
 
     def settles_at(self, views: Sequence[NodeView], at: float) -> float | None:
-        """Return how long to wait (a deadline) if only some nodes report a new membership so far; otherwise None."""
+        """Return the time until which to wait if only some nodes report a new membership so far; otherwise None."""
         usable = self._usable(views)
         moved = [view for view in usable if self.ring is not None and view.ring_id != self.ring.ring_id]
         if not 0 < len(moved) < len(usable):
@@ -75,7 +78,7 @@ class MemberTracker:
         return until if at < until else None
 
     def update(self, views: Sequence[NodeView], at: float) -> list[RingEvent]:
-        """Return the events since the last membership. `views` are those of all nodes."""
+        """Return the membership and quorum events since the last call. `views` must include all nodes."""
         usable = self._usable(views)
         ring = self._followed(partitions(usable))
         if ring is None:
@@ -129,7 +132,7 @@ class MemberTracker:
         return _current_views([view for view in answering if not self._is_superseded(view, self.ring)])
 
     def _is_superseded(self, view: NodeView, ring: Partition) -> bool:
-        """True if the view is a late report of a membership before `ring`."""
+        """True if the view is a delayed report of a membership older than `ring`."""
         if not _is_older(view.ring_id, ring.ring_id) or set(view.members).isdisjoint(ring.members):
             return False
         # One node's reports arrive in order. If its ring ID decreases, its ring ID file was deleted.
@@ -137,7 +140,7 @@ class MemberTracker:
         return last is None or not _is_older(view.ring_id, last.ring_id)
 
     def _rings_since(self, view: NodeView) -> int | None:
-        """Return the number of memberships that the node entered since its last followed one; None if unknown."""
+        """Return how many memberships the node has entered since it last reported the tracked one; None if unknown."""
         last = self._last_views.get(view.name)
         if last is None or last.ring_id == view.ring_id or last.rings_formed is None or view.rings_formed is None:
             return None
@@ -147,13 +150,17 @@ class MemberTracker:
         return (self._rings_since(view) or 0) < 0
 
     def _may_have_restarted(self, view: NodeView) -> bool:
-        """True if the view is of another membership, and the node's daemon exited or did not count that membership."""
+        """True if the node's daemon may have restarted since it reported the tracked membership.
+
+        That is the case if it reports another membership, and it either exited or has an unchanged count of
+        memberships.
+        """
         if self.ring is not None and view.ring_id == self.ring.ring_id:
             return False
         return view.name in self._exited or self._rings_since(view) == 0
 
     def _followed(self, parts: Sequence[Partition]) -> Partition | None:
-        """Return the membership to follow. In a tie, prefer the membership that continues the current one."""
+        """Choose the membership to track. In a tie, prefer the one that continues the current membership."""
         if self.ring is None:
             return next((part for part in parts if part.quorate), next(iter(parts), None))
         quorate = [part for part in parts if part.quorate]
@@ -164,7 +171,7 @@ class MemberTracker:
         return next(iter(quorate or related or parts), None)
 
     def _steps_between(self, old: Partition, ring: Partition, usable: Sequence[NodeView]) -> list[Partition]:
-        """Return the memberships between two followed ones, oldest first."""
+        """Return the intermediate memberships between `old` and `ring`, oldest first."""
         if old.ring_id == ring.ring_id:
             return []
         steps = [
@@ -177,7 +184,7 @@ class MemberTracker:
         return [] if self._token_was_lost(ring.members, usable) else self._unreported_step(old, ring, usable)
 
     def _precedes(self, part: Partition, old: Partition, ring: Partition, usable: Sequence[NodeView]) -> bool:
-        """True if `part` leads from `old` to `ring`, and is not one side of a partition that has healed."""
+        """True if `part` is an intermediate membership between `old` and `ring`, not one side of a healed partition."""
         if set(part.reporters).isdisjoint(ring.members):
             return False
         if part.quorate:
@@ -186,7 +193,7 @@ class MemberTracker:
         return is_departure and not self._exited.issuperset(part.reporters)
 
     def _unreported_step(self, old: Partition, ring: Partition, usable: Sequence[NodeView]) -> list[Partition]:
-        """Return the membership without the nodes that left and rejoined between two reports of another member.
+        """Infer an unreported intermediate membership from the nodes that left and rejoined between two reports.
 
         A daemon that is killed and restarts within the token timeout also rejoins, but with only one new membership.
         """
@@ -206,7 +213,7 @@ class MemberTracker:
         return []
 
     def _quorum_change(self, ring: Partition, unheard: Sequence[str]) -> QuorumChange | None:
-        """Return how quorum changed. `unheard`: unreachable nodes that may have quorum on their own."""
+        """Return how quorum changed. `unheard` lists the unreachable nodes that may have quorum on their own."""
         before = self._quorum
         if ring.quorate:
             self._quorum = None
@@ -295,7 +302,7 @@ def _join_counts(view: NodeView) -> Mapping[str, int]:
 
 
 def _current_views(views: Sequence[NodeView]) -> tuple[NodeView, ...]:
-    """Return the answering views, without those of failed nodes whose SSH connection has not timed out yet.
+    """Return the views of responding nodes, excluding failed nodes whose SSH connection has not timed out yet.
 
     The last view of such a node reports links as up that its peers report as down. A peer's view of an earlier
     membership proves nothing.

@@ -104,7 +104,7 @@ class Partition:
     quorate: bool
     """Whether the nodes report quorum."""
     is_complete: bool = False
-    """Whether the reporters know of no other nodes: they expect no more votes and have no links to non-members."""
+    """Whether the nodes form a cluster of their own: they expect no more votes and have no links to non-members."""
 
 
 def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:

@@ -159,7 +159,7 @@ class NodeView:
         return (link.link, min(self.name, link.peer), max(self.name, link.peer))
 
     def peers_without_link(self, kept: Callable[[int], bool]) -> list[str]:
-        """Return the sorted peers that have no connected link among the link numbers that `kept` accepts."""
+        """Return the sorted names of the peers that have no connected link, counting only links that `kept` accepts."""
         peers = {link.peer for link in self.links}
         return sorted(peers - {link.peer for link in self.links if link.connected and kept(link.link)})
 
@@ -251,7 +251,7 @@ class RingEvent:
     """A change in the cluster. Code uses its kind and fields; its sentences are rendered from them."""
 
     at: float
-    """Unix seconds by this machine's clock."""
+    """The time of the event, in Unix seconds by this machine's clock."""
     kind: EventKind
     """What happened."""
     severity: Severity = Severity.INFO
@@ -259,15 +259,15 @@ class RingEvent:
     node: str | None = None
     """The affected node, None if there are several or none."""
     fields: EventFields = field(default_factory=EventFields)
-    """The values that belong to the kind."""
+    """The structured data of the event. Which fields are set depends on `kind`."""
     source: EventSource = EventSource.LIVE
     """How corotui detected the event."""
     stored_wording: Wording | None = None
-    """The wording of an event that an earlier release stored. Its fields are too incomplete to render it again."""
+    """The text of an event stored by an earlier release, which lacks the fields needed to generate the text."""
 
     @property
     def kinds(self) -> frozenset[EventKind]:
-        """The kind, and also the kind of the quorum change if the event includes one."""
+        """The event's kind, plus the kind of its quorum change if it includes one."""
         if self.fields.quorum is None:
             return frozenset({self.kind})
         return frozenset({self.kind, self.fields.quorum.kind})
@@ -279,7 +279,7 @@ class RingEvent:
 
     @property
     def released(self) -> Wording:
-        """The description in the frozen wording that hook patterns and scripts match."""
+        """The event's description in the wording of earlier releases, which hook patterns and scripts match."""
         return self.stored_wording or released_wording(self.kind, self.node, self.fields, self.source) or self.wording
 
     @property
@@ -340,7 +340,7 @@ class LoggedLine:
     """A line of a node's journal."""
 
     at: float
-    """Unix seconds by this machine's clock."""
+    """The time of the log line, in Unix seconds by this machine's clock."""
     node: str
     """Name of the node."""
     text: str

@@ -1,4 +1,4 @@
-"""Parse the output of the ring script and convert it to a NodeView."""
+"""Parse the output of the script that queries corosync on a node, and convert it to a NodeView."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _VERSION = re.compile(r"version '([^']{1,40})'")
 _STAT = re.compile(r"^stats\.knet\.node(\d{1,10})\.link(\d{1,2})\.(\w+)$")
 _COUNTERS = ("stats.srp.", "runtime.totem.pg.mrp.srp.")
 KnetCounters = Mapping[tuple[int, int], Mapping[str, int]]
-"""knet's statistics: (node id of the peer, link number) -> name ("rx_ping_packets") -> value."""
+"""knet's counters by name (such as "rx_ping_packets"), for each pair of peer node ID and link number."""
 
 ERROR_TEXTS = {
     ErrorReason.NOT_RUNNING: "corosync is not running",
@@ -38,18 +38,18 @@ _REASONS = {2: ErrorReason.NOT_RUNNING, 6: ErrorReason.BUSY, 11: ErrorReason.NO_
 
 @dataclass(frozen=True, slots=True)
 class NodeReport:
-    """The parsed output of the ring script, with node ids in place of names."""
+    """The parsed output of corosync's tools on one node. Nodes are identified by ID, not by name."""
 
     node: str
     """Name of the node that was queried."""
     taken_at: float
-    """Unix seconds by this machine's clock."""
+    """The time of the node's response, in Unix seconds by this machine's clock."""
     sections: Mapping[str, OutputSection]
     """The raw output by section."""
     cmap: Mapping[str, str]
-    """The configuration map; with 1.4 the object database."""
+    """The contents of corosync's configuration map (cmap), or of the object database in corosync 1.4."""
     stats: Mapping[str, str]
-    """The selected statistics."""
+    """The corosync statistics that corotui uses, by key."""
     status: tools.CfgtoolStatus | None
     """Output of `corosync-cfgtool -s`; None if it did not run. It is skipped if the statistics include the links."""
     quorum: tools.QuorumStatus | None
@@ -57,11 +57,11 @@ class NodeReport:
     left_out: tuple[str, ...] = ()
     """One message for each output that exceeded a size limit."""
     late_token: tuple[float, float] | None = None
-    """See NodeView."""
+    """The time and length of the last long token delay, as in `NodeView.late_token`."""
     clock_jump: tuple[float, float] | None = None
-    """See NodeView."""
+    """The time and size of the last jump of the node's clock, as in `NodeView.clock_jump`."""
     is_outdated: bool = False
-    """See NodeView."""
+    """Whether the node has signaled a change whose details have not been fetched yet."""
 
     @property
     def node_id(self) -> int | None:
@@ -208,7 +208,10 @@ def _quorate(
 
 
 def _member_blocks(report: NodeReport) -> int:
-    """Return the node count of a 1.4 cluster without a nodelist. All nodes share one key, so lines are counted."""
+    """Return the number of nodes in a corosync 1.4 cluster, which has no nodelist.
+
+    All member addresses have the same key in the object database, so they are counted in the raw output.
+    """
     text = text_of(report.sections, "objects")
     return len(set(re.findall(r"^totem\.interface\.member\.memberaddr=(.+)$", text, re.MULTILINE)))
 

@@ -75,7 +75,7 @@ class Origin:
     """The author and time of a setting."""
 
     since: float
-    """Unix seconds by the node's clock. The setting may be older than the node's history."""
+    """When the setting was made, in Unix seconds by the node's clock. It may be older than the node's history shows."""
     by: str
     """The user, tool and node, such as "root with crm_standby on node1"; empty if unknown."""
 

@@ -56,12 +56,12 @@ RELEASED_TEXTS: Final[Mapping[EventKind, str]] = {
     EventKind.OPERATION: "{title}",
     EventKind.NOT_MONITORED: "nobody looked",
 }
-"""A kind that was added later has no entry; its compatibility text is its current sentence."""
+"""The sentence that earlier releases printed for each event kind. Kinds added later use their current sentence."""
 RELEASED_CLUSTER_TEXTS: Final[Mapping[EventKind, str]] = {
     EventKind.MAINTENANCE_STARTED: "maintenance-mode began",
     EventKind.MAINTENANCE_ENDED: "maintenance-mode ended",
 }
-"""Sentences for events without a node, if they differ."""
+"""Overrides RELEASED_TEXTS for events that concern the whole cluster instead of one node."""
 RELEASED_CAUSES: Final[Mapping[EventCause, str]] = {
     EventCause.COROSYNC_EXITED: "corosync died there",
     EventCause.NO_LEAVE_MESSAGE: "no leave message",
@@ -84,7 +84,7 @@ _MAX_CHANGES = 5
 
 
 def released_wording(kind: EventKind, node: str | None, fields: EventFields, source: EventSource) -> Wording | None:
-    """Return the text and detail that the releases printed for an event; None if they did not have its kind."""
+    """Return the text and detail that earlier releases printed for an event; None if they lacked that kind of event."""
     template = RELEASED_TEXTS.get(kind)
     if template is None:
         return None

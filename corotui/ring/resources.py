@@ -282,7 +282,7 @@ def _resource_fault(state: Pacemaker, resource: Resource, failures: list[Failure
 
 
 def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Remedy:
-    """Return a retry, or a manual fix if the resource failed on every node, because a retry would fail again."""
+    """Return a remedy that retries the resource, or a manual fix if it failed on every node and would fail again."""
     retry = _command_remedy(f"retry {resource.name}", "clean up", state, resource.name)
     if {node.name for node in state.nodes if node.state == "online"} - {failure.node for failure in failures}:
         return retry

@@ -209,9 +209,12 @@ class CfgtoolStatus:
     transport: str = ""
     """knet, udp or udpu; empty if it is not printed (1.x, 2.x)."""
     links: Mapping[int, Mapping[int, str]] = field(default_factory=dict)
-    """Link number -> node id of the peer -> "connected", "disconnected", "localhost" or any other text (3.x)."""
+    """The state of each link, by link number and peer node ID (corosync 3.x).
+
+    The state is "connected", "disconnected", "localhost" or any other text that the tool prints.
+    """
     faulty: Mapping[int, bool] = field(default_factory=dict)
-    """Ring number -> whether corosync has marked it as faulty (1.x, 2.x)."""
+    """Whether corosync has marked each ring as faulty, by ring number (corosync 1.x and 2.x)."""
 
 
 _HEAD = re.compile(r"^Local node ID (-?\d{1,10})(?:, transport (\S*))?\s*$")

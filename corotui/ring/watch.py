@@ -73,7 +73,7 @@ async def watch(
 
 
 class _WatchState:
-    """The last report of each node, or the error in its place."""
+    """The last report or error from each monitored node."""
 
     def __init__(self, expected: Sequence[str]) -> None:
         self._order = tuple(expected)

@@ -556,7 +556,10 @@ def _first_conf_error(context: DiagnosisContext, node: NodeEvidence) -> str:
 
 
 def _conf_remedy(context: DiagnosisContext, node: NodeEvidence, text: str = "") -> tuple[Remedy, ...]:
-    """Copy the reference configuration, unless corosync rejects that file too or `text` refers to another file."""
+    """Return a remedy for an invalid configuration file, normally a copy of the reference configuration.
+
+    The remedy is manual if corosync rejects the reference too, or if the error message `text` refers to another file.
+    """
     path = named[0] if (named := _FILE.search(text)) else CONF_PATH
     if path != CONF_PATH or context.reference_conf in (None, node.conf) or remedies.copy_conf(context, node) is None:
         file = f"{path} on {node.name}"
@@ -582,7 +585,7 @@ def _key_remedy(context: DiagnosisContext, node: NodeEvidence) -> Remedy:
 
 
 def _hosts_remedy(context: DiagnosisContext, node: NodeEvidence, name: str) -> Remedy:
-    """Add the name to /etc/hosts if another node can resolve it. Otherwise return manual instructions."""
+    """Return a remedy that adds the name to /etc/hosts, or manual instructions if no other node can resolve it."""
     known = [ip for other in context.nodes for ip in context.resolve(name, other.name) if not ip.is_loopback]
     if known and parse_address(name) is None:
         correct = correct_names_remedy(node.name, {name: str(known[0])})
@@ -592,7 +595,7 @@ def _hosts_remedy(context: DiagnosisContext, node: NodeEvidence, name: str) -> R
 
 
 def _directory_remedy(context: DiagnosisContext, node: NodeEvidence, path: str, state: str) -> Remedy:
-    """Create a missing directory. For any other write failure, return manual instructions."""
+    """Return a remedy that creates a missing directory, or manual instructions for any other write failure."""
     if state != "missing":
         manual = f"Check the mount options with `findmnt -T {path}` and the free space with `df {path}`."
         return Remedy(f"make {path} writable on {node.name}", node.name, manual=manual)
@@ -605,7 +608,10 @@ def _directory_remedy(context: DiagnosisContext, node: NodeEvidence, path: str, 
 
 
 def directory_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`log-directory-missing`, `state-directory`, `disk-room`: directory faults that no start has failed on yet."""
+    """Report directories that corosync needs and that are missing, read-only or full, before a start fails.
+
+    The finding codes are `log-directory-missing`, `state-directory` and `disk-room`.
+    """
     for path, state in node.directories.items():
         if state == "ok" or path == CONF_DIR:
             continue

@@ -188,7 +188,7 @@ def list_changes(node: str, changes: Sequence[SettingChange]) -> Iterator[Eviden
 
 
 def _compare(change: SettingChange, where: str) -> str:
-    """Describe a changed option, or a node or link that only one side has. `where` locates the second value."""
+    """Describe one difference between two corosync.conf files. `where` is a phrase that identifies the second file."""
     if change.is_presence:
         return f"{change.phrase} {where}"
     old, new = (redact_option(change.what, value) if value else "not set" for value in (change.old, change.new))

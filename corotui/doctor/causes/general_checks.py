@@ -151,7 +151,9 @@ def missing_evidence(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
 
 
 def _without_own_ports(context: DiagnosisContext, node: NodeEvidence) -> NodeFacts:
-    """Return the node's facts without the sockets of a daemon that started after the search for its process.
+    """Return the node's facts without the sockets that belong to corosync itself.
+
+    The facts attribute these sockets to another program if corosync started after the process list was read.
 
     A socket is the daemon's if the service's main process holds it, or if a link is connected on its port.
     """

@@ -56,7 +56,10 @@ RECENTLY_LOST = "lost-lately"
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
 _WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
-"""Observed on corosync 3.1.9: runtime.votequorum.wait_for_all_status returns to 1 after a loss of quorum."""
+"""Explains wait_for_all to the user.
+
+Observed on corosync 3.1.9: runtime.votequorum.wait_for_all_status returns to 1 after a loss of quorum.
+"""
 
 
 def split_brain(context: DiagnosisContext) -> Iterator[Finding]:
@@ -95,7 +98,7 @@ def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _reload_votes(context: DiagnosisContext) -> tuple[Remedy, ...]:
-    """Return a reload, which restores the votes from corosync.conf and discards corosync-quorumtool's changes."""
+    """Return a reload remedy, which restores the votes from corosync.conf and undoes corosync-quorumtool's changes."""
     member = next((node.name for node in context.nodes if node.is_running), None)
     if member is None or not context.can_reload():
         return ()
@@ -241,7 +244,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
 
 
 def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`scheduling-pause` between two samples. It explains unanswered pings, so the network is not the cause."""
+    """`scheduling-pause`: corosync was paused between two samples, so the network did not cause unanswered pings."""
     if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
         yield from scheduling_pause(context, node)
 
@@ -314,7 +317,9 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
 def _departures(
     context: DiagnosisContext, events: Callable[[Sequence[str]], Iterable[tuple[str, set[str]]]]
 ) -> dict[str, tuple[str, list[float]]]:
-    """For each node that left, return the peer that logged the most departures and their times on the local clock.
+    """For each node that left the cluster, return the peer that logged this most often and the departure times.
+
+    The times are by the local clock.
 
     `events` extracts the relevant journal lines, each with the IDs of the nodes that left.
     """

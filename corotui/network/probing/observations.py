@@ -59,7 +59,7 @@ class EndObservation:
     link: int
     """Number of the link."""
     port: int
-    """`ProbePath.port`."""
+    """The UDP port of the link, as in `ProbePath.port`."""
     state: EndState
     tool: ProbeTool = ProbeTool.NONE
     detail: str = ""
@@ -103,7 +103,7 @@ class PairObservation:
     link: int
     """Number of the link."""
     port: int
-    """`ProbePath.port`."""
+    """The UDP port of the link, as in `ProbePath.port`."""
     sent: int = 0
     """Packets accepted by the sender's kernel."""
     arrived: int = 0

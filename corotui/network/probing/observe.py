@@ -128,7 +128,7 @@ class Received(NamedTuple):
     """A node's report of what it received from one peer."""
 
     arrived: int = 0
-    """Distinct small packets."""
+    """Number of distinct small packets received."""
     duplicates: int = 0
     """Packets received more than once."""
     reordered: int = 0
@@ -265,7 +265,7 @@ class _Probe:
         }
 
     async def _barrier(self, node: str, arrived: set[str]) -> None:
-        """Wait for the other nodes to reach a stage. `arrived` contains the nodes that already have."""
+        """Wait for the other nodes to reach a stage of the probe. `arrived` contains the nodes that have reached it."""
         arrived.add(node)
         async with self._change:
             self._change.notify_all()

@@ -77,13 +77,13 @@ def seconds_ahead(output: str) -> float:
 
 
 def parse_journal(node: str, text: str, *, ahead: float) -> tuple[LoggedLine, ...]:
-    """Return the lines of `journalctl -o short-unix`. `ahead`: seconds by which the node's clock is ahead."""
+    """Parse the output of `journalctl -o short-unix`. `ahead` is how many seconds the node's clock is ahead."""
     found = (_LINE.fullmatch(line) for line in bounded_lines(text))
     return tuple(LoggedLine(float(match[1]) - ahead, node, match[2]) for match in found if match is not None)
 
 
 _MAX_ATTEMPTS: Final = 30
-"""How many times to check, once a second, whether the new watch has written to the history."""
+"""How many times to check, once a second, whether the newly started monitoring has written to the history."""
 
 
 async def fill_last_gap(

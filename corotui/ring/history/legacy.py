@@ -1,4 +1,4 @@
-"""Add types to data that earlier releases stored only as sentences.
+"""Derive typed fields from data that earlier releases stored only as sentences.
 
 This is the only module that parses corotui's own text. It reads the frozen sentences of released_text.py, and runs only
 when stored data is loaded.
@@ -38,7 +38,7 @@ _ERROR_REASONS = {
 
 
 def with_error_reason(view: NodeView) -> NodeView:
-    """Return a stored view with the reason for its error, if the release that stored it had no reasons."""
+    """Return a stored node view with `error_reason` filled in, if the release that stored it lacked that field."""
     if view.error_reason is not None or not view.error:
         return view
     if not view.reachable:
@@ -113,5 +113,5 @@ def _fields(values: Mapping[str, str]) -> EventFields:
 
 
 def _names(listed: str) -> tuple[str, ...]:
-    """Return the names in "a, b and c". The "3 more" that ends a long list is not a name."""
+    """Parse a list of names such as "a, b and c", ignoring the "3 more" that ends a truncated list."""
     return tuple(name for name in re.split(", | and ", listed) if name and " " not in name)

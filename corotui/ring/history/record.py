@@ -1,4 +1,4 @@
-"""Write the states and events of a watch to the history, in a background thread."""
+"""Write the cluster states and events from monitoring to the history, in a background thread."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from corotui.ring.history.store import (
 from corotui.ring.model import Ring, RingEvent
 
 LONGEST_PAUSE: Final = 3.0
-"""The part of `longest_pause` that does not depend on the watch interval, in seconds."""
+"""Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
 SAMPLE_INTERVAL: Final = 0.7
 """Minimum seconds between two samples while nothing changes.
 
@@ -44,7 +44,10 @@ Seen = tuple[float, Ring | RingEvent]
 
 
 def longest_pause(interval: float) -> float:
-    """Return the seconds without a state after which a watch that polls every `interval` counts as interrupted."""
+    """Return how many seconds may pass without a cluster state before monitoring counts as interrupted.
+
+    `interval` is the polling interval in seconds.
+    """
     return LONGEST_PAUSE + 2 * interval
 
 
@@ -177,7 +180,7 @@ class _Recorder:
         return True
 
     def _changes_before(self, first: RingSample, since: float) -> Sequence[RingEvent]:
-        """Return the changes between the end of the previous watch and the start of this watch at `since`."""
+        """Return the changes between the end of the previous monitoring period and the start of this one at `since`."""
         assert self._history is not None
         last = self._history.sample_at(first.at)
         if last is None or last.at >= since:

@@ -18,9 +18,9 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import LoggedLine, NodeView, Ring, RingEvent
 
 _SETTLED: Final = 1.5
-"""Lines that are fewer seconds apart than this belong to the same group."""
+"""Log lines that are less than this many seconds apart are replayed as one group."""
 _LONGEST: Final = 6.0
-"""The maximum duration of one group, in seconds."""
+"""The maximum time span of a group of log lines that are replayed together, in seconds."""
 _LONGEST_STOP: Final = 30.0
 """The maximum seconds from the first line of a clean shutdown until the other nodes log the new membership."""
 _MAX_LINES: Final = 10_000
@@ -33,7 +33,7 @@ _QUORUM = "primary component"
 
 @dataclass(slots=True)
 class _Step:
-    """Lines of one node that are applied together: a membership with its quorum and members, or a single line."""
+    """Log lines of one node that are replayed together: all lines of one membership change, or a single other line."""
 
     at: float
     node: str
@@ -79,7 +79,10 @@ def replay(
 
 
 def _steps(lines: Iterable[LoggedLine]) -> list[_Step]:
-    """Return the lines as steps. Applied alone, the line of a new ring ID would pair it with the previous members."""
+    """Group the log lines into steps, so that all lines of one membership change are replayed together.
+
+    If the line with a new ring ID were replayed alone, that ID would be paired with the previous members.
+    """
     steps: list[_Step] = []
     forming: dict[str, _Step] = {}  # by node: the membership whose list of members has not been logged yet
     for line in lines:
@@ -109,7 +112,10 @@ def _groups(steps: Iterable[_Step]) -> Iterator[list[_Step]]:
 
 
 def _phases(group: Sequence[_Step]) -> list[list[_Step]]:
-    """Split a group so that no node changes its membership twice in one part. A fast restart fits into one group."""
+    """Split a group of steps into parts in which each node changes its membership at most once.
+
+    This is needed because a fast restart puts several membership changes into one group.
+    """
     phases: list[list[_Step]] = [[]]
     changed: set[str] = set()
     for step in group:
@@ -123,7 +129,7 @@ def _phases(group: Sequence[_Step]) -> list[list[_Step]]:
 
 
 def _without_orderly_stops(events: Sequence[RingEvent]) -> Iterator[RingEvent]:
-    """Yield the events, without the stop and start of a daemon whose departure the other nodes have logged."""
+    """Yield the events, omitting a daemon's stop and start if the other nodes have logged that it left."""
     departures = [event for event in events if event.kind is EventKind.NODE_LEFT]
     leaving: set[str | None] = set()
     for event in events:
@@ -148,7 +154,7 @@ def _is_start(text: str) -> bool:
 
 
 def _after(view: NodeView, text: str, names: Mapping[int, str]) -> NodeView:
-    """Return the view of a node once it has logged `text`. `names`: node ID -> name."""
+    """Return the node's view updated with the log line `text`. `names` maps node IDs to node names."""
     if members := _MEMBERS.search(text):
         ids = [int(word) for word in members[2].split()]
         if len(ids) != int(members[1]):  # a long list continues in the next line

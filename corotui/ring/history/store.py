@@ -34,8 +34,11 @@ _EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_de
 """The fields of ExpectedRing that are needed to evaluate a stored state."""
 _NODE_METRICS = ("retransmits", "token_losses")
 _LINK_METRICS = ("latency_us", "down_count", "loss_percent")
-"""JSON keys whose values change with almost every sample. They are stored in this order beside the state, so that equal
-states are stored once. All other keys of a view are part of the state."""
+"""JSON keys of the link metrics, whose values change with almost every sample.
+
+The values are stored in this order, separately from the cluster state, so that equal states are stored only once. All
+other keys of a node's view are part of the state.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +52,7 @@ class RingSample:
     state_id: int
     """Hash of the state: equal states have the same hash."""
     figures: Sequence[Any]  # Any: JSON
-    """For each node: the report's age in seconds, retransmits, lost tokens, and the links' latency, downs and loss.
+    """The metrics of each node: report age in seconds, retransmits, lost tokens, and link latency, failures and loss.
 
     Samples from early releases have no loss values.
     """
@@ -107,11 +110,11 @@ class Watched:
     """A period of uninterrupted monitoring."""
 
     began: float
-    """Unix seconds."""
+    """The time at which monitoring started, in Unix seconds."""
     ended: float
     """The time of the last observation, in Unix seconds."""
     until: float = 0.0
-    """The deadline for the watch's next entry, in Unix seconds. If no entry follows, the watch has ended."""
+    """The time by which the next entry is due, in Unix seconds. If none is written by then, monitoring has ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +132,9 @@ class Gap:
 
 
 def unrecorded(events: Iterable[RingEvent], recorded: Iterable[RingEvent]) -> list[RingEvent]:
-    """Return the events that are not among `recorded`, the last events that another corotui wrote.
+    """Return the events that are not in `recorded`, the last events that another corotui process wrote.
 
-    Each recorded event accounts for a single one of `events`: a link may have gone down twice.
+    Each recorded event matches at most one of `events`, because a link may have gone down twice.
     """
     unmatched = sorted(recorded, key=lambda event: event.at)
     new: list[RingEvent] = []
@@ -180,7 +183,9 @@ def gaps(watched: Sequence[Watched], since: float, now: float) -> Iterator[Gap]:
 
 
 LEVELS: Final = ((3600, 10), (24 * 3600, 60), (30 * 24 * 3600, 600))
-"""Pairs of (age, step) in seconds. Among samples older than `age`, one per step and every state change are kept.
+"""How old samples are thinned out, as (age, step) pairs in seconds.
+
+Among samples older than `age`, one per step and every state change are kept.
 
 All samples of the last hour are kept, one per second.
 """
@@ -238,7 +243,7 @@ _ORPHANS_INTERVAL = 3600.0  # seconds between two searches for states without a 
 
 @dataclass(frozen=True, slots=True)
 class HistoryEntry:
-    """What a recorder writes in one transaction."""
+    """The data that is written to the history in one transaction."""
 
     watched: Watched
     """The current period of uninterrupted monitoring."""
@@ -323,7 +328,10 @@ def _event(row: Mapping[str, Any]) -> RingEvent:
 
 
 def _row(event: RingEvent) -> tuple[object, ...]:
-    """Return the values of the columns. An event with a stored wording cannot be rendered, so it gets no kind."""
+    """Return the column values of an event's database row.
+
+    An event that an earlier release stored as text cannot be rendered from its fields, so it is stored without a kind.
+    """
     released = event.released
     common = (event.at, event.severity, event.node, released.text, released.detail)
     if event.stored_wording is not None:
@@ -337,10 +345,10 @@ def read_history(directory: Directory) -> HistoryReader:
 
 
 class RingHistory(HistoryReader):
-    """A connection that also writes to the history."""
+    """A read-write connection to the history database."""
 
     def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
-        """Open the history, and create or migrate it if necessary. Raises what `connect` raises."""
+        """Open the history, and create or migrate it if necessary. Raises the same errors as `connect`."""
         super().__init__(connect(history_path(directory), _TABLES, durable=False, report=report))
         self._next_cleanup = 0.0
         self._next_orphans = 0.0
