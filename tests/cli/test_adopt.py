@@ -41,7 +41,7 @@ def test_adopt_accepts_maximum_cluster_size() -> None:
     assert (name, len(nodes), nodes[0].host, conf) == ("db", MAX_NODES, "db.example", text.encode())
 
 
-def test_adopt_uses_link_of_contacted_node_for_ssh() -> None:
+def test_adopt_connects_to_all_nodes_on_the_network_of_the_given_host() -> None:
     text = conf_of(2).replace("nodeid: 1", "ring1_addr: 10.78.0.1").replace("nodeid: 2", "ring1_addr: 10.78.0.2")
     _, nodes, _ = _adopted(Node("contact", "10.78.0.1"), facts("node1", conf=text), fallback_name="x")
     assert [node.host for node in nodes] == ["10.78.0.1", "10.78.0.2"]

@@ -52,7 +52,7 @@ def test_warnings_are_printed_after_errors_under_a_heading(capsys: pytest.Captur
     assert "not-enabled" in first_warning
 
 
-def test_no_findings_prints_success_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_doctor_prints_a_success_line_if_there_are_no_findings(capsys: pytest.CaptureFixture[str]) -> None:
     [line] = printed(capsys).splitlines()
     assert line.startswith("✓ ")
 
@@ -66,7 +66,7 @@ def test_no_findings_prints_success_line(capsys: pytest.CaptureFixture[str]) -> 
         ("daemon-stopped", "node2", [(None, ["node2"])]),
     ],
 )
-def test_fix_selects_findings_by_code_and_node(
+def test_fix_option_selects_findings_by_code_and_node(
     code: str, node: str | None, selected: list[tuple[str | None, list[str]]]
 ) -> None:
     chosen = doctor._select_findings((FIREWALL, STOPPED, OTHER), code, node)
@@ -74,7 +74,7 @@ def test_fix_selects_findings_by_code_and_node(
 
 
 @pytest.mark.parametrize(("code", "node"), [("nonsense", None), ("daemon-stopped", "node3")])
-def test_fix_with_absent_code_is_usage_error(code: str, node: str | None) -> None:
+def test_fix_option_with_a_code_that_no_finding_has_is_a_usage_error(code: str, node: str | None) -> None:
     with pytest.raises(UsageError, match=f"{code}.*host-firewall.*daemon-stopped"):
         doctor._select_findings((FIREWALL, STOPPED), code, node)
 
@@ -137,7 +137,7 @@ def test_fix_runs_only_first_remedy(cluster: Cluster) -> None:
     assert cluster.commands == [("node1", "one")]
 
 
-def test_fix_with_rollout_remedy_is_refused_for_single_node(
+def test_fix_that_needs_a_rollout_is_refused_with_the_node_option(
     cluster: Cluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     remedies = (Remedy("roll out", action=RollOut()),)
@@ -213,7 +213,9 @@ def test_report_lists_unreachable_nodes(
 
 
 @pytest.mark.parametrize("option", [["--fix", "y"], ["--prove"], ["--at", "03:12"]])
-def test_live_options_are_rejected_with_from(option: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_from_option_rejects_options_that_need_a_live_cluster(
+    option: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["doctor", "--from", "x", *option]) == 2
     assert option[0] in capsys.readouterr().err
 
@@ -243,7 +245,7 @@ def test_report_includes_rollouts_generations_and_events(
     assert (event.what, event.details) == (left.text, (left.detail,))
 
 
-def test_report_to_missing_directory_prints_os_error(
+def test_writing_report_to_a_missing_directory_prints_the_os_error(
     recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     use(connect=FakeConnections(recorded_nodes()))

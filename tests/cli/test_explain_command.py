@@ -18,14 +18,14 @@ Nov 22 06:38:11 node1 corosync[12]:   [NEW   ] \xff nobody knows this
 """
 
 
-def test_line_is_explained_together_with_its_exit_code(run: CommandLine) -> None:
+def test_log_line_is_explained_together_with_the_exit_code_it_contains(run: CommandLine) -> None:
     text = run("explain", "corosync.service: Main process exited, code=exited, status=8/n/a").out
     assert "systemd: Main process exited, code=exited, status=8/n/a" in text
     assert "corosync: exit 8" in text
     assert ": corosync -t\n" in text
 
 
-def test_code_is_accepted_as_separate_arguments(run: CommandLine) -> None:
+def test_explain_accepts_the_word_exit_and_a_number_as_separate_arguments(run: CommandLine) -> None:
     (found,) = run.json("explain", "exit", "18")["explanations"]
     assert (found["key"], found["findings"]) == ("exit 18", ["already-running"])
 
@@ -47,7 +47,7 @@ def test_code_is_accepted_as_separate_arguments(run: CommandLine) -> None:
         ("nodeid-twice", CODES["nodeid-twice"]),
     ],
 )
-def test_term_option_and_finding_code_are_explained(text: str, meaning: str, run: CommandLine) -> None:
+def test_explain_describes_glossary_terms_options_and_finding_codes(text: str, meaning: str, run: CommandLine) -> None:
     assert meaning in run("explain", text).out
     assert run.json("explain", text)
 
@@ -85,7 +85,7 @@ def test_log_is_read_line_by_line(monkeypatch: pytest.MonkeyPatch, run: CommandL
 
 
 @pytest.mark.parametrize("ends", [(b"\r",), (b"\r\n",), (b"\r", b"\n", b"\r\n")], ids=["CR", "CRLF", "mixed"])
-def test_log_is_read_with_any_line_ends(
+def test_log_is_read_with_any_line_endings(
     ends: tuple[bytes, ...], monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     lines = LOG.splitlines() * 400  # more than one chunk

@@ -46,7 +46,7 @@ def test_every_argument_has_help(parser: Parser) -> None:
 
 
 @every_parser
-def test_examples_use_their_command_and_parse(parser: Parser) -> None:
+def test_help_examples_parse_and_use_the_command_they_document(parser: Parser) -> None:
     assert parser.help_text is not None
     for line in parser.help_text.examples:
         (invocation,) = re.findall(r"corotui [^>)]*", line)  # without the surrounding shell syntax
@@ -66,7 +66,7 @@ def test_overview_lists_each_command_under_its_group(run: CommandLine) -> None:
         assert f".SS {group.title}\n" in page
 
 
-def test_member_remove_lists_node_once_and_accepts_several() -> None:
+def test_member_remove_accepts_several_nodes_and_its_help_lists_the_argument_once() -> None:
     parser = COMMANDS["member"].parser()
     assert len(re.findall(r"^  NODE\b", parser.subparsers["remove"].format_help(), re.MULTILINE)) == 1
     args = parser.parse_words(["remove", "db", "a", "b", "--dead"])

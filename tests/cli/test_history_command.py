@@ -76,7 +76,7 @@ def test_history_omits_short_gaps(tmp_path: Path, run: CommandLine) -> None:
     assert run("history", str(directory.path)).out == ""
 
 
-def test_since_omits_older_events(watched: tuple[str, float], run: CommandLine) -> None:
+def test_since_option_omits_older_events(watched: tuple[str, float], run: CommandLine) -> None:
     document = run.json("history", watched[0], "--since", "4h")
     assert [event["text"] for event in document["events"]] == ["=node3 left"]
     assert [gap["ended"] is None for gap in document["gaps"]] == [False, True]
@@ -95,7 +95,7 @@ def test_csv_keeps_its_columns_and_appends_kind_and_fields(watched: tuple[str, f
     assert json.loads(rows[0]["fields"])["nodes"] == ["node3"]
 
 
-def test_at_labels_state_as_past(watched: tuple[str, float], run: CommandLine) -> None:
+def test_at_option_shows_a_past_state_with_its_age(watched: tuple[str, float], run: CommandLine) -> None:
     text = run("history", watched[0], "--at", "150m").out
     assert " ago" in text.splitlines()[0]
     assert "not monitored" not in text
@@ -103,7 +103,9 @@ def test_at_labels_state_as_past(watched: tuple[str, float], run: CommandLine) -
     assert "Findings" in text
 
 
-def test_at_reports_gap_in_monitoring(watched: tuple[str, float], run: CommandLine) -> None:
+def test_at_option_reports_that_the_cluster_was_not_monitored_at_that_time(
+    watched: tuple[str, float], run: CommandLine
+) -> None:
     text = run("history", watched[0], "--at", "5h").out
     assert "not monitored" in text
     assert "db: healthy, 3 of 3" in text

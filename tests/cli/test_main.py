@@ -108,19 +108,21 @@ def test_errors_become_exit_codes(
     assert "Traceback" not in run("new", tmp_path / "x", code=code).err
 
 
-def test_new_quotes_directory_in_suggested_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_new_command_quotes_the_directory_in_the_suggested_command(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     words = ["new", str(tmp_path / "my db"), "--name", "db"]
     assert [main(words), main(words)] == [0, 4]
     assert capsys.readouterr().err.count(f"corotui '{tmp_path}/my db'") == 2
 
 
 @pytest.mark.parametrize("nodes", [["root@10.0.0.5", "root@10.0.0.5"], ["a b"], ["a=10.0.0.1", "a=10.0.0.2"]])
-def test_new_with_invalid_nodes_creates_nothing(nodes: list[str], run: CommandLine, tmp_path: Path) -> None:
+def test_new_command_with_invalid_nodes_creates_nothing(nodes: list[str], run: CommandLine, tmp_path: Path) -> None:
     assert NOTHING_CHANGED in run("new", tmp_path / "x", *nodes, code=2).err
     assert not (tmp_path / "x").exists()
 
 
-def test_internal_error_is_reported_with_known_errors(
+def test_exception_group_reports_both_internal_and_expected_errors(
     monkeypatch: pytest.MonkeyPatch, run: CommandLine, tmp_path: Path
 ) -> None:
     async def new(*_: object) -> int:

@@ -207,7 +207,7 @@ def test_refusal_is_printed_once(
 
 @pytest.mark.usefixtures("running")
 @pytest.mark.parametrize("yes", [True, False])
-def test_override_is_prompted_on_terminal_only_without_yes(
+def test_user_is_prompted_to_override_a_refusal_unless_yes_is_given(
     yes: bool, directory: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def decline(*_: object) -> None:

@@ -41,7 +41,7 @@ def test_unknown_node_is_a_usage_error(no_sshd: str, run: CommandLine) -> None:
     assert re.search(r"\bb\b", run("facts", no_sshd, "--node", "b", code=2).err)
 
 
-def test_check_probes_links_selected_in_console(
+def test_check_command_probes_the_links_selected_in_the_console(
     directory: Directory, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     store = SavedSession(directory)
@@ -171,7 +171,7 @@ def test_network_json_lists_links_and_endpoints(run_network: RunNetwork) -> None
     assert document["links"][0]["bindnetaddr"] == "10.9.0.0"
 
 
-def test_network_use_saves_selection(run_network: RunNetwork) -> None:
+def test_network_use_option_saves_the_selected_links(run_network: RunNetwork) -> None:
     assert json.loads(run_network("--use", "10.0.0.0/24", "--json").out)["used"] == ["10.0.0.0/24"]
     assert json.loads(run_network("--json").out)["chosen"] == ["10.0.0.0/24"]
     assert json.loads(run_network("--use", "recommended", "--json").out)["used"] == ["10.9.0.0/24", "10.0.0.0/24"]

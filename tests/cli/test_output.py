@@ -94,7 +94,7 @@ def terminal_type(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("NO_COLOR", raising=False)
 
 
-def test_only_leading_mark_is_coloured() -> None:
+def test_only_the_severity_mark_at_the_start_of_a_line_is_coloured() -> None:
     text = "✗ node1: a ✗ inside\n  ✓ indented\n!important"
     assert colour_marks(text, Terminal()) == "\x1b[31m✗\x1b[0m node1: a ✗ inside\n  ✓ indented\n!important"
 
@@ -129,7 +129,7 @@ async def test_message_during_prompt_appears_above_prompt(monkeypatch: pytest.Mo
     assert screen.getvalue().rstrip().endswith("  connecting ...")
 
 
-def test_quiet_hides_information_but_not_errors(tmp_path: object, run: CommandLine) -> None:
+def test_quiet_option_hides_information_but_not_errors(tmp_path: object, run: CommandLine) -> None:
     assert run("new", "-q", f"{tmp_path}/db").err == ""
     assert f"{tmp_path}/db" in run("new", "-q", f"{tmp_path}/db", code=4).err
 

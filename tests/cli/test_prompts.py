@@ -64,7 +64,7 @@ async def test_sudo_password_is_reused_only_if_confirmed(
     assert reuse_prompt.endswith("[Y/n] ")
 
 
-async def test_quiet_keeps_context_of_prompts(
+async def test_prompts_show_host_and_fingerprint_details_even_in_quiet_mode(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     answer(monkeypatch, "yes", "hunter2", "")

@@ -31,7 +31,7 @@ ENCRYPTED = {"totem.crypto_cipher": "aes256", "totem.crypto_hash": "sha256"}
         ("3.1.9", {}, None, 1, "2 of 2"),
     ],
 )
-def test_ready_reports_requirement_of_cluster(
+def test_ready_command_reports_what_the_cluster_needs_before_an_upgrade(
     version: str,
     settings: dict[str, str],
     need: str | None,

@@ -53,7 +53,7 @@ def test_manual_page_includes_subcommands_and_exit_codes() -> None:
     assert all(meaning in page for meaning in exit_codes.MEANINGS.values())
 
 
-def test_man_prints_source_in_pipe(run: CommandLine) -> None:
+def test_man_command_prints_page_source_if_output_is_a_pipe(run: CommandLine) -> None:
     assert run("man", "apply").out == manual_page("apply")
     run("man", "frobnicate", code=exit_codes.USAGE)
 

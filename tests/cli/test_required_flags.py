@@ -29,18 +29,18 @@ FIXES = {
 
 
 @pytest.mark.parametrize("effect", QuorumEffect)
-def test_flags_for_each_quorum_effect(effect: QuorumEffect) -> None:
+def test_each_effect_on_quorum_requires_the_expected_allow_flags(effect: QuorumEffect) -> None:
     expected = (QUORUM,) if effect in ("interrupted", "lost", "forced") else ()
     assert required_flags(Plan("db", b"", "", (), impact=Impact(QuorumImpact(effect)))) == expected
 
 
 @pytest.mark.parametrize("effect", ResourceEffect)
-def test_flags_for_each_resource_effect(effect: ResourceEffect) -> None:
+def test_each_effect_on_resources_requires_the_expected_allow_flags(effect: ResourceEffect) -> None:
     impact = Impact(resources=(ResourceImpact("node1", ("db",), effect),))
     assert required_flags(Plan("db", b"", "", (), impact=impact)) == (() if effect == "unmanaged" else (PACEMAKER,))
 
 
-def test_no_flag_allows_a_reset() -> None:
+def test_plan_that_would_reset_a_node_cannot_be_allowed_by_any_flag() -> None:
     (refusal,) = Plan("db", b"", "", (), impact=Impact(reset=("node1",))).refusals
     assert refusal.override is None
 
@@ -103,7 +103,7 @@ TABLE = [
 
 
 @pytest.mark.parametrize(("command", "conf_file", "prepare", "flags"), TABLE, ids=[row[0] for row in TABLE])
-def test_command_needs_exactly_the_flags_of_its_impact(
+def test_command_requires_exactly_the_allow_flags_that_match_its_impact(
     cluster: Machines, run: CommandLine, monkeypatch: pytest.MonkeyPatch, command: str, conf_file: bytes, prepare, flags
 ) -> None:
     monkeypatch.chdir(cluster.directory.path)
@@ -124,7 +124,7 @@ def test_command_needs_exactly_the_flags_of_its_impact(
     assert plan["required_flags"] == flags
 
 
-def test_restore_that_restarts_all_nodes_needs_the_flag(cluster: Machines, run: CommandLine) -> None:
+def test_restore_that_restarts_all_nodes_requires_allow_quorum_loss(cluster: Machines, run: CommandLine) -> None:
     cluster.directory.write_conf(STOPPED)
     run("apply", cluster.directory.path, "--yes", QUORUM)
     assert QUORUM in run("restore", cluster.directory.path, "--yes", code=4).err

@@ -76,7 +76,7 @@ def test_print_outcome_lists_problems_logs_and_next_step(capsys: pytest.CaptureF
     assert capsys.readouterr().err == "No quorum.\n  b: does not see a\n      its log\nRun the doctor.\n"
 
 
-def test_quiet_prints_result_without_revert_hint(capsys: pytest.CaptureFixture[str]) -> None:
+def test_quiet_option_prints_the_result_without_the_revert_hint(capsys: pytest.CaptureFixture[str]) -> None:
     outcome = Outcome(RolloutStatus.DONE, "The cluster is healthy.", ring=HEALTHY, revert="`corotui restore`")
     print_outcome(Output(json=False, quiet=True), outcome)
     assert capsys.readouterr().err == "The cluster is healthy.\n"

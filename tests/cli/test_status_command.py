@@ -83,7 +83,7 @@ def test_status_prints_summary_and_console_matrix(count: int, capsys: pytest.Cap
     assert max(map(len, rest)) <= 80
 
 
-def test_check_line_of_healthy_cluster() -> None:
+def test_status_check_prints_the_expected_line_for_a_healthy_cluster() -> None:
     assert check_line("db", HEALTHY) == (
         "COROSYNC OK - db: 3 of 3 nodes in the cluster, quorate"
         " | nodes=3;3:;;0;3 votes=3;3:;2:;0;3 links_down=0;0;;0;6 latency=0.210ms;;;0"
@@ -163,7 +163,7 @@ def clusters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_all_lists_broken_cluster_first(clusters: Path, run: CommandLine) -> None:
+def test_status_all_lists_the_broken_cluster_first(clusters: Path, run: CommandLine) -> None:
     broken, healthy = run("status", "--all", clusters, code=exit_codes.FAILED).out.splitlines()
     assert broken.split("  ")[0] == "✗ broken"
     assert "no quorum" in broken
@@ -171,12 +171,12 @@ def test_all_lists_broken_cluster_first(clusters: Path, run: CommandLine) -> Non
     assert healthy.endswith(str(clusters / "healthy"))
 
 
-def test_all_continues_after_invalid_cluster_toml(clusters: Path, run: CommandLine) -> None:
+def test_status_all_continues_after_an_invalid_cluster_toml(clusters: Path, run: CommandLine) -> None:
     (clusters / "broken/cluster.toml").write_text("[")
     found = {row["cluster"]: row for row in run.json("status", "--all", clusters, code=exit_codes.USAGE)["clusters"]}
     assert found["broken"]["error"]["exit_code"] == exit_codes.USAGE
     assert found["healthy"]["ring"]["expected"] == len(PAIR)
 
 
-def test_all_without_clusters_suggests_new(tmp_path: Path, run: CommandLine) -> None:
+def test_status_all_without_clusters_suggests_the_new_command(tmp_path: Path, run: CommandLine) -> None:
     assert "corotui new" in run("status", "--all", tmp_path).err

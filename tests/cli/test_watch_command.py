@@ -35,7 +35,7 @@ def cluster(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> str:
     return str(directory.path)
 
 
-def test_count_also_ends_log_stream(cluster: str, run: CommandLine) -> None:
+def test_watch_with_logs_exits_after_the_given_count_of_events(cluster: str, run: CommandLine) -> None:
     logged, change = run("watch", cluster, "--logs", "--count", "1", code=exit_codes.UNREACHABLE).out.splitlines()
     assert logged.endswith("node1: Ready to provide service.")
     assert change.endswith("node1 left")

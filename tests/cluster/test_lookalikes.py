@@ -42,6 +42,6 @@ def test_lookalike_names_are_grouped() -> None:
 
 
 @given(st.text())
-def test_invisible_characters_and_duplicates_do_not_make_names_differ(name: str) -> None:
+def test_lookalike_check_ignores_invisible_characters_and_identical_names(name: str) -> None:
     assert skeleton(name + "\u200b") == skeleton(name)
     assert alike([name, name]) == []

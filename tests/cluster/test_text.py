@@ -135,7 +135,7 @@ def test_escaping_never_drops_characters(text: str) -> None:
 
 
 @given(hostile_text)
-def test_same_length_preserves_the_length(text: str) -> None:
+def test_same_length_escaping_preserves_the_number_of_characters(text: str) -> None:
     assert len(same_length(text)) == len(text)
 
 

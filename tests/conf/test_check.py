@@ -39,12 +39,12 @@ def fix_text(diagnostic: Diagnostic) -> str:
     return diagnostic.fix.edits[0].text if diagnostic.fix else ""
 
 
-def test_every_code_has_an_example() -> None:
+def test_every_diagnostic_code_has_an_example() -> None:
     assert sorted(EXAMPLES) == sorted(CODES)
 
 
 @pytest.mark.parametrize("code", EXAMPLES)
-def test_each_code_is_reported_only_for_its_bad_example_and_resolved_by_its_fix(code: str) -> None:
+def test_each_diagnostic_is_reported_only_for_its_bad_example_and_resolved_by_its_fix(code: str) -> None:
     example = EXAMPLES[code]
 
     def found(data: bytes) -> list[Diagnostic]:
@@ -181,7 +181,7 @@ DAMAGES: dict[str, Callable[[str], bytes]] = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-def test_file_wide_damage_is_one_diagnostic_whose_fix_restores_the_file(damage: str) -> None:
+def test_corruption_of_the_whole_file_gives_one_diagnostic_whose_fix_restores_it(damage: str) -> None:
     original = edit.format_document(parse(VALID)).document.data
     damaged = DAMAGES[damage](original.decode())
     (cause,) = checked(damaged)
@@ -200,7 +200,7 @@ def test_file_wide_damage_is_one_diagnostic_whose_fix_restores_the_file(damage: 
         "cat <<EOF > /etc/corosync/corosync.conf",
     ],
 )
-def test_copied_shell_line_is_one_diagnostic(line: str) -> None:
+def test_shell_command_pasted_into_the_file_gives_one_diagnostic(line: str) -> None:
     (found,) = checked(f"{line}\n".encode() + VALID)
     assert (found.code, found.severity) == ("shell-line", "error")
     assert found.fix is not None
@@ -208,7 +208,7 @@ def test_copied_shell_line_is_one_diagnostic(line: str) -> None:
 
 
 @pytest.mark.parametrize("value", ["$NODE2_IP", "${node2}", "{{ node2.ip }}", "<IP of node 2>", "@NODE_TWO@"])
-def test_template_variable_is_the_only_error(value: str) -> None:
+def test_unexpanded_template_variable_gives_exactly_one_error(value: str) -> None:
     (found,) = checked(VALID.replace(b"10.77.0.2", value.encode()))
     assert (found.code, found.severity) == ("template-variable", "error")
 
@@ -334,7 +334,7 @@ def test_repeated_option_is_reported_at_the_line_without_effect() -> None:
 
 
 @pytest.mark.parametrize("name", SAMPLES)
-def test_sample_reports_root_cause_first_and_fixes_resolve_the_rest(name: str) -> None:
+def test_root_cause_in_sample_file_is_reported_first_and_fixes_resolve_other_errors(name: str) -> None:
     document = parse(SAMPLES[name]["conf"].encode())
     first = SAMPLES[name]["first"]
     found = sorted(check(document), key=lambda diagnostic: diagnostic.severity.rank)
@@ -350,7 +350,7 @@ def test_sample_reports_root_cause_first_and_fixes_resolve_the_rest(name: str) -
     assert {diagnostic.code for diagnostic in check(repaired) if diagnostic.severity == "error"} <= {first}
 
 
-def test_several_kinds_of_damage_are_one_diagnostic() -> None:
+def test_file_with_several_kinds_of_corruption_gives_one_diagnostic() -> None:
     text = VALID.decode().replace("cluster_name: db", "cluster_name: db # it").replace("  ", "\u00a0\u00a0")
     data = "".join(f"> {line};\r\n" for line in text.splitlines()).encode("utf-16")
     (found,) = checked(data)
@@ -361,7 +361,7 @@ def test_several_kinds_of_damage_are_one_diagnostic() -> None:
     assert not check(apply_fixes(parse(data))[0])
 
 
-def test_other_errors_follow_the_damage_at_their_original_line() -> None:
+def test_errors_in_a_file_quoted_from_email_keep_their_line_numbers() -> None:
     data = b"".join(b"> " + line for line in VALID.replace(b"10.77.0.2", b"10.77.0.300").splitlines(True))
     assert [(diagnostic.code, diagnostic.line) for diagnostic in checked(data)] == [
         ("line-marks", 1),

@@ -151,7 +151,7 @@ def test_explain_describes_options_and_codes(run: Conf) -> None:
     assert "two-node-missing" in text
 
 
-def test_new_file_can_be_compared_formatted_and_converted(tmp_path: Path, run: Conf) -> None:
+def test_generated_file_can_be_compared_formatted_and_converted(tmp_path: Path, run: Conf) -> None:
     generated = run("new", *PAIR, "--cluster", "db").out
     assert predict_verdict(parse(generated.encode())).test == 0
     old = tmp_path / "old"
@@ -275,7 +275,7 @@ def test_set_rejects_invalid_value_and_leaves_file_unchanged(
     assert file.read_bytes() == VALID
 
 
-def test_get_without_key_argument_hides_inline_key(file: Path, run: Conf) -> None:
+def test_get_of_all_options_hides_the_inline_authkey(file: Path, run: Conf) -> None:
     file.write_bytes(conf("key: " + "x" * 200))
     assert "xxx" not in run("get", file).out
 
@@ -307,6 +307,6 @@ def test_json_lists_secondary_codes_after_their_cause(file: Path, run: Conf) -> 
     assert "[crypto-transport]" not in run("check", file, exit_code=1).out
 
 
-def test_defaults_of_3_2_are_also_listed_as_main(run: Conf) -> None:
+def test_explain_lists_defaults_of_corosync_3_2_also_for_the_main_branch(run: Conf) -> None:
     (option,) = json.loads(run("explain", "crypto_cipher", "--json").out)["options"]
     assert option["defaults"] == {"3.0.0": "none", "3.2.0": "aes256", "main": "aes256"}

@@ -45,13 +45,13 @@ def test_section_inside_logger_subsys_crashes_the_parser_before_3_1_10(release: 
 
 @pytest.mark.parametrize("release", ["2.4.6", "3.1.7", "3.1.10"])
 @pytest.mark.parametrize(("number", "exit_code"), [(4294967294, 0), (4294967295, 8)])
-def test_uid_of_minus_one_is_refused_without_host_facts(release: str, number: int, exit_code: int) -> None:
+def test_uid_of_minus_one_is_refused_even_without_host_facts(release: str, number: int, exit_code: int) -> None:
     data = conf(rest=f"uidgid {{\nuid: {number}\n}}")
     assert predict_verdict(parse(data), release=parse_version(release)).test == exit_code
 
 
 @pytest.mark.parametrize("option", ["threads", "nodeid", "rrp_problem_count_timeout"])
-def test_unused_number_is_still_validated(option: str) -> None:
+def test_numeric_option_without_effect_is_still_validated(option: str) -> None:
     assert [item.code for item in check(parse(conf(f"{option}: -1")))] == ["number"]
 
 

@@ -105,7 +105,7 @@ def test_edit_of_valid_file_causes_no_parser_errors(data: bytes, change: Change)
 
 
 @given(ANY_BYTES, st.sampled_from(["totem.token", "quorum.provider", "totem.interface.mcastport"]))
-def test_option_that_was_set_is_read_back(data: bytes, key: str) -> None:
+def test_option_has_the_new_value_after_it_is_set(data: bytes, key: str) -> None:
     try:
         result = edit.set_option(parse(data), key, "17")
     except UsageError:

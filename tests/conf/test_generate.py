@@ -49,7 +49,7 @@ def test_three_nodes_have_default_timers_and_majority_quorum() -> None:
     assert found.ring_limit_ms == 38_030
 
 
-def test_two_nodes_get_two_node() -> None:
+def test_two_node_option_is_set_for_a_cluster_of_two_nodes() -> None:
     found = compute_effects(parse(generate_conf(ring(2))))
     assert (found.two_node, found.wait_for_all, found.quorum, found.may_fail) == (True, True, 1, 1)
 
@@ -94,7 +94,7 @@ def ring_of(corosync: str, *addresses: str) -> ClusterSpec:
 
 @pytest.mark.parametrize("corosync", ["2.4.6", "3.1.7"])
 @pytest.mark.parametrize("addresses", [("fd00::1", "fd00::2"), ("fd00::1 fd01::1", "fd00::2 fd01::2")])
-def test_generated_ipv6_file_starts(corosync: str, addresses: tuple[str, ...]) -> None:
+def test_corosync_is_predicted_to_start_with_a_generated_ipv6_file(corosync: str, addresses: tuple[str, ...]) -> None:
     document = parse(generate_conf(ring_of(corosync, *addresses)))
     assert predict_verdict(document, release=parse_version(corosync)).start == "runs"
     assert option_value(document, "totem.ip_version") == ("ipv6" if corosync == "2.4.6" else None)

@@ -93,7 +93,7 @@ def test_option_is_known_only_in_releases_that_read_it(
     assert [name for name in (*read, *not_read) if option.is_known(parse_version(name))] == list(read)
 
 
-def test_gap_in_release_support_is_reported() -> None:
+def test_releases_that_temporarily_dropped_an_option_are_reported() -> None:
     lines = options.explain(options.find_by_name("block_unlisted_ips")[0], parse_version("3.0.0"))
     assert re.findall(r"\d+\.\d+\.\d+", "\n".join(lines))[:3] == ["2.4.5", "3.0.0", "3.0.2"]
     data = VALID.replace(b"version: 2", b"version: 2\nblock_unlisted_ips: no")

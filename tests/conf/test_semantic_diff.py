@@ -110,7 +110,7 @@ def test_change_has_expected_identifier_and_apply_method(old: bytes, new: bytes,
         ),
     ],
 )
-def test_change_has_kind_frozen_phrase_and_sentences_for_plan_and_result(
+def test_change_has_expected_kind_and_descriptions(
     old: bytes, new: bytes, kind: ChangeKind, phrase: str, sentence: str, past_sentence: str
 ) -> None:
     (change,) = diff_documents(parse(old), parse(new)).changes

@@ -55,7 +55,7 @@ def limit_memory() -> None:
         "explain -",
     ],
 )
-def test_endless_or_deep_input_is_a_usage_error(command: str, tmp_path: Path) -> None:
+def test_endless_or_deeply_nested_input_is_a_usage_error(command: str, tmp_path: Path) -> None:
     (tmp_path / "deep.conf").write_bytes(DEEP)
     (tmp_path / "good.conf").write_bytes(VALID)
     words = [sys.executable, "-m", "corotui", *command.split(), "--json"]
@@ -83,7 +83,7 @@ def test_oversized_text_has_one_diagnostic(name: str) -> None:
     assert [(item.code, item.severity) for item in check(parse(TOO_LARGE[name]))] == [("file-too-large", "error")]
 
 
-def test_conf_of_a_node_is_cut_at_the_section_limit() -> None:
+def test_oversized_conf_read_from_a_node_is_truncated() -> None:
     kept, notes = bounded_conf(DEEP)
     assert kept.count(b"{") == MAX_CONF_SECTIONS
     assert notes

@@ -123,7 +123,7 @@ def framed(mark: str, **sections: str) -> str:
     return "".join(f"{mark} begin {name}\n{text}\n{mark} end {name} 0\n" for name, text in sections.items())
 
 
-def test_snapshot_parses_all_sections() -> None:
+def test_parse_snapshot_reads_all_sections_of_the_script_output() -> None:
     text = framed(
         "m",
         sums=f"sum {CONF_PATH} abc\nsum {AUTHKEY_PATH} -",

@@ -90,7 +90,9 @@ def test_unnamed_node_is_assumed_to_be_the_host_if_addresses_are_unknown() -> No
         (b"provider: corosync_ykd", "runs"),
     ],
 )
-def test_start_detects_quorum_errors_that_config_test_misses(lines: bytes, start: int | str) -> None:
+def test_quorum_errors_are_predicted_to_pass_the_config_test_but_fail_at_startup(
+    lines: bytes, start: int | str
+) -> None:
     found = verdict((TWO % b"knet").replace(b"provider: corosync_votequorum\n    two_node: 1", lines))
     assert (found.test, found.start) == (0, start)
 
@@ -138,7 +140,7 @@ def test_encryption_requires_readable_key_file(path: str, message: str) -> None:
         (b"mcastport: 5405", b"mcastport: 5405\nttl: 5", "Can only set ttl on multicast transport types"),
     ],
 )
-def test_errors_of_1_4_are_predicted(old: bytes, new: bytes, message: str) -> None:
+def test_errors_of_corosync_1_4_are_predicted(old: bytes, new: bytes, message: str) -> None:
     found = verdict(OLD.replace(old, new) if old else OLD, "1.4.10")
     assert found.test is None, "1.4 has no -t option"
     assert message in found.start_message
@@ -154,7 +156,7 @@ def test_errors_of_1_4_are_predicted(old: bytes, new: bytes, message: str) -> No
         (b"service {\nver: 0\n}\n", 13),
     ],
 )
-def test_start_exit_code_of_1_4_matches_real_daemon(more: bytes, start: int | str) -> None:
+def test_predicted_exit_code_of_corosync_1_4_matches_the_real_daemon(more: bytes, start: int | str) -> None:
     """The exit codes were recorded from corosync 1.4.10 built from source."""
     assert verdict(OLD.replace(b"token: ten", b"token: 3000") + more, "1.4.10", MACHINE).start == start
 
@@ -207,7 +209,7 @@ def test_release_3_2_is_predicted_like_its_default_build() -> None:
             assert verdict(next_release.configurations()[name[0]], "3.2.0").test == code
 
 
-def test_fix_for_udpu_on_3_2_is_knet() -> None:
+def test_fix_replaces_udpu_with_knet_on_corosync_3_2() -> None:
     found = check(parse(TWO % b"udpu"), release=parse_version("3.2.0"))
     (error,) = (item for item in found if item.severity is Severity.ERROR)
     assert error.code == "transport"

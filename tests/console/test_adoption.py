@@ -120,7 +120,7 @@ async def test_adopted_cluster_does_not_open_over_a_dialog_or_input(here: Path, 
         assert ui.opened == here / "new"
 
 
-async def test_adoption_error_is_shown_only_in_the_list(here: Path, node: SlowNode) -> None:
+async def test_adoption_error_is_shown_only_in_the_cluster_list(here: Path, node: SlowNode) -> None:
     node.error = WorkError("Its disk is full.", node="node1")
     async with cluster_list(here) as ui:
         await ui.press(*ADOPT)

@@ -18,7 +18,7 @@ from tests.support.open_console import cluster_list
 from tests.support.states import NOW
 
 
-async def test_list_shows_status_and_enter_opens_cluster(here: Path) -> None:
+async def test_cluster_list_shows_status_and_enter_opens_the_cluster(here: Path) -> None:
     async with cluster_list(here, (100, 14)) as ui:
         await ui.until(lambda: "checking" not in ui.text)
         assert "2 clusters" in ui.text
@@ -31,14 +31,14 @@ async def test_list_shows_status_and_enter_opens_cluster(here: Path) -> None:
 
 
 @pytest.mark.parametrize("size", [(1, 1), (30, 1), (30, 2), (30, 3), (80, 4), (200, 60)], ids=str)
-async def test_list_fits_every_terminal_size(here: Path, size: tuple[int, int]) -> None:
+async def test_cluster_list_fits_every_terminal_size(here: Path, size: tuple[int, int]) -> None:
     async with cluster_list(here, size) as ui:
         for key in ("down", "question_mark", "escape", "n", "escape"):
             await ui.press(key)
             assert [len(line) for line in ui.lines] == [size[0]] * size[1], key
 
 
-async def test_list_help_opens_with_a_remapped_key(here: Path) -> None:
+async def test_help_of_the_cluster_list_opens_with_a_remapped_key(here: Path) -> None:
     keymap = Keymap({CLUSTER_LIST: {"question_mark": "f1"}})
     async with cluster_list(here, (80, 24), keymap=keymap) as ui:
         await ui.press("question_mark")
@@ -73,7 +73,7 @@ async def test_readonly_list_refuses_to_create_clusters(here: Path, key: str) ->
         assert not ui.app.home.practice
 
 
-def test_long_status_is_truncated_before_its_time() -> None:
+def test_long_status_is_truncated_but_keeps_its_timestamp() -> None:
     error = WorkError("its disk is full, and so is that of all others in the rack", node="node1", changed="")
     (row,) = cluster_rows(
         [Path("db")], {Path("db"): ClusterOverview(Path("db"), "db", NOW, error=error)}, RenderContext(77, NOW)
@@ -91,7 +91,7 @@ def test_old_status_is_shown_with_its_age() -> None:
     assert "checking 1" in summary_line(names, seen, context).plain
 
 
-async def test_list_filters_clusters_and_starts_on_the_selected_one(here: Path) -> None:
+async def test_cluster_list_can_be_filtered_and_opens_with_the_given_cluster_selected(here: Path) -> None:
     async with cluster_list(here, (60, 12), selected="web") as ui:
         await ui.press("slash", "d", "b", "enter")
         assert "web" not in ui.text
@@ -131,7 +131,7 @@ async def test_opened_cluster_shows_no_state_of_the_previous_one(here: Path) -> 
         assert ui.opened == here / "web"  # the cursor has not moved
 
 
-async def test_quitting_during_work_exits_list_and_work_continues(here: Path) -> None:
+async def test_user_can_quit_and_leave_a_background_task_running(here: Path) -> None:
     done = asyncio.Event()
     async with cluster_list(here, (80, 24)) as ui:
         await ui.press("enter")
@@ -155,7 +155,7 @@ async def test_invalid_cluster_toml_is_reported_in_the_list(here: Path) -> None:
         assert ui.opened == here / "web"
 
 
-async def test_empty_list_creates_a_cluster_after_rejecting_bad_paths(tmp_path, monkeypatch):
+async def test_empty_cluster_list_rejects_invalid_paths_and_creates_a_cluster_at_a_valid_one(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))  # hide the clusters of other tests
     async with cluster_list(tmp_path, (80, 16)) as ui:
         await ui.settle()

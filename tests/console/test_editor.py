@@ -163,7 +163,7 @@ async def test_save_passes_the_base_version_for_conflict_detection() -> None:
         assert ui.pane.editor.text.endswith("# mine")
 
 
-async def test_enter_saves_but_stays_if_the_text_has_errors() -> None:
+async def test_enter_saves_text_with_errors_but_does_not_advance_to_the_next_step() -> None:
     async with editing(CONF) as ui:
         await ui.press("e", "ctrl+end", *"totem {", "escape", "enter")
         assert "save_conf" in ui.called
@@ -227,7 +227,7 @@ async def test_draft_is_editable_even_if_the_file_is_read_only(tmp_path: Path) -
         assert ("save_conf", CONF + b"# mine") in ui.workflow.calls
 
 
-async def test_new_proposal_does_not_overwrite_unsaved_text() -> None:
+async def test_newly_proposed_configuration_does_not_overwrite_unsaved_text() -> None:
     async with editing(CONF) as ui:
         await ui.press("e", "ctrl+end", *"# mine", "escape")
         await ui.become(replace(ui.workflow.state, proposed_conf=TWICE))
@@ -236,7 +236,7 @@ async def test_new_proposal_does_not_overwrite_unsaved_text() -> None:
         assert ui.pane.editor.text == CONF.decode()
 
 
-async def test_dropped_proposal_clears_the_editor() -> None:
+async def test_editor_is_cleared_when_the_proposed_configuration_is_removed() -> None:
     async with console(console_states.configured()) as ui:
         assert "cluster_name: db" in ui.text
         await ui.become(replace(ui.workflow.state, proposed_conf=None))

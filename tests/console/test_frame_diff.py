@@ -47,7 +47,9 @@ def write(diff: FrameDiff, lines: list[Strip]) -> str:
 @given(
     frames=st.lists(st.lists(_segments.map(_strip), min_size=HEIGHT, max_size=HEIGHT), min_size=2, max_size=5),
 )
-def test_differences_produce_the_same_screen_as_full_frames(frames: list[list[Strip]], color_erase: bool) -> None:
+def test_incremental_updates_produce_the_same_screen_as_full_redraws(
+    frames: list[list[Strip]], color_erase: bool
+) -> None:
     diff = FrameDiff(color_erase=color_erase)
     shown = Screen(WIDTH, HEIGHT)
     for frame in frames:

@@ -110,7 +110,9 @@ def console(running: Machines) -> Operator:
 
 @pytest.mark.parametrize("disturb", [edit_directory, edit_node])
 @pytest.mark.parametrize("action", ACTIONS.values(), ids=ACTIONS)
-async def test_change_during_dialog_runs_nothing(console: Operator, running: Machines, action, disturb) -> None:
+async def test_confirmed_plan_is_not_run_if_the_cluster_changed_while_the_dialog_was_open(
+    console: Operator, running: Machines, action, disturb
+) -> None:
     await action(console, running)
     assert len(console.dialogs) == 1
     disturb(running)
@@ -123,7 +125,9 @@ async def test_change_during_dialog_runs_nothing(console: Operator, running: Mac
     assert (len(console.dialogs), len(console.messages)) == ((1, 1) if is_refused_now else (2, 0))
 
 
-async def test_second_dialog_shows_new_impact_and_runs_new_plan(console: Operator, running: Machines) -> None:
+async def test_outdated_plan_is_replaced_and_runs_after_a_second_confirmation(
+    console: Operator, running: Machines
+) -> None:
     await rollout(console, running)
     edit_directory(running)
     await console.agree()

@@ -7,7 +7,7 @@ from tests.support import console_states
 from tests.support.open_console import console
 
 
-async def test_glossary_opens_from_help_and_terms_work_as_commands() -> None:
+async def test_glossary_opens_from_help_and_from_a_term_typed_as_a_command() -> None:
     async with console(console_states.fresh()) as ui:
         await ui.press("question_mark", "w")
         assert "STONITH" in ui.text

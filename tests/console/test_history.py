@@ -81,7 +81,7 @@ def test_header_lists_running_resources_if_they_fit() -> None:
 
 
 @pytest.mark.parametrize("width", [60, 80, 160])
-def test_header_shows_stopped_resource_before_good_news(width: int) -> None:
+def test_header_shows_stopped_resource_before_the_quorum_status(width: int) -> None:
     line = header(width, running("pgsql"), running("mon"), Resource("vip"))
     assert line.index("vip stopped") < line.index("quorate")
     assert "pgsql" not in line

@@ -123,7 +123,7 @@ PROMPTS = {
 
 
 @pytest.mark.parametrize(("begun", "expected", "call"), PROMPTS.values(), ids=PROMPTS)
-async def test_change_prompts_first_and_defaults_to_cancel(
+async def test_key_that_makes_a_change_prompts_first_and_defaults_to_cancel(
     begun: tuple[WorkflowState, *tuple[str, ...]], expected: str, call: tuple[object, ...]
 ) -> None:
     state, *keys = begun
@@ -371,7 +371,7 @@ async def test_escape_does_not_stop_a_rollout_of_another_process() -> None:
         assert "stop" not in ui.called
 
 
-async def test_doctor_starts_after_other_work_has_ended() -> None:
+async def test_doctor_starts_after_other_background_tasks_have_ended() -> None:
     async with console(replace(console_states.ring(), busy="collecting facts")) as ui:
         await ui.press("d")
         assert "diagnose" not in ui.called
@@ -379,7 +379,7 @@ async def test_doctor_starts_after_other_work_has_ended() -> None:
         assert ui.called.count("diagnose") == 1
 
 
-async def test_enter_during_an_operation_reports_that_operation() -> None:
+async def test_enter_during_an_operation_reports_that_it_is_still_running() -> None:
     async with console(console_states.rolling()) as ui:
         await ui.press("enter")
         assert "Still running: rolling out to 3 nodes." in ui.text
@@ -422,7 +422,7 @@ async def test_editor_becomes_writable_after_leaving_readonly_mode() -> None:
 
 
 @pytest.mark.parametrize("step", Step)
-async def test_no_single_key_changes_a_node(step: Step) -> None:
+async def test_no_single_key_press_changes_a_node(step: Step) -> None:
     """Press each key of the pane in several states, then Enter, which chooses the default of any prompt."""
     bases = (
         console_states.lacking(),
@@ -467,7 +467,7 @@ async def test_completed_rollout_clears_the_undo_stack() -> None:
         assert "node4" in names(ui)
 
 
-async def test_undo_is_refused_during_work_and_in_readonly_mode() -> None:
+async def test_undo_is_refused_during_an_operation_and_in_readonly_mode() -> None:
     async with console(console_states.fresh()) as ui:
         await ui.press("down", "x", "y")
         ui.workflow.update(busy="rolling out to 3 nodes")
@@ -605,7 +605,7 @@ async def test_quit_does_not_prompt_when_idle(key: str) -> None:
         assert ui.app.return_value == 0
 
 
-async def test_quit_during_work_prompts_and_defaults_to_staying() -> None:
+async def test_quit_during_an_operation_prompts_and_defaults_to_cancel() -> None:
     async with console(console_states.rolling()) as ui:
         await ui.press("q")
         assert "Still running: rolling out to 3 nodes." in ui.text
@@ -628,7 +628,7 @@ async def test_dialog_supports_vi_keys_and_shows_key_help() -> None:
         assert "Esc: stay here." in ui.text
 
 
-async def test_help_scrolls_with_j_and_k_and_reopens_fresh() -> None:
+async def test_help_scrolls_with_j_and_k_and_is_reset_when_reopened() -> None:
     async with console(console_states.ring()) as ui:
         await ui.press("question_mark")
         first = ui.text
@@ -683,7 +683,7 @@ SERVICE_PLAN = Plan(
         ("A", KeyRotationRequest()),
     ],
 )
-async def test_ring_key_shows_impact_and_defaults_to_cancel(key: str, request_: Request) -> None:
+async def test_disruptive_key_on_ring_screen_shows_impact_and_defaults_to_cancel(key: str, request_: Request) -> None:
     async with console(console_states.ring()) as ui:
         ui.workflow.service_plan = SERVICE_PLAN
         await ui.press("down", key)
@@ -713,7 +713,7 @@ async def test_prompt_offers_to_move_resources_only_if_quorum_is_kept() -> None:
         assert ui.workflow.state.plan_options.move_resources
 
 
-async def test_final_refusal_is_shown_without_a_prompt() -> None:
+async def test_refusal_that_cannot_be_overridden_is_shown_without_a_prompt() -> None:
     async with console(console_states.ring()) as ui:
         refusal = Refusal("no-key", "This cluster is not encrypted, so no key is in use.")
         ui.workflow.service_plan = replace(SERVICE_PLAN, failed_checks=(refusal,))
@@ -723,7 +723,7 @@ async def test_final_refusal_is_shown_without_a_prompt() -> None:
         assert "execute" not in ui.called
 
 
-async def test_keys_typed_ahead_go_to_the_opening_dialog() -> None:
+async def test_keys_typed_while_a_dialog_is_opening_go_to_that_dialog() -> None:
     async with console(console_states.ring()) as ui:
         for _ in range(4):
             ui.app.post_message(events.Key("question_mark", "?"))

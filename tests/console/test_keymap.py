@@ -83,14 +83,18 @@ def kinds(keymap: Keymap) -> list[NoticeKind]:
 
 
 @pytest.mark.parametrize(("table", "key", "action"), OLD_ONLY)
-def test_key_with_only_an_old_meaning_keeps_it(file: Path, table: str, key: str, action: str) -> None:
+def test_key_used_only_by_an_older_release_still_identifies_its_old_action(
+    file: Path, table: str, key: str, action: str
+) -> None:
     keymap = load(file, entry(table, key))
     assert runs(keymap, TABLES[table][0], "f9") == action
     assert kinds(keymap) == ([NoticeKind.DISRUPTIVE] if ACTIONS[action].is_disruptive else [])
 
 
 @pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
-def test_changed_key_follows_the_rest_of_the_file(file: Path, table: str, key: str, old: str, current: str) -> None:
+def test_reassigned_key_is_interpreted_by_whether_the_keymap_has_the_old_or_new_format(
+    file: Path, table: str, key: str, old: str, current: str
+) -> None:
     screen = TABLES[table][0]
     keymap = load(file, entry(table, key) + OLD_EVIDENCE)
     assert runs(keymap, screen, "f9") == old
@@ -102,7 +106,7 @@ def test_changed_key_follows_the_rest_of_the_file(file: Path, table: str, key: s
 
 @pytest.mark.parametrize("rest", ["", OLD_EVIDENCE + '[clusters]\nr = "F12"\n'], ids=["no evidence", "mixed evidence"])
 @pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
-def test_ambiguous_key_is_harmless_and_reported(
+def test_ambiguous_keymap_entry_is_reported_and_binds_the_non_disruptive_action(
     file: Path, table: str, key: str, old: str, current: str, rest: str
 ) -> None:
     screen = TABLES[table][0]
@@ -122,7 +126,7 @@ def test_ambiguous_key_is_harmless_and_reported(
     ("key", "screen", "old", "current"),
     [("w", "nodes", "save-log", "skip-node"), ("t", "ring", None, "start"), ("enter", "rollout", None, "main-action")],
 )
-def test_old_top_level_key_reaches_the_steps_only_in_a_current_file(
+def test_top_level_entry_keeps_its_old_action_unless_the_keymap_has_the_new_format(
     file: Path, key: str, screen: str, old: str | None, current: str
 ) -> None:
     assert runs(load(file, entry("", key)), screen, "f9") == old
@@ -130,15 +134,15 @@ def test_old_top_level_key_reaches_the_steps_only_in_a_current_file(
     assert runs(load(file, entry("", key) + CURRENT_EVIDENCE), screen, "f9") == current
 
 
-def test_top_level_letter_of_a_disruptive_action_is_reported(file: Path) -> None:
+def test_top_level_entry_that_remaps_a_disruptive_key_is_reported(file: Path) -> None:
     assert kinds(load(file, 'v = "F9"')) == [NoticeKind.DISRUPTIVE]
 
 
-def test_old_letter_moved_to_its_new_default_marks_an_old_file(file: Path) -> None:
+def test_keymap_that_maps_an_old_key_to_its_new_default_is_read_in_the_old_format(file: Path) -> None:
     assert runs(load(file, '[ring]\nr = "R"'), "ring", "R") == "restart"
 
 
-def test_every_name_binds_its_action_on_every_screen_that_has_it(file: Path) -> None:
+def test_every_action_name_binds_the_action_on_all_screens_that_offer_it(file: Path) -> None:
     for name, action in ACTIONS.items():
         keymap = load(file, entry("", name))
         assert kinds(keymap) == []
@@ -147,11 +151,11 @@ def test_every_name_binds_its_action_on_every_screen_that_has_it(file: Path) -> 
             assert runs(keymap, screen, action.key) != name
 
 
-def test_names_cannot_be_mistaken_for_keys_or_tables() -> None:
+def test_action_names_differ_from_key_names_and_table_names() -> None:
     assert not ACTIONS.keys() & {*TABLES, *(key.value for key in Keys), *(action.key for action in ACTIONS.values())}
 
 
-def test_table_overrides_the_top_level(file: Path) -> None:
+def test_entry_in_a_screen_table_overrides_a_top_level_entry(file: Path) -> None:
     keymap = load(file, 'r = "F5"\n[ring]\nrefresh = "F6"\n')
     assert [runs(keymap, "nodes", "f5"), runs(keymap, "ring", "f5")] == ["refresh", None]
     assert runs(keymap, "ring", "f6") == "refresh"
@@ -159,14 +163,14 @@ def test_table_overrides_the_top_level(file: Path) -> None:
 
 
 @pytest.mark.parametrize("left", ["help", '"?"'])
-def test_operators_key_is_not_shadowed_by_a_newer_disruptive_key(file: Path, left: str) -> None:
+def test_user_binding_takes_precedence_over_the_default_key_of_a_disruptive_action(file: Path, left: str) -> None:
     keymap = load(file, f'{left} = "X"')
     assert runs(keymap, "nodes", "X") == "help"
     assert kinds(keymap) == [NoticeKind.CONFLICT]
     assert kinds(load(file, f'{left} = "X"\nremove-dead-node = "none"')) == []
 
 
-def test_top_level_letter_leaves_an_old_key_of_a_step_in_place(file: Path) -> None:
+def test_top_level_entry_does_not_replace_an_existing_key_of_a_screen(file: Path) -> None:
     keymap = load(file, 'l = "e"')
     assert [runs(keymap, "nodes", "e"), runs(keymap, "ring", "e")] == ["edit-node", "resize-log"]
     assert set(kinds(keymap)) == {NoticeKind.CONFLICT}
@@ -178,7 +182,7 @@ def test_editor_key_does_not_conflict_with_a_global_key(file: Path) -> None:
     assert kinds(keymap) == []
 
 
-def test_merged_old_steps_can_reuse_a_key(file: Path) -> None:
+def test_key_bound_in_both_review_and_rollout_tables_is_a_conflict_but_the_keymap_loads(file: Path) -> None:
     keymap = load(file, '[review]\nr = "F5"\n[rollout]\nb = "F5"\n[nodes]\na = "F2"\n')
     assert [runs(keymap, "rollout", "f5"), runs(keymap, "nodes", "f2")] == ["refresh", "add-node"]
     assert kinds(keymap) == [NoticeKind.CONFLICT]
@@ -192,13 +196,13 @@ def test_byte_order_mark_and_symbolic_link_are_accepted(file: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ['help\xa0= "F1"', 'help = "F1\xa0"', '"help\xa0" = "F1"'])
-def test_no_break_space_is_named(file: Path, text: str) -> None:
+def test_no_break_space_in_the_keymap_is_reported(file: Path, text: str) -> None:
     keymap = load(file, text)
     assert "no-break space" in keymap.start_message
     assert runs(keymap, "nodes", "question_mark") == "help"
 
 
-def test_unknown_name_is_reported_and_other_entries_apply(file: Path) -> None:
+def test_unknown_action_name_is_reported_and_other_entries_still_apply(file: Path) -> None:
     keymap = load(file, 'docter = "F2"\nhelp = "F1"')
     assert kinds(keymap) == [NoticeKind.IGNORED]
     assert runs(keymap, "nodes", "f1") == "help"
@@ -217,14 +221,14 @@ INVALID = {
 
 
 @pytest.mark.parametrize("name", INVALID)
-def test_invalid_file_changes_no_key_and_is_named(file: Path, name: str) -> None:
+def test_invalid_keymap_file_is_reported_and_changes_no_binding(file: Path, name: str) -> None:
     keymap = load(file, INVALID[name])
     assert keymap == Keymap(notices=keymap.notices)
     assert kinds(keymap) == [NoticeKind.INVALID_FILE]
     assert str(file) in keymap.start_message
 
 
-def test_guide_lists_every_action_with_its_key_and_its_example_is_clean(file: Path) -> None:
+def test_guide_lists_every_action_with_its_key_and_its_example_loads_without_notices(file: Path) -> None:
     guide = (CHECKOUT / "corotui/guide/screens.md").read_text(encoding="utf-8")
     rows = re.findall(KEY_TABLE_ROW, guide)
     assert {(name, parse_key(key)) for key, name in rows} == {(name, action.key) for name, action in ACTIONS.items()}
@@ -255,7 +259,7 @@ async def test_every_key_of_every_pane_has_an_action_name() -> None:
         }
 
 
-async def test_letters_from_the_guide_run_doctor_and_refresh(file: Path) -> None:
+async def test_remapping_d_and_r_moves_the_doctor_and_refresh_actions_to_the_new_keys(file: Path) -> None:
     keymap = load(file, '[nodes]\nd = "F3"\n[ring]\nr = "F4"\n')
     async with console(replace(console_states.ring(), step=Step.NODES), keymap=keymap) as ui:
         await ui.become(replace(ui.workflow.state, busy="connecting"))
@@ -276,7 +280,7 @@ async def test_letters_from_the_guide_run_doctor_and_refresh(file: Path) -> None
         assert len(ui.app.screen_stack) == 1
 
 
-async def test_cluster_list_shows_notices_at_start(file: Path, here: Path) -> None:
+async def test_cluster_list_shows_keymap_notices_at_startup(file: Path, here: Path) -> None:
     keymap = load(file, '[nodes]\nd = "F3"\n')
     async with cluster_list(here, keymap=keymap) as ui:
         assert keymap.start_message in ui.words

@@ -52,14 +52,14 @@ def test_table_row_right_aligns_selected_columns() -> None:
     assert table_row(["node", "7", "x"], [6, 4, 3], right_aligned=[1]).plain == "node       7  x  "
 
 
-def test_every_glyph_is_one_cell() -> None:
+def test_every_glyph_is_one_cell_wide() -> None:
     for sign in (*(sign for sign, _ in GLYPHS.values()), *SPARKS):
         assert cell_len(sign) == 1, sign
         assert StyleContext(ascii=True).transliterate(sign) not in ("?", "")
 
 
 @given(st.text(max_size=50))
-def test_ascii_keeps_length_and_is_ascii(text: str) -> None:
+def test_conversion_to_ascii_preserves_length_and_yields_only_ascii(text: str) -> None:
     fitted = StyleContext(ascii=True).transliterate(text)
     assert fitted.isascii()
     assert len(fitted) == len(text)

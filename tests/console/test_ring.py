@@ -118,7 +118,7 @@ def test_timeline_distinguishes_events_quiet_periods_and_gaps(directory: Directo
     assert line.marks[line.cell_of(NOW - 1 * HOUR, CELLS)] is None
 
 
-def test_time_before_the_first_sample_has_no_state(directory: Directory) -> None:
+def test_no_state_is_shown_for_a_time_before_the_first_sample(directory: Directory) -> None:
     assert load_moment(directory, NOW - 9 * HOUR, NOW) is None
     assert load_moment(directory, LEFT, NOW, changes=-1) is None
 
@@ -247,7 +247,7 @@ async def test_enter_prepares_the_configuration_for_corosync_3_2(directory: Dire
         assert Need.NOTHING.words[:30] in ui.words
 
 
-async def test_operation_started_later_by_another_process_is_followed(
+async def test_console_shows_progress_of_an_operation_started_later_by_another_process(
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("corotui.console.session._POLL_OTHERS_INTERVAL", 0.01)

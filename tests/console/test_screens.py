@@ -40,7 +40,7 @@ ODD = [(1, 1), (2, 3), (5, 3), (10, 5), (20, 8), (40, 12), (69, 13), (79, 23), (
 
 
 @pytest.mark.parametrize("size", SIZES + ODD, ids=str)
-async def test_renders_at_every_size(size: tuple[int, int]) -> None:
+async def test_screens_render_at_every_terminal_size(size: tuple[int, int]) -> None:
     async with console(console_states.empty(), size) as ui:
         for state in SCENES.values():
             await ui.become(state)
@@ -95,7 +95,7 @@ async def test_narrow_terminals_show_the_step_in_the_title() -> None:
     ],
     ids=["commit", "start", "rolled back after a failed commit", "rolling back", "restart without a new file"],
 )
-def test_progress_mentions_the_new_file_only_while_it_is_on_the_nodes(
+def test_rollout_progress_mentions_the_new_conf_only_while_it_is_on_the_nodes(
     states: str, running: bool, undo: bool, expected: str
 ) -> None:
     names = ("node1", "node2", "node3")
@@ -129,7 +129,7 @@ def test_wrapped_impact_text_stays_in_its_column() -> None:
 
 
 @pytest.mark.parametrize(("override", "is_red"), [(Override.PACEMAKER, False), (None, True)])
-def test_plan_is_red_only_for_a_final_refusal(override: Override | None, is_red: bool) -> None:
+def test_plan_is_shown_in_red_only_if_its_refusal_cannot_be_overridden(override: Override | None, is_red: bool) -> None:
     refusal = Refusal("pacemaker", "Pacemaker is running.", override=override)
     plan = replace(console_states.planned().plan, failed_checks=(refusal,))
     styles = {style for row in render_plan(plan, RenderContext(60, 0.0)) for _, style in row.line.pieces}

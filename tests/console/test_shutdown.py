@@ -16,7 +16,7 @@ from tests.support import console_states
 from tests.support.fake_workflow import FakeWorkflow
 
 
-async def test_work_survives_sighup_and_stops_on_sigterm(tmp_path: Path) -> None:
+async def test_background_task_survives_sighup_and_stops_on_sigterm(tmp_path: Path) -> None:
     workflow = FakeWorkflow(console_states.rolling())
     background = BackgroundTasks(lambda _: None, tmp_path / "log")
     seen: list[bool] = []
@@ -34,7 +34,9 @@ async def test_work_survives_sighup_and_stops_on_sigterm(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
-async def test_signal_stops_work_safely_while_watches_are_closing(tmp_path: Path, number: signal.Signals) -> None:
+async def test_signal_during_shutdown_of_monitoring_stops_the_running_operation(
+    tmp_path: Path, number: signal.Signals
+) -> None:
     workflow = FakeWorkflow(console_states.rolling())
     background = BackgroundTasks(lambda _: None, tmp_path / "log")
     workflow.gate = asyncio.Event()

@@ -28,7 +28,7 @@ def rolled_out(what: str) -> WorkflowState:
     return replace(RING, outcome=Outcome(RolloutStatus.DONE, what))
 
 
-def test_each_stage_advances_when_its_goal_is_reached() -> None:
+def test_each_tour_stage_advances_when_its_goal_is_reached() -> None:
     tour = Tour("node3")
     assert tour.advance(console_states.discovered()) is tour
     assert tour.advance(replace(RING, step=Step.ROLLOUT)) is tour
@@ -51,7 +51,7 @@ def test_each_stage_advances_when_its_goal_is_reached() -> None:
     assert tour.advance(RING) is tour
 
 
-def test_resources_stage_appears_only_with_pacemaker() -> None:
+def test_tour_includes_the_resources_stage_only_with_pacemaker() -> None:
     above = replace(rolled_out("the one before"), ring=replace(RING.ring, pacemaker=Pacemaker(PacemakerStatus.KNOWN)))
     tour = Tour("node3", Stage.ROLL_BACK).advance(above)
     assert tour.stage is Stage.RESOURCES
@@ -59,7 +59,7 @@ def test_resources_stage_appears_only_with_pacemaker() -> None:
 
 
 @pytest.mark.parametrize("size", [(80, 24), (40, 12), (1, 1), (160, 48)], ids=str)
-async def test_guide_fits_its_height_at_every_size(size: tuple[int, int]) -> None:
+async def test_tour_instructions_fit_their_panel_at_every_terminal_size(size: tuple[int, int]) -> None:
     async with console(console_states.discovered(), size, screen_type=TourScreen) as ui:
         context = ui.app.style_context.render_context(size[0])
         for stage in Stage:
@@ -71,14 +71,14 @@ async def test_guide_fits_its_height_at_every_size(size: tuple[int, int]) -> Non
             assert [len(line) for line in ui.lines] == [size[0]] * size[1]
 
 
-async def test_guide_shows_the_reason_and_commands_of_a_step() -> None:
+async def test_tour_shows_the_purpose_and_shell_commands_of_a_step() -> None:
     async with console(console_states.lacking(), screen_type=TourScreen) as ui:
         assert "Tour, 2 of 13: Software" in ui.text
         assert help_topic("Software").why[:40] in ui.words
         assert "shell  corotui check" in ui.text
 
 
-def test_every_page_has_its_own_reason_and_fits_80_columns() -> None:
+def test_every_tour_page_has_a_distinct_explanation_and_fits_80_columns() -> None:
     pages = [instructions(Tour("node3"), console_states.at(step, RING)) for step in Step]
     pages += [instructions(Tour("node3", stage), RING) for stage in Stage if stage is not Stage.SET_UP]
     first_sentences = [page.why.partition(". ")[0] for page in pages]
@@ -86,7 +86,7 @@ def test_every_page_has_its_own_reason_and_fits_80_columns() -> None:
     assert [page.action for page in pages if len(page.action) > 71] == []
 
 
-def test_guide_commands_include_the_practice_cluster_name() -> None:
+def test_commands_shown_in_the_tour_include_the_practice_cluster_name() -> None:
     """Without --name, `corotui practice down` would remove a different cluster."""
     context = RenderContext(200, 0.0)
     for stage in (Stage.BREAK, Stage.END):
@@ -94,7 +94,7 @@ def test_guide_commands_include_the_practice_cluster_name() -> None:
         assert guide.count("corotui practice") == guide.count(f"--name {RING.cluster.name}") > 0
 
 
-async def test_space_injects_the_fault_once(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_space_key_in_the_tour_injects_the_fault_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
     injected: list[tuple[str, ...]] = []
     monkeypatch.setattr(tour_screen, "cluster_name_for_directory", lambda directory: "db")
     monkeypatch.setattr(tour_screen, "inject", lambda fault, node, *, name: injected.append((fault, node, name)))
@@ -108,7 +108,7 @@ async def test_space_injects_the_fault_once(monkeypatch: pytest.MonkeyPatch) -> 
     assert FAULT in FAULTS_BY_NAME
 
 
-async def test_keys_in_the_guide_roll_out_a_new_token_timeout() -> None:
+async def test_keys_suggested_by_the_tour_roll_out_a_new_token_timeout() -> None:
     guide = render_guide(Tour("node3", Stage.CHANGE), RING, RenderContext(78, NOW))[1].line.plain
     assert guide.endswith("Ctrl+S, Esc, Enter twice, y.")
     async with console(replace(console_states.planned(), conf=console_states.CONF), screen_type=TourScreen) as ui:
@@ -117,7 +117,7 @@ async def test_keys_in_the_guide_roll_out_a_new_token_timeout() -> None:
         assert "execute" in ui.called
 
 
-async def test_readonly_console_does_not_inject_the_fault() -> None:
+async def test_tour_does_not_inject_a_fault_in_readonly_mode() -> None:
     async with console(RING, screen_type=TourScreen, readonly=True) as ui:
         await ui.press("space")
         assert ui.session.screen.tour.stage is Stage.BREAK

@@ -116,7 +116,7 @@ def test_added_node_omits_default_ssh_settings(directory: Directory) -> None:
     assert cluster.node("d") == Node("d", "localhost", DEFAULTS, local=True)
 
 
-def test_node_can_cancel_the_default_jump_and_key(directory: Directory) -> None:
+def test_added_node_can_opt_out_of_the_default_jump_host_and_ssh_key(directory: Directory) -> None:
     directory.cluster_toml.write_text(ORIGINAL.replace("[ssh]", '[ssh]\njump = "bastion"\nkey = "/keys/id"'))
     directory.add_node(Node("c", "10.0.0.3", DEFAULTS))
     cluster = directory.read_cluster()
@@ -180,7 +180,7 @@ def test_replacing_a_node_with_itself_changes_nothing(directory: Directory) -> N
     assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_replaced_node_can_return_to_the_defaults(directory: Directory) -> None:
+def test_replaced_node_can_revert_to_the_default_ssh_settings(directory: Directory) -> None:
     original = directory.read_cluster().node("b")
     replace_node(directory, "b", Node("b", "localhost", Ssh(user="ec2-user", sudo=False, key="k"), local=True))
     replace_node(directory, "b", original)
@@ -207,7 +207,7 @@ def test_new_table_is_preceded_by_a_blank_line(directory: Directory) -> None:
     assert directory.cluster_toml.read_text() == f'{text}\n[[node]]\nname = "a"\nhost = "h"\n'
 
 
-def test_changing_the_build_node_preserves_the_version(directory: Directory) -> None:
+def test_changing_the_build_node_preserves_the_corosync_version_setting(directory: Directory) -> None:
     install = '[install]\nmethod = "package"\nversion = "3.1.7"\nbuild_node = "a"\n'
     text = f'[cluster]\nname = "x"\n\n{install}\n[[node]]\nname = "a"\nhost = "h"\n'
     directory.cluster_toml.write_text(text)

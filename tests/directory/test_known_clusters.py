@@ -21,7 +21,7 @@ def make(path: Path) -> Path:
     return Directory.create(path, path.name).path
 
 
-def test_opened_cluster_is_listed_with_its_siblings(tmp_path: Path) -> None:
+def test_opened_cluster_is_listed_with_clusters_in_sibling_directories(tmp_path: Path) -> None:
     opened, sibling = make(tmp_path / "clusters/web"), make(tmp_path / "clusters/db")
     here = tmp_path / "elsewhere"
     here.mkdir()

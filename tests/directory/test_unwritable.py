@@ -67,7 +67,7 @@ def run_script(script: str, directory: Directory) -> str:
 
 
 @pytest.mark.parametrize("missing", ["state.db", "."])
-def test_unwritable_directory_without_database_has_no_runs(directory: Directory, missing: str) -> None:
+def test_unwritable_directory_without_database_lists_no_rollouts(directory: Directory, missing: str) -> None:
     shutil.rmtree(directory.state_dir / missing, ignore_errors=True)
     set_writable(directory.path, writable=False)
     with Journal(directory) as journal:
@@ -91,7 +91,9 @@ def test_unwritable_database_is_read_and_accepts_changes_once_writable(directory
 
 
 @pytest.mark.parametrize("has_index", [True, False])
-def test_unwritable_database_includes_the_log_of_a_killed_process(directory: Directory, has_index: bool) -> None:
+def test_unwritable_database_is_read_including_the_wal_left_by_a_killed_process(
+    directory: Directory, has_index: bool
+) -> None:
     run_script(KILLED, directory)
     if not has_index:
         (directory.state_dir / "state.db-shm").unlink()
@@ -117,7 +119,7 @@ def test_optional_write_to_unwritable_database_is_dropped(directory: Directory) 
         assert database.execute("SELECT * FROM standing").fetchall() == []
 
 
-def test_directory_made_unwritable_during_a_change_points_to_recover(directory: Directory) -> None:
+def test_error_suggests_recover_if_directory_becomes_unwritable_during_a_change(directory: Directory) -> None:
     error = json.loads(run_script(MADE_UNWRITABLE, directory))
     assert (error["error"], error["exit_code"], error["interrupted"]) == ("WorkError", 1, "Rollout")
     assert "`corotui recover`" in error["next"]
@@ -126,7 +128,9 @@ def test_directory_made_unwritable_during_a_change_points_to_recover(directory: 
 
 
 @pytest.mark.parametrize("is_open", [True, False])
-def test_full_disk_points_to_recover_only_while_a_change_is_open(directory: Directory, is_open: bool) -> None:
+def test_full_disk_error_suggests_recover_only_while_a_change_is_in_progress(
+    directory: Directory, is_open: bool
+) -> None:
     def fill() -> None:
         with Journal(directory) as journal:
             run = journal.begin("Rollout", {})

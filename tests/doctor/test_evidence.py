@@ -67,7 +67,7 @@ def test_log_directory_is_checked_regardless_of_to_logfile(tmp_path: Path, to_lo
     assert gather.directories(_run_script(tmp_path, conf)["directories"])[f"{tmp_path}/gone"] == "missing"
 
 
-def test_drop_in_values_are_kept_only_for_limits(tmp_path):
+def test_only_values_of_resource_limits_are_collected_from_systemd_drop_ins(tmp_path):
     file = tmp_path / "system" / "corosync.service.d" / "own.conf"
     file.parent.mkdir(parents=True)
     file.write_text("[Service]\nEnvironment=A=5ecret \\\n5ecret\nLimitNOFILE=12\n# ProtectHome=yes\n")
@@ -134,7 +134,7 @@ def run_log_of(folder: Path, *words: str | Path, owner: int = 0) -> str:
 
 
 @pytest.mark.parametrize("kind", ["fifo", "sparse", "file", "none", "directory"])
-def test_special_corosync_conf_does_not_block_script(tmp_path: Path, kind: str) -> None:
+def test_script_does_not_block_if_corosync_conf_is_a_fifo_directory_or_huge_file(tmp_path: Path, kind: str) -> None:
     conf = tmp_path / "corosync.conf"
     match kind:
         case "fifo":
@@ -229,7 +229,7 @@ def evidence(journal: tuple[str, ...], *, status: int | None = None, test: ConfT
     )
 
 
-def test_start_failure_from_journal_alone_is_uncertain() -> None:
+def test_start_failure_found_only_in_the_journal_is_marked_uncertain() -> None:
     found = daemon.find_start_failure(evidence(("corosync[1]: Can't open logfile '/a/b' for reason: x",)))
     assert found is not None
     assert (found.code, found.subject, found.certain) == (start_reasons.LOG, "/a/b", False)
@@ -357,7 +357,7 @@ async def test_member_is_not_restarted_with_incompatible_transport(nodes: Nodes)
     assert "`corotui pull --from node1`" in manuals(found, "running-differs")
 
 
-async def test_fix_that_stops_all_nodes_has_quorum_risk(nodes: Nodes) -> None:
+async def test_fix_that_stops_all_nodes_is_marked_as_a_risk_to_quorum(nodes: Nodes) -> None:
     edit_transport(nodes, "node1", "node2")
     found = await findings(nodes, conf=conf_of(nodes["node1"]))
     [remedy] = next(finding for finding in found if finding.code == "conf-differs").remedies
@@ -365,7 +365,7 @@ async def test_fix_that_stops_all_nodes_has_quorum_risk(nodes: Nodes) -> None:
     assert "`corotui plan`" in remedy.consequence
 
 
-async def test_non_member_is_restarted_to_load_its_file(nodes: Nodes) -> None:
+async def test_node_outside_the_cluster_is_restarted_to_load_its_conf(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("ring", "cmap", "totem.transport (str) = knet", "totem.transport (str) = udpu")
     [remedy] = next(finding for finding in await findings(nodes) if finding.code == "running-differs").remedies

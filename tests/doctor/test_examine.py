@@ -55,7 +55,7 @@ async def test_healthy_nodes_are_queried_once(nodes: Nodes) -> None:
     assert sorted(nodes["node1"].scripts) == ["doctor", "facts", "ring"]
 
 
-async def test_firewall_with_links_down_is_certain_after_one_sample(nodes: Nodes) -> None:
+async def test_firewall_is_identified_as_the_cause_after_one_sample_if_links_are_down(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = (
         "table inet t {\n\tchain i {\n\t\ttype filter hook input priority filter; policy accept;\n"
@@ -82,7 +82,7 @@ async def test_new_firewall_rule_is_confirmed_by_counters(nodes: Nodes) -> None:
     assert any(in_order(item.text, "node3", "node1", "rx_ping +0") for item in finding.evidence)
 
 
-async def test_outgoing_firewall_rule_is_host_firewall_out(nodes: Nodes) -> None:
+async def test_firewall_rule_that_blocks_outgoing_packets_is_reported(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = (
         "table inet t {\n\tchain o {\n\t\ttype filter hook output priority filter; policy accept;\n"
@@ -91,7 +91,7 @@ async def test_outgoing_firewall_rule_is_host_firewall_out(nodes: Nodes) -> None
     assert (await only_error(nodes)).code == "host-firewall-out"
 
 
-async def test_incoming_packets_lost_is_silent_drop(nodes: Nodes) -> None:
+async def test_loss_of_incoming_packets_is_reported_as_silent_drop(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node1"].hears(node2=True, node3=True)
     nodes["node2"].hears(node1=True, node3=True)
@@ -104,7 +104,7 @@ async def test_incoming_packets_lost_is_silent_drop(nodes: Nodes) -> None:
     assert finding.remedies[0].commands == ()
 
 
-async def test_disconnected_pair_is_silent_drop(nodes: Nodes) -> None:
+async def test_two_nodes_that_cannot_reach_each_other_are_reported_as_silent_drop(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     nodes["node1"].hears(node2=True, node3=False)
@@ -155,7 +155,7 @@ async def test_outdated_conf_and_key_are_copied_before_start(nodes: Nodes) -> No
     assert any("start corosync" in line for line in conf.remedies[0].commands)
 
 
-async def test_different_authkey_not_yet_loaded_is_warning(nodes: Nodes) -> None:
+async def test_different_authkey_is_only_a_warning_until_corosync_loads_it(nodes: Nodes) -> None:
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     [found] = await findings(nodes)
     assert (found.code, found.severity) == ("authkey-differs", Severity.WARNING)
@@ -180,7 +180,7 @@ async def test_default_authkey_is_ignored_with_custom_keyfile(nodes: Nodes, left
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
 
 
-async def test_different_cipher_is_conf_differs(nodes: Nodes) -> None:
+async def test_different_cipher_is_reported_as_a_configuration_difference(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("aes256", "aes128")
     finding = await only_error(nodes)
@@ -202,13 +202,13 @@ async def test_different_cluster_name_is_error_only_with_multicast(
     assert found.severity is (Severity.ERROR if prevents_joining else Severity.INFO)
 
 
-async def test_comments_and_logging_are_not_differences(nodes: Nodes) -> None:
+async def test_differences_in_comments_and_logging_options_are_not_reported(nodes: Nodes) -> None:
     nodes["node3"].conf("# The same file on every node", "# another comment")
     nodes["node3"].conf("to_logfile: no", "to_logfile: yes\n    logfile: /var/log/corosync/corosync.log")
     assert await findings(nodes) == ()
 
 
-async def test_name_resolving_to_same_address_is_not_the_cause(nodes: Nodes) -> None:
+async def test_using_a_name_for_the_same_address_is_not_blamed_for_an_isolated_node(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node1"].hears(node2=True, node3=False)
@@ -217,7 +217,7 @@ async def test_name_resolving_to_same_address_is_not_the_cause(nodes: Nodes) -> 
     assert (await only_error(nodes)).code == "silent-drop"
 
 
-async def test_default_conf_on_all_nodes_is_not_configured(nodes: Nodes) -> None:
+async def test_cluster_with_default_conf_on_all_nodes_is_reported_as_not_configured(nodes: Nodes) -> None:
     for node in nodes.values():
         text = node.facts["conf"]
         first = text.index("    node {\n        name: node2")
@@ -229,14 +229,14 @@ async def test_default_conf_on_all_nodes_is_not_configured(nodes: Nodes) -> None
     assert results[0].remedies[0].action == RollOut()
 
 
-async def test_unapplied_directory_change_is_conf_not_applied(nodes: Nodes) -> None:
+async def test_conf_edited_in_the_cluster_directory_is_reported_as_not_applied(nodes: Nodes) -> None:
     conf = conf_of(nodes["node1"]).replace(b"config_version: 1", b"config_version: 2")
     [found] = await findings(nodes, conf=conf)
     assert (found.code, found.severity) == ("conf-not-applied", Severity.WARNING)
     assert found.remedies[0].action == RollOut()
 
 
-async def test_name_on_loopback_is_fixed_and_restarted(nodes: Nodes) -> None:
+async def test_fix_for_name_resolving_to_loopback_corrects_it_and_restarts_corosync(nodes: Nodes) -> None:
     cut_off(nodes)
     node = nodes["node3"]
     for other in nodes.values():
@@ -250,7 +250,7 @@ async def test_name_on_loopback_is_fixed_and_restarted(nodes: Nodes) -> None:
     assert "restart corosync" in commands[-1]
 
 
-async def test_name_on_loopback_on_member_is_warning_without_restart(nodes: Nodes) -> None:
+async def test_name_resolving_to_loopback_on_a_member_is_a_warning_and_needs_no_restart(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node3"].facts["names"] = "0 127.0.1.1       STREAM node3\n0 rc 0\n3 127.0.1.1       STREAM node3\n3 rc 0\n"
@@ -291,7 +291,7 @@ async def test_inline_key_is_redacted_in_findings(nodes: Nodes) -> None:
     assert "5ecret" not in repr([finding.to_json() for finding in results])
 
 
-async def test_missing_address_is_address_gone(nodes: Nodes) -> None:
+async def test_configured_address_missing_from_the_node_is_reported(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     finding = await only_error(nodes)
@@ -300,7 +300,7 @@ async def test_missing_address_is_address_gone(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("network", ["169.254.3", "10.77.3"])
-async def test_link_local_or_lo_address_is_not_address_gone(nodes: Nodes, network: str) -> None:
+async def test_link_local_address_or_address_on_lo_is_not_reported_as_missing(nodes: Nodes, network: str) -> None:
     for name, node in nodes.items():
         for number in "123":
             node.conf(f"ring0_addr: 10.77.3.{number}", f"ring0_addr: {network}.{number}")
@@ -375,7 +375,7 @@ async def test_daemon_out_of_descriptors_is_restarted(nodes: Nodes) -> None:
     assert any("restart corosync" in line or "start corosync" in line for line in finding.remedies[0].commands)
 
 
-async def test_early_result_precedes_second_sample(nodes: Nodes) -> None:
+async def test_preliminary_findings_are_reported_before_the_second_sample(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node1"].hears(node2=True, node3=False)
     nodes["node2"].hears(node1=True, node3=False)
@@ -392,7 +392,7 @@ async def test_early_result_precedes_second_sample(nodes: Nodes) -> None:
     assert found.findings[0].code == "silent-drop"
 
 
-async def test_overloaded_node_is_slow_not_hung(nodes: Nodes) -> None:
+async def test_overloaded_node_is_reported_as_slow_rather_than_hung(nodes: Nodes) -> None:
     """Observed on machines with ten times their sustainable load. The membership was not affected."""
     overload(nodes["node3"])
     [finding] = await findings(nodes)
@@ -422,14 +422,14 @@ async def test_slow_node_outside_cluster_is_error(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("active", ["activating", "deactivating"])
-async def test_daemon_of_starting_service_is_not_already_running(nodes: Nodes, active: str) -> None:
+async def test_daemon_of_a_starting_service_is_not_reported_as_already_running(nodes: Nodes, active: str) -> None:
     """systemd learns the main process of a forking service only after it has started."""
     unit = f"MainPID=0\nResult=success\nExecMainStatus=0\nLoadState=loaded\nActiveState={active}\nSubState=start"
     nodes["node3"].facts["service"] = unit
     assert "already-running" not in [finding.code for finding in await findings(nodes)]
 
 
-async def test_daemon_outside_service_is_already_running(nodes: Nodes) -> None:
+async def test_daemon_started_outside_the_service_is_reported_as_already_running(nodes: Nodes) -> None:
     node = nodes["node3"]
     node.facts["service"] = (
         "MainPID=0\nResult=exit-code\nExecMainStatus=18\nLoadState=loaded\nActiveState=failed\nSubState=failed"
@@ -497,14 +497,14 @@ async def test_unresolved_name_blocking_start_is_reported_once(nodes: Nodes) -> 
     assert (finding.code, finding.node) == ("name-unresolved", "node3")
 
 
-async def test_corrected_start_failure_is_daemon_stopped(nodes: Nodes) -> None:
+async def test_daemon_is_reported_as_stopped_once_its_conf_error_is_corrected(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="exit-code", status=8, test=0)
     nodes["node3"].doctor["journal"] = (0, JOURNAL.format("parser error: /etc/corosync/corosync.conf:3: x"))
     assert (await only_error(nodes)).code == "daemon-stopped"
 
 
-async def test_wrong_ip_version_is_conf_refused(nodes: Nodes) -> None:
+async def test_wrong_ip_version_is_reported_as_a_rejected_configuration(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].conf("transport: knet", "transport: knet\n        ip_version: ipv6")
     nodes["node3"].stopped(active="failed", result="exit-code", status=8, test=8)
@@ -555,7 +555,7 @@ async def test_harmless_drop_in_does_not_block_automatic_fix(nodes):
     assert (await only_error(nodes)).chosen_remedies
 
 
-async def test_lower_config_version_is_fixed_by_copy(nodes: Nodes) -> None:
+async def test_lower_config_version_is_fixed_by_copying_the_conf(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     for name in ("node1", "node2"):
         nodes[name].conf("config_version: 1", "config_version: 5")
@@ -601,7 +601,7 @@ async def test_two_quorate_partitions_are_split_brain(nodes: Nodes) -> None:
     assert results[0].remedies[0].commands == ()
 
 
-async def test_unreachable_non_member_has_link_evidence(nodes: Nodes) -> None:
+async def test_finding_for_unreachable_non_member_cites_link_statistics(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].error = NodeUnreachableError("no route to host", node="node3", stage="connect")
     finding = await only_error(nodes)
@@ -609,7 +609,7 @@ async def test_unreachable_non_member_has_link_evidence(nodes: Nodes) -> None:
     assert "stats.knet" in [item.source for item in finding.evidence]
 
 
-async def test_unreachable_member_has_membership_evidence(nodes: Nodes) -> None:
+async def test_finding_for_unreachable_member_cites_quorumtool_output(nodes: Nodes) -> None:
     nodes["node3"].error = NodeUnreachableError("connection refused", node="node3", stage="connect")
     finding = await only_error(nodes)
     assert finding.code == "node-unreachable"
@@ -660,7 +660,7 @@ async def test_pause_age_uses_node_clock(nodes: Nodes, ago: int, codes: list[str
     assert not found[-1].chosen_remedies, "the clock must not be stepped while the cluster is running"
 
 
-async def test_unknown_cause_includes_log_lines(nodes: Nodes) -> None:
+async def test_finding_with_unknown_cause_includes_log_lines(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.ring["quorumtool"] = (1, "Cannot initialize QUORUM service")
@@ -681,7 +681,7 @@ async def test_truncated_output_does_not_raise() -> None:
 
 
 @pytest.mark.parametrize("garbled", ["Quorate: hostile\nMembership information\n", ""])
-async def test_member_with_garbled_output_is_answer_unusable(nodes: Nodes, garbled: str) -> None:
+async def test_garbled_output_from_a_member_is_reported_as_unusable(nodes: Nodes, garbled: str) -> None:
     nodes["node3"].ring["quorumtool"] = (0, garbled)
     finding = await only_error(nodes)
     assert (finding.code, finding.node) == (OUTPUT_UNUSABLE, "node3")

@@ -29,7 +29,7 @@ def drop(hook: str, rule: str) -> str:
     )
 
 
-async def test_name_resolving_to_wrong_address_is_name_wrong(nodes: Nodes) -> None:
+async def test_name_resolving_to_the_wrong_address_is_reported(nodes: Nodes) -> None:
     cut_off(nodes)
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.1", "ring0_addr: node1")
@@ -39,7 +39,7 @@ async def test_name_resolving_to_wrong_address_is_name_wrong(nodes: Nodes) -> No
     assert "silent-drop" not in [finding.code for finding in found]
 
 
-async def test_wrong_name_between_two_members_is_name_wrong(nodes: Nodes) -> None:
+async def test_wrong_name_resolution_is_blamed_for_a_down_link_between_two_members(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node2"].change("facts", "names", "3 10.77.3.3 ", "3 10.77.3.77 ")
@@ -52,7 +52,7 @@ async def test_wrong_name_between_two_members_is_name_wrong(nodes: Nodes) -> Non
     assert any("corosync" in line for line in found[0].remedies[0].commands), "names are resolved at startup"
 
 
-async def test_missing_library_is_corosync_broken(nodes: Nodes) -> None:
+async def test_missing_library_is_reported_as_a_broken_corosync_installation(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.stopped(active="failed", result="exit-code", status=127)
@@ -95,7 +95,7 @@ async def test_drop_rule_is_detected_at_any_hook_on_link_interface(nodes: Nodes,
 
 
 @pytest.mark.parametrize("suspect", ["", "meta mark", "IPsec", "tc filter", "IPAddressDeny", "ip route get"])
-async def test_silent_drop_is_certain_only_without_local_suspects(nodes, suspect):
+async def test_silent_drop_is_certain_only_if_nothing_on_the_nodes_could_drop_packets(nodes, suspect):
     for name, peer in (("node2", "node3"), ("node3", "node2")):
         nodes[name].disconnect(peer[-1])
         nodes[name].hears(node1=True, **{peer: False})
@@ -124,7 +124,7 @@ async def test_route_lookup_uses_resolved_address(nodes):
     assert any("'10.77.3.1 10.77.3.2 10.77.3.3'" in request.command for request in nodes["node3"].requests)
 
 
-async def test_dropping_transmit_queue_is_queue_drops(nodes: Nodes) -> None:
+async def test_transmit_queue_that_drops_packets_is_reported(nodes: Nodes) -> None:
     cut_off(nodes)
     queue = "qdisc tbf 8001: dev eth0 root refcnt 2 rate 4Kbit burst 1540b lat 50ms \n"
     nodes["node3"].doctor["queues"] = (0, f"{queue} Sent 9000 bytes 60 pkt (dropped 40, overlimits 90 requeues 0) \n")
@@ -148,7 +148,7 @@ async def test_unreachable_node_with_one_link_up_reports_both_links(nodes: Nodes
     assert numbers_in(found[0].why) == [0, 1]
 
 
-async def test_rule_for_second_link_port_is_warning(nodes: Nodes) -> None:
+async def test_firewall_rule_blocking_the_port_of_the_second_link_is_a_warning(nodes: Nodes) -> None:
     with_two_links(nodes)
     for name, peer in (("node1", "3"), ("node2", "3"), ("node3", "1"), ("node3", "2")):
         key = f"stats.knet.node{peer}.link1.connected (u8) ="
@@ -160,7 +160,7 @@ async def test_rule_for_second_link_port_is_warning(nodes: Nodes) -> None:
     assert (numbers_in(firewall.what), nodes_in(firewall.what)) == ([5406], ["node3", "node1", "node2"])
 
 
-async def test_rule_for_one_peer_is_host_firewall(nodes: Nodes) -> None:
+async def test_firewall_rule_blocking_one_peer_is_reported(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     nodes["node3"].facts["nftables"] = drop("input priority filter", "ip saddr 10.77.3.1")
@@ -169,7 +169,7 @@ async def test_rule_for_one_peer_is_host_firewall(nodes: Nodes) -> None:
     assert (numbers_in(found.what), nodes_in(found.what)) == ([5405], ["node3", "node1"])
 
 
-async def test_rules_for_every_peer_are_one_finding(nodes: Nodes) -> None:
+async def test_firewall_rules_blocking_every_peer_give_one_finding(nodes: Nodes) -> None:
     """All links of the node are down, but the network is not reported as the cause."""
     cut_off(nodes)
     rules = "".join(f"\t\tip saddr 10.77.3.{number} drop\n" for number in (1, 2))
@@ -184,7 +184,7 @@ async def test_rules_for_every_peer_are_one_finding(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("alone", [False, True])
-async def test_firewall_allowing_replies_does_not_explain_knet_drop(nodes: Nodes, *, alone: bool) -> None:
+async def test_firewall_that_allows_replies_is_not_blamed_for_lost_knet_packets(nodes: Nodes, *, alone: bool) -> None:
     nodes["node3"].facts["nftables"] = REPLIES_ONLY
     if alone:
         cut_off(nodes)
@@ -201,7 +201,7 @@ async def test_firewall_allowing_replies_does_not_explain_knet_drop(nodes: Nodes
     ]
 
 
-async def test_down_link_with_ping_replies_is_settling(nodes: Nodes) -> None:
+async def test_down_link_that_receives_ping_replies_is_treated_as_transient(nodes: Nodes) -> None:
     """This is the state shortly after a start, when only one of two links is up."""
     with_two_links(nodes)
     nodes["node1"].change("ring", "stats", "node3.link1.connected (u8) = 1", "node3.link1.connected (u8) = 0")
@@ -213,7 +213,7 @@ async def test_down_link_with_ping_replies_is_settling(nodes: Nodes) -> None:
     assert "settling" in [finding.code for finding in found]
 
 
-async def test_rule_for_one_peer_is_found_when_all_daemons_hang(nodes: Nodes) -> None:
+async def test_firewall_rule_blocking_one_peer_is_found_when_all_daemons_hang(nodes: Nodes) -> None:
     for node in nodes.values():
         for name in ("cmap", "stats", "cfgtool", "quorumtool"):
             node.ring[name] = (124 if name == "cmap" else 125, "")
@@ -230,7 +230,9 @@ async def test_rule_for_one_peer_is_found_when_all_daemons_hang(nodes: Nodes) ->
         (18, "[MAIN  ] Another Corosync instance is already running."),
     ],
 )
-async def test_resolved_start_failure_only_needs_start(nodes: Nodes, status: int, logged: str) -> None:
+async def test_fix_only_starts_corosync_if_the_cause_of_the_failure_is_already_resolved(
+    nodes: Nodes, status: int, logged: str
+) -> None:
     """The operator has already copied corosync.conf or terminated the other daemon."""
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed" if status else "inactive", status=status)
@@ -240,7 +242,7 @@ async def test_resolved_start_failure_only_needs_start(nodes: Nodes, status: int
     assert "systemctl start corosync" in found[0].remedies[0].commands[-1]
 
 
-async def test_drop_rule_with_intact_cluster_is_uncertain_warning(nodes: Nodes) -> None:
+async def test_drop_rule_in_a_healthy_cluster_gives_a_warning_marked_uncertain(nodes: Nodes) -> None:
     """A firewall enabled after corosync started still allows its established connections."""
     nodes["node3"].facts["nftables"] = drop("input priority filter", "udp dport 5405")
     [found] = await findings(nodes)

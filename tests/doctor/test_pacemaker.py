@@ -36,7 +36,7 @@ async def test_pacemaker_fault_in_healthy_cluster_is_reported(nodes: Nodes, answ
     assert [finding.code for finding in await findings(nodes)] == codes
 
 
-async def test_stopped_pacemaker_fix_starts_it_and_waits(nodes: Nodes) -> None:
+async def test_fix_for_stopped_pacemaker_starts_it_and_waits(nodes: Nodes) -> None:
     with_pacemaker(nodes, "stopped-on-one-3.0")
     [found] = await findings(nodes)
     assert found.code == "pacemaker-stopped"
@@ -45,7 +45,7 @@ async def test_stopped_pacemaker_fix_starts_it_and_waits(nodes: Nodes) -> None:
     assert remedy.verify == WAIT_FOR_PACEMAKER
 
 
-async def test_corosync_fault_suppresses_stopped_resource(nodes: Nodes) -> None:
+async def test_stopped_resource_is_not_reported_if_corosync_has_a_fault(nodes: Nodes) -> None:
     with_pacemaker(nodes, "no-quorum")
     nodes["node3"].stopped()
     remove_from_ring(nodes)

@@ -36,7 +36,7 @@ def codes(found: tuple[Finding, ...]) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in found]
 
 
-async def test_cause_on_all_nodes_is_one_finding_with_quorum_loss(nodes: Nodes) -> None:
+async def test_same_fault_on_all_nodes_gives_one_finding_that_mentions_quorum_loss(nodes: Nodes) -> None:
     for node in nodes.values():
         node.alone()
         node.facts["nftables"] = DROP
@@ -47,7 +47,7 @@ async def test_cause_on_all_nodes_is_one_finding_with_quorum_loss(nodes: Nodes) 
     assert [remedy.node for remedy in found.chosen_remedies] == ["node1", "node2", "node3"]
 
 
-async def test_stopped_nodes_are_one_finding_with_quorum_loss(nodes: Nodes) -> None:
+async def test_several_stopped_nodes_give_one_finding_that_mentions_quorum_loss(nodes: Nodes) -> None:
     nodes["node1"].alone()
     for name in ("node2", "node3"):
         nodes[name].stopped()
@@ -84,13 +84,13 @@ async def test_full_shared_memory_explains_failing_tools(nodes: Nodes) -> None:
     assert found[0].severity is Severity.ERROR
 
 
-async def test_port_held_by_other_process_is_not_silent_drop(nodes: Nodes) -> None:
+async def test_port_held_by_another_process_is_not_reported_as_silent_drop(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "ports", '"corosync"', '"python3"')
     assert codes(await findings(nodes)) == [("port-in-use", "node3")]
 
 
-async def test_link_rejected_by_knet_is_link_missing(nodes: Nodes) -> None:
+async def test_link_rejected_by_knet_is_reported_as_missing(nodes: Nodes) -> None:
     with_two_links(nodes)
     for node in nodes.values():
         code, text = node.ring["stats"]
@@ -106,7 +106,7 @@ async def test_link_rejected_by_knet_is_link_missing(nodes: Nodes) -> None:
     assert any(REFUSED in item.text for item in found.evidence)
 
 
-async def test_rejected_only_link_explains_quorum_loss(nodes: Nodes) -> None:
+async def test_quorum_loss_is_attributed_to_knet_rejecting_the_only_link(nodes: Nodes) -> None:
     for name, node in nodes.items():
         node.alone()
         node.ring["stats"], node.later = (0, ""), ""
@@ -143,7 +143,7 @@ async def test_process_on_second_link_port_is_warning(nodes: Nodes) -> None:
     assert "link-down" not in [finding.code for finding in others]
 
 
-async def test_mtu_hang_has_no_automatic_restart(nodes: Nodes) -> None:
+async def test_daemon_hung_by_an_mtu_mismatch_is_not_restarted_automatically(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     for name in ("cmap", "stats", "cfgtool", "quorumtool"):
@@ -178,7 +178,7 @@ async def test_quorum_loss_mentions_wait_for_all(nodes: Nodes) -> None:
     assert "wait_for_all" in found.why
 
 
-async def test_disabled_service_is_reported_only_if_most_are_enabled(nodes: Nodes) -> None:
+async def test_disabled_service_is_reported_only_if_it_is_enabled_on_most_nodes(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "service", "UnitFileState=enabled", "UnitFileState=disabled")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("not-enabled", "node3", Severity.WARNING)
@@ -203,7 +203,7 @@ async def test_world_readable_authkey_is_warning(nodes: Nodes) -> None:
     assert found.remedies[0].commands == ("chmod 0400 /etc/corosync/authkey",)
 
 
-async def test_runtime_only_value_is_running_differs(nodes: Nodes) -> None:
+async def test_value_set_only_at_runtime_is_reported_as_differing_from_the_conf(nodes: Nodes) -> None:
     code, text = nodes["node2"].ring["cmap"]
     text = text.replace("runtime.config.totem.token (u32) = 3650", "runtime.config.totem.token (u32) = 9650")
     nodes["node2"].ring["cmap"] = (code, text + "\ntotem.token (u32) = 9000")
@@ -227,7 +227,7 @@ async def test_stale_ping_timers_are_fixed_by_reload(nodes: Nodes) -> None:
     assert await findings(nodes, conf=conf) == ()
 
 
-async def test_normal_scheduling_policy_is_no_realtime(nodes: Nodes) -> None:
+async def test_daemon_without_realtime_scheduling_is_reported(nodes: Nodes) -> None:
     nodes["node2"].facts["processes"] = "corosync 38211 S 1 since=1 policy=0 in= /usr/sbin/corosync"
     for name in ("node1", "node3"):
         nodes[name].facts["processes"] = "corosync 38211 S 1 since=1 policy=2 in= /usr/sbin/corosync"
@@ -236,7 +236,7 @@ async def test_normal_scheduling_policy_is_no_realtime(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("answer", ["Network is unreachable", "Invalid argument"])
-async def test_failed_route_lookup_is_route_missing(nodes: Nodes, answer: str) -> None:
+async def test_failed_route_lookup_is_reported_as_a_missing_route(nodes: Nodes, answer: str) -> None:
     cut_off(nodes)
     nodes["node3"].routes = (
         f"RTNETLINK answers: {answer}\nCommand failed -:2\n"
@@ -246,7 +246,7 @@ async def test_failed_route_lookup_is_route_missing(nodes: Nodes, answer: str) -
     assert (found.code, found.node, found.certain) == ("route-missing", "node3", True)
 
 
-async def test_route_through_wrong_interface_is_route_wrong(nodes: Nodes) -> None:
+async def test_route_through_the_wrong_interface_is_reported(nodes: Nodes) -> None:
     """A VPN has added routes that are more specific than the cluster network."""
     cut_off(nodes)
     for node in nodes.values():
@@ -260,7 +260,7 @@ async def test_route_through_wrong_interface_is_route_wrong(nodes: Nodes) -> Non
     assert "tun0" in found.what
 
 
-async def test_container_bridge_with_peer_address_is_address_twice(nodes: Nodes) -> None:
+async def test_container_bridge_with_the_address_of_a_peer_is_reported_as_duplicate_address(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["addresses"] += (
         "7: docker0: <BROADCAST,UP,LOWER_UP> mtu 9 state UP \\    link/ether 02:42:00:00:00:01 brd ff:ff:ff:ff:ff:ff\n"
@@ -277,7 +277,7 @@ async def test_unusual_route_is_ignored_while_link_is_up(nodes: Nodes) -> None:
     assert not await findings(nodes)
 
 
-async def test_dnat_of_cluster_port_is_host_firewall(nodes: Nodes) -> None:
+async def test_dnat_of_the_cluster_port_is_reported_as_a_firewall_problem(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = """table ip nat {
 	chain DOCKER {
@@ -291,7 +291,7 @@ async def test_dnat_of_cluster_port_is_host_firewall(nodes: Nodes) -> None:
     assert "udp dport 5405-5406" in found.evidence[0].text
 
 
-async def test_foreign_host_with_node_address_is_address_twice(nodes: Nodes) -> None:
+async def test_other_host_with_the_address_of_a_node_is_reported_as_duplicate_address(nodes: Nodes) -> None:
     cut_off(nodes)
     for name in ("node1", "node2"):
         nodes[
@@ -304,7 +304,7 @@ async def test_foreign_host_with_node_address_is_address_twice(nodes: Nodes) -> 
     assert "52:54:00:aa:bb:cc" in found.evidence[0].text
 
 
-async def test_cloned_mac_precedes_unreachable_node(nodes: Nodes) -> None:
+async def test_duplicate_mac_address_is_reported_before_the_unreachable_node(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node2"].change("facts", "addresses", "02:c0:00:03:00:02", "02:c0:00:03:00:03")
     nodes["node1"].routes = "10.77.3.3 dev eth0 lladdr 02:c0:00:03:00:03 REACHABLE"
@@ -320,7 +320,7 @@ async def test_cloned_mac_is_reported_while_links_are_up(nodes):
 
 
 @pytest.mark.parametrize(("pings", "expected"), [(40, []), (4000, ["path-mtu-small"])])
-async def test_small_path_mtu_is_reported_after_discovery(nodes: Nodes, pings: int, expected: list[str]) -> None:
+async def test_small_path_mtu_is_reported_after_mtu_discovery(nodes: Nodes, pings: int, expected: list[str]) -> None:
     """On a link that has just come up, path MTU discovery is still running."""
     for name, peer in (("node1", "node3"), ("node3", "node1")):
         key = f"stats.knet.{peer}.link0"
@@ -346,7 +346,7 @@ def lose_large_packets(nodes: Nodes) -> None:
 @pytest.mark.parametrize(
     ("arrives", "expected"), [("small", [("path-mtu-small", "node3", True)]), ("all", []), ("nonsense", [])]
 )
-async def test_lost_mtu_probes_trigger_full_size_test(
+async def test_lost_mtu_probes_trigger_a_test_with_full_size_packets(
     nodes: Nodes, arrives: str, expected: list[tuple[str, str, bool]]
 ) -> None:
     """The counters start with the daemon, so a deficit may be from a past fault."""
@@ -360,7 +360,7 @@ async def test_lost_mtu_probes_trigger_full_size_test(
 
 
 @pytest.mark.parametrize(("arrives", "expected"), [("small", "path-mtu-small"), ("all", "retransmits")])
-async def test_retransmits_trigger_full_size_test(nodes: Nodes, arrives: str, expected: str) -> None:
+async def test_retransmits_trigger_a_test_with_full_size_packets(nodes: Nodes, arrives: str, expected: str) -> None:
     """All links are up, but applications that use corosync are blocked."""
     for name, node in nodes.items():
         node.doctor["journal"] = logged(5, text="[TOTEM ] Retransmit List: 5 6 7")
@@ -369,7 +369,7 @@ async def test_retransmits_trigger_full_size_test(nodes: Nodes, arrives: str, ex
     assert [finding.code for finding in await findings(nodes)] == [expected]
 
 
-async def test_full_size_test_uses_knet_packet_size(nodes: Nodes) -> None:
+async def test_check_with_full_size_packets_uses_the_knet_packet_size(nodes: Nodes) -> None:
     """Measured on corosync 3.1.7 with encryption: 1472 bytes at an interface MTU of 1500."""
     lose_large_packets(nodes)
     await findings(nodes)
@@ -408,14 +408,14 @@ def second_link_down(nodes: Nodes) -> None:
         nodes[name].change("ring", "stats", f"{key} 1", f"{key} 0")
 
 
-async def test_missing_address_suppresses_link_down(nodes: Nodes) -> None:
+async def test_down_link_is_not_reported_if_its_address_is_missing(nodes: Nodes) -> None:
     with_two_links(nodes)
     second_link_down(nodes)
     nodes["node3"].change("facts", "addresses", "10.78.3.3/", "10.78.3.77/")
     assert await codes_without_running_differs(nodes) == ["address-gone"]
 
 
-async def test_missing_address_suppresses_name_wrong(nodes: Nodes) -> None:
+async def test_wrong_name_resolution_is_not_reported_if_the_address_is_missing(nodes: Nodes) -> None:
     with_two_links(nodes)
     second_link_down(nodes)
     nodes["node3"].change("facts", "addresses", "10.78.3.3/", "10.78.3.77/")
@@ -423,7 +423,7 @@ async def test_missing_address_suppresses_name_wrong(nodes: Nodes) -> None:
     assert await codes_without_running_differs(nodes) == ["address-gone"]
 
 
-async def test_sched_rr_off_in_own_conf_is_no_realtime(nodes: Nodes) -> None:
+async def test_sched_rr_disabled_in_the_conf_of_a_node_is_reported_as_no_realtime_priority(nodes: Nodes) -> None:
     node = nodes["node3"]
     node.conf("quorum {", "system {\n    sched_rr: no\n}\nquorum {")
     node.facts["processes"] = "corosync 100 S 1 since=1 policy=0 in= /usr/sbin/corosync"
@@ -432,7 +432,7 @@ async def test_sched_rr_off_in_own_conf_is_no_realtime(nodes: Nodes) -> None:
     assert "sched_rr: no" in found[0].remedies[0].manual
 
 
-async def test_name_in_conf_matches_address_in_daemon(nodes: Nodes) -> None:
+async def test_host_name_in_conf_and_its_address_in_the_daemon_are_not_a_difference(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("ring0_addr: 10.77.3.1", "ring0_addr: node1")
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
@@ -446,7 +446,9 @@ async def test_full_log_directory_is_warning(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize(("status", "how"), [(11, "crashed"), (9, "killed")])
-async def test_signal_distinguishes_crash_from_kill(nodes: Nodes, status: int, how: str) -> None:
+async def test_exit_signal_distinguishes_a_crashed_daemon_from_a_killed_one(
+    nodes: Nodes, status: int, how: str
+) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped(active="failed", result="signal", status=status)
     found = await findings(nodes)
@@ -485,7 +487,7 @@ async def test_pings_missed_during_pause_are_not_packet_loss(nodes):
 
 
 @pytest.mark.parametrize(("age", "expected"), [(5, []), (25, [("path-mtu-small", "node3")])])
-async def test_stuck_mtu_discovery_is_path_mtu_small(nodes, age, expected):
+async def test_stuck_mtu_discovery_is_reported_as_a_small_path_mtu(nodes, age, expected):
     nodes["node3"].facts["processes"] = f"corosync 38796 S 1 since={time.time() - age:.0f} policy=2 in= corosync"
     nodes["node3"].change("ring", "stats", "mtu (u32) = 1397", "mtu (u32) = 469")
     nodes["node3"].ring["stats"] = (0, re.sub(r"(tx_ping_packets .* =) \d+", r"\1 20", nodes["node3"].ring["stats"][1]))
@@ -527,7 +529,7 @@ def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> 
         ([finding("clock", "node1")], 5.0, ["clock", "large-packets-lost"], True),
     ],
 )
-def test_probe_result_is_merged_by_age_and_node(
+def test_probe_findings_are_added_depending_on_their_age_and_existing_findings(
     existing: list[Finding], age: float, codes: list[str], *, certain: bool
 ) -> None:
     found = with_probe(existing, [LOST, Finding(Severity.OK, "udp-passes", "UDP passes.")], age)
@@ -566,12 +568,12 @@ async def test_excess_expected_votes_are_fixed_by_reload(nodes: Nodes) -> None:
     assert "daemon-stopped" in [finding.code for finding in others]
 
 
-async def test_unapplied_votes_are_not_votes_differ(nodes):
+async def test_vote_change_not_yet_rolled_out_is_reported_only_as_unapplied_conf(nodes):
     conf = conf_of(nodes["node1"]).replace(b"nodeid: 1", b"nodeid: 1\n quorum_votes: 3")
     assert codes(await findings(nodes, conf=conf)) == [("conf-not-applied", None)]
 
 
-async def test_waits_for_all_lists_missing_nodes(nodes: Nodes) -> None:
+async def test_wait_for_all_finding_lists_the_missing_nodes(nodes: Nodes) -> None:
     for name in ("node2", "node3"):
         remove_from_ring(nodes, name)
         nodes[name].error = NodeUnreachableError("no route to host", node=name, stage="connect")
@@ -582,7 +584,7 @@ async def test_waits_for_all_lists_missing_nodes(nodes: Nodes) -> None:
     assert "quorum.cancel_wait_for_all u8 1" in first.remedies[0].manual
 
 
-async def test_wait_for_all_cancel_is_not_offered_without_enough_votes(nodes: Nodes) -> None:
+async def test_cancelling_wait_for_all_is_not_offered_without_enough_votes(nodes: Nodes) -> None:
     """Cancelling the wait would not give quorum. Two permanently dead nodes of three must be removed."""
     for name in ("node2", "node3"):
         remove_from_ring(nodes, name)
@@ -595,7 +597,7 @@ async def test_wait_for_all_cancel_is_not_offered_without_enough_votes(nodes: No
     assert "`corotui member remove node2 node3 --dead`" in found[-1].remedies[0].manual
 
 
-async def test_address_on_wrong_interface_is_address_misplaced(nodes: Nodes) -> None:
+async def test_address_on_the_wrong_interface_is_reported(nodes: Nodes) -> None:
     with_two_links(nodes)
     assert "address-misplaced" not in [found.code for found in await findings(nodes)], "all nodes share one interface"
     for name in ("node1", "node2"):
@@ -626,7 +628,7 @@ async def test_repeated_node_loss_is_reported_after_rejoin(nodes: Nodes) -> None
     assert "lost-lately" not in [result.code for result in await findings(nodes)], "a current error hides it"
 
 
-async def test_clean_stop_without_leave_message_is_not_a_loss(nodes):
+async def test_clean_stop_without_leave_message_does_not_count_as_a_lost_node(nodes):
     nodes["node1"].doctor["journal"] = (0, loss_line(10, "2"))
     assert codes(await findings(nodes)) == [("lost-lately", "node2")]
     ended = ("[SERV  ] Unloading all Corosync service engines.", "[MAIN  ] Corosync Cluster Engine exiting normally")

@@ -23,7 +23,7 @@ def codes(found: tuple[Finding, ...]) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in found]
 
 
-async def test_node_with_directory_conf_is_not_overwritten(nodes: Nodes) -> None:
+async def test_conf_that_matches_the_cluster_directory_is_not_overwritten(nodes: Nodes) -> None:
     """After an incomplete node addition, only the directory and the new node have the new file."""
     wanted = conf_of(nodes["node3"]).replace(b"config_version: 1", b"config_version: 2")
     for name in ("node1", "node2"):
@@ -39,7 +39,7 @@ async def test_node_with_directory_conf_is_not_overwritten(nodes: Nodes) -> None
     assert not any(isinstance(remedy.action, CopyConf) for finding in found for remedy in finding.remedies)
 
 
-async def test_with_needed_adds_second_fix_and_orders_start_last(nodes: Nodes) -> None:
+async def test_with_related_fixes_selects_both_the_authkey_fix_and_the_conf_fix(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     nodes["node3"].conf("crypto_cipher: aes256", "crypto_cipher: aes128")
@@ -60,7 +60,7 @@ async def test_newer_conf_on_members_is_not_reverted(nodes: Nodes) -> None:
     assert any(finding.code == "conf-not-applied" for finding in found)
 
 
-async def test_wrong_address_in_conf_is_not_address_gone(nodes: Nodes) -> None:
+async def test_wrong_address_in_conf_is_not_reported_as_a_missing_address(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("ring0_addr: 10.77.3.3", "ring0_addr: 10.77.3.33")
     found = await findings(nodes)
@@ -169,7 +169,7 @@ async def test_explicit_default_votes_are_ignored(nodes: Nodes) -> None:
     assert await findings(nodes) == ()
 
 
-async def test_different_cluster_name_is_note(nodes: Nodes) -> None:
+async def test_different_cluster_name_is_only_informational(nodes: Nodes) -> None:
     nodes["node3"].conf("cluster_name: ring", "cluster_name: prod")
     [found] = await findings(nodes)
     assert (found.code, found.severity) == ("conf-differs", Severity.INFO)
@@ -184,7 +184,7 @@ async def test_different_token_is_rolled_out_without_restart(nodes: Nodes) -> No
     assert remedy.risk is Risk.NONE
 
 
-async def test_member_has_manual_fix_without_directory_conf(nodes: Nodes) -> None:
+async def test_differing_conf_has_only_a_manual_fix_if_the_cluster_directory_has_no_conf(nodes: Nodes) -> None:
     nodes["node3"].conf("transport: knet", "transport: knet\n    token: 9000")
     [found] = await findings(nodes, conf=b"")
     assert not found.remedies[0].is_automatic
@@ -203,7 +203,9 @@ async def test_member_has_manual_fix_without_directory_conf(nodes: Nodes) -> Non
         (NodeUnreachableError("no route", node="node3", stage="connect"), UNRESPONSIVE_ADVICE),
     ],
 )
-async def test_unreachable_node_fix_comes_from_connection_error(nodes: Nodes, error: CorotuiError, words: str) -> None:
+async def test_fix_for_unreachable_node_is_taken_from_the_connection_error(
+    nodes: Nodes, error: CorotuiError, words: str
+) -> None:
     nodes["node3"].error = error
     found = await findings(nodes)
     assert codes(found) == [("node-unreachable", "node3")]
@@ -225,7 +227,7 @@ async def test_proxmox_node_gets_newer_conf_before_start(nodes: Nodes, managers:
     assert "systemctl start corosync" in found.remedies[0].commands[-1]
 
 
-async def test_proxmox_node_with_older_conf_gets_key_without_start(nodes: Nodes) -> None:
+async def test_proxmox_node_with_older_conf_gets_the_authkey_but_is_not_started(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "authkey", "0ea7", "1ea7")
     for name, node in nodes.items():
@@ -371,7 +373,7 @@ def reset_to_package_default(node: RecordedNode) -> None:
 
 
 @pytest.mark.parametrize("name", ["node1", "node3"])
-async def test_default_conf_cluster_is_not_split_brain(nodes: Nodes, name: str) -> None:
+async def test_nodes_running_the_default_conf_are_not_reported_as_split_brain(nodes: Nodes, name: str) -> None:
     """The host name on loopback is not reported as the cause either."""
     remove_from_ring(nodes, name)
     reset_to_package_default(nodes[name])

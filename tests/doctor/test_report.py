@@ -74,7 +74,7 @@ async def test_stored_report_gives_same_findings(form: str, fault: str, nodes: N
     assert bool(findings) == (fault != "none")
 
 
-async def test_report_without_lookalike_pid_field_recovers_the_pid(nodes: Nodes) -> None:
+async def test_missing_lookalike_pid_in_a_report_is_read_from_the_process_description(nodes: Nodes) -> None:
     document = json.loads(write_document(*await bundle_of(nodes)))
     process = "process 99 (named corosync, not its daemon)"
     document["nodes"][2]["facts"]["ports"] = [{"protocol": "udp", "address": "::", "port": 5405, "process": process}]
@@ -333,13 +333,13 @@ def test_past_event_includes_preceding_events_as_evidence() -> None:
     ]
 
 
-def test_logged_cause_precedes_its_symptoms() -> None:
+def test_cause_found_in_logs_is_listed_before_its_symptoms() -> None:
     found = diagnose_past(AT, EVENTS, {"node1": [LOST], "node3": [DIGEST]})
     assert [finding.node for finding in found] == ["node3", "node3", "node1"]
     assert "Digest does not match" in found[1].evidence[0].text
 
 
-def test_past_without_adverse_events_has_no_findings() -> None:
+def test_diagnosis_of_a_past_time_without_failures_has_no_findings() -> None:
     assert diagnose_past(AT, EVENTS[:1], {"node1": ["corosync[7]: [MAIN  ] Completed service synchronization"]}) == ()
 
 
@@ -388,7 +388,7 @@ def test_clean_stop_is_reported_with_shutdown_message() -> None:
     ]
 
 
-def test_split_of_all_nodes_is_one_event() -> None:
+def test_cluster_split_logged_by_all_nodes_is_reported_as_one_event() -> None:
     logs = {
         name: [
             logged(2, f"[TOTEM ] A new membership ({number}.9) was formed. Members left: 1 2 3"),

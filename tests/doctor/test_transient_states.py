@@ -83,7 +83,9 @@ async def early_and_final_findings(
     return early, list(found.findings)
 
 
-async def test_early_result_reports_other_nodes_while_one_hangs(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_preliminary_findings_cover_the_other_nodes_while_one_node_hangs(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     nodes["node2"].change("facts", "authkey", "400 root root", "644 root root")
     early, last = await early_and_final_findings(nodes, monkeypatch)
     assert [finding.code for finding in early] == ["authkey-readable", "not-answered-yet"]
@@ -92,7 +94,7 @@ async def test_early_result_reports_other_nodes_while_one_hangs(nodes: Nodes, mo
     assert last[0].evidence[0].text == "No response for 10 s."
 
 
-async def test_early_result_has_no_findings_for_healthy_nodes(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_healthy_nodes_have_no_preliminary_findings(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     early, _ = await early_and_final_findings(nodes, monkeypatch)
     assert [finding.code for finding in early] == ["not-answered-yet"]
 
@@ -210,7 +212,7 @@ async def test_cluster_that_forms_between_samples_is_healthy(nodes: Nodes, all_a
     assert await findings(nodes) == ()
 
 
-async def test_links_recovering_with_intact_membership_are_settling(nodes: Nodes) -> None:
+async def test_recovering_links_with_intact_membership_are_treated_as_transient(nodes: Nodes) -> None:
     """This happens, for example, after the hypervisor has paused all nodes."""
     for name, node in nodes.items():
         node.disconnect(*(other[-1] for other in nodes if other != name))
@@ -228,7 +230,7 @@ async def test_different_ring_ids_trigger_more_samples(nodes: Nodes) -> None:
     assert nodes["node3"].scripts.count("ring") > 2
 
 
-async def test_starting_daemon_is_not_stopped_or_a_port_conflict(nodes: Nodes) -> None:
+async def test_starting_daemon_is_not_reported_as_stopped_or_as_a_port_conflict(nodes: Nodes) -> None:
     """The daemon holds the port, although it did not exist yet when the process list was read."""
     for node in nodes.values():
         ring, ports = deepcopy(node.ring), node.facts["ports"]
@@ -241,7 +243,7 @@ async def test_starting_daemon_is_not_stopped_or_a_port_conflict(nodes: Nodes) -
     assert await findings(nodes) == ()
 
 
-async def test_active_service_without_process_is_not_stopped(nodes: Nodes) -> None:
+async def test_active_service_without_a_process_is_not_reported_as_stopped(nodes: Nodes) -> None:
     """The daemon started after its tools were run, but before the service state was read."""
     node = nodes["node3"]
     healthy, unit = node.ring, node.facts["service"]
@@ -270,14 +272,14 @@ async def test_recently_exited_daemon_is_sampled_again(nodes: Nodes, returns: bo
     assert codes(await findings(nodes)) == expected
 
 
-async def test_auto_restarting_service_is_not_settling(nodes: Nodes) -> None:
+async def test_service_in_a_restart_loop_is_not_treated_as_transient(nodes: Nodes) -> None:
     nodes["node3"].stopped(active="activating", result="exit-code", status=1)
     nodes["node3"].change("facts", "service", "SubState=dead", "SubState=auto-restart")
     remove_from_ring(nodes)
     assert "settling" not in codes(await findings(nodes))
 
 
-async def test_forming_cluster_gives_one_settling_finding(nodes: Nodes) -> None:
+async def test_cluster_that_is_still_forming_gives_one_finding(nodes: Nodes) -> None:
     for node in nodes.values():
         node.alone()
     exchange_pings(nodes)
@@ -287,7 +289,7 @@ async def test_forming_cluster_gives_one_settling_finding(nodes: Nodes) -> None:
     assert nodes["node1"].scripts.count("ring") == 10, "the number of samples is limited"
 
 
-async def test_settling_with_persistent_warning_is_resampled_up_to_limit(nodes: Nodes) -> None:
+async def test_forming_cluster_with_a_persistent_warning_is_sampled_a_limited_number_of_times(nodes: Nodes) -> None:
     for node in nodes.values():
         node.alone()
         node.conf("transport: knet", "transport: knet\n    token: 4000000000")
@@ -325,7 +327,7 @@ async def test_quorum_loss_is_reported_unless_cluster_is_forming(
     assert results[0].why == "" or first != "settling", "a transient finding is not a cause"
 
 
-async def test_non_member_with_links_up_is_settling(nodes: Nodes) -> None:
+async def test_non_member_whose_links_are_up_is_treated_as_transient(nodes: Nodes) -> None:
     cut_off(nodes)
     for node in nodes.values():
         code, text = node.ring["stats"]
@@ -357,14 +359,14 @@ def report(gathered: int, entered: int, *, prefix: str = "stats.srp") -> NodeRep
     return parse_report("node1", {"stats": OutputSection(text, 0)}, 0.0)
 
 
-def test_is_forming_if_gather_state_is_not_completed() -> None:
+def test_cluster_is_forming_while_the_totem_gather_state_is_not_completed() -> None:
     """With udpu and 60% loss, the tools of corosync 3.1.7 keep listing the previous members."""
     assert is_forming(report(4, 2), report(7, 2))
     assert not is_forming(report(4, 2), report(7, 3)), "the new membership is complete"
     assert not is_forming(report(7, 3), report(7, 3))
 
 
-async def test_lost_token_is_settling_although_members_are_listed(nodes: Nodes) -> None:
+async def test_cluster_is_reported_as_forming_after_token_loss_even_if_members_are_listed(nodes: Nodes) -> None:
     conf = conf_of(nodes["node1"])
     evidence = await gather.gather(Shells(nodes), cluster=CLUSTER, conf=conf)
     assert diagnose(build_context(CLUSTER, evidence, conf)) == ()
@@ -379,7 +381,7 @@ async def test_conclusive_first_sample_is_not_repeated(nodes: Nodes) -> None:
     assert nodes["node1"].scripts.count("ring") == 1
 
 
-async def test_pair_with_some_replies_is_packet_loss(nodes: Nodes) -> None:
+async def test_down_link_with_some_ping_replies_is_reported_as_packet_loss(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     exchange_pings(nodes)
@@ -391,14 +393,14 @@ async def test_pair_with_some_replies_is_packet_loss(nodes: Nodes) -> None:
     assert "corotui network --prove" in found.remedies[0].manual
 
 
-async def test_pair_with_recovering_link_is_settling(nodes: Nodes) -> None:
+async def test_recovering_link_between_two_nodes_is_treated_as_transient(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     exchange_pings(nodes)
     assert codes(await findings(nodes)) == ["settling"]
 
 
-async def test_link_down_without_traffic_data_is_settling(nodes: Nodes) -> None:
+async def test_down_link_without_traffic_statistics_is_treated_as_transient(nodes: Nodes) -> None:
     nodes["node1"].disconnect("3")
     nodes["node3"].disconnect("1")
     for node in nodes.values():
@@ -417,7 +419,7 @@ async def test_packet_loss_of_one_node_reports_ping_counts(nodes: Nodes) -> None
     assert numbers_in(found[0].what) == [10, 16]
 
 
-async def test_unread_firewall_makes_silent_drop_uncertain(nodes: Nodes) -> None:
+async def test_silent_drop_is_uncertain_if_firewall_rules_could_not_be_read(nodes: Nodes) -> None:
     cut_off(nodes)
     for name, node in nodes.items():
         node.hears(**{peer: "node3" not in (peer, name) for peer in nodes if peer != name})
@@ -461,7 +463,7 @@ TEST_RUN = tuple(
         "2026-11-22T08:45:41+0000 node3 corosync[7]:   [CFG   ] Node 3 was shut down by sysadmin",
     ],
 )
-async def test_config_test_log_lines_are_not_quoted_as_daemon_exit(nodes: Nodes, ended: str) -> None:
+async def test_config_test_log_lines_are_not_cited_as_evidence_of_a_daemon_exit(nodes: Nodes, ended: str) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     lines = [JOURNAL.format(40, 7, "Completed service synchronization, ready to provide service."), ended, *TEST_RUN]
@@ -470,7 +472,7 @@ async def test_config_test_log_lines_are_not_quoted_as_daemon_exit(nodes: Nodes,
     assert [item.text for item in found.evidence if item.source == "journal"] == [ended]
 
 
-async def test_shutdown_of_another_node_is_not_quoted(nodes: Nodes) -> None:
+async def test_log_line_about_the_shutdown_of_another_node_is_not_cited_as_evidence(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     other = JOURNAL.format(41, 7, "Node 1 was shut down by sysadmin")
@@ -482,7 +484,7 @@ async def test_shutdown_of_another_node_is_not_quoted(nodes: Nodes) -> None:
     assert other not in [item.text for item in found.evidence]
 
 
-async def test_booting_node_is_settling(nodes: Nodes) -> None:
+async def test_booting_node_is_treated_as_transient(nodes: Nodes) -> None:
     """sshd starts before the cluster network, which corosync waits for."""
     remove_from_ring(nodes)
     node = nodes["node3"]

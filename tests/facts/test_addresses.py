@@ -62,7 +62,7 @@ def test_vlan_parent_is_parsed() -> None:
     assert unparsed == ""
 
 
-def test_up_is_derived_from_state_and_flags() -> None:
+def test_interface_is_up_according_to_its_state_and_flags() -> None:
     def up(state: str, *flags: str) -> bool | None:
         ((one,), _) = parse_interfaces(f"1: x: <{','.join(flags)}> mtu 1500 state {state} \\")
         return one.up
@@ -124,7 +124,7 @@ def test_master_parent_and_kind_are_parsed() -> None:
     assert kinds == {"br0": "bridge", "docker0": "bridge", "vx0": "vxlan", "mv0": "macvlan", "eth1": "veth"}
 
 
-def test_carrier_and_enabled_are_independent() -> None:
+def test_carrier_state_and_administrative_state_are_parsed_independently() -> None:
     found = read(NESTED)
     assert {name: (found[name].enabled, found[name].carrier) for name in ("eth0", "far1", "eth1", "virbr0")} == {
         "eth0": (True, True),
@@ -145,7 +145,7 @@ def test_address_label_peer_and_expiry_are_parsed() -> None:
     assert [ip for ip, address in by_ip.items() if address.is_single and address.scope == "global"] == ["10.0.0.200"]
 
 
-def test_bond_member_has_no_kind() -> None:
+def test_bond_member_is_not_given_an_interface_kind() -> None:
     text = (
         "2: ens1f0: <BROADCAST,MULTICAST,SLAVE,UP,LOWER_UP> mtu 9000 qdisc mq master bond0 state UP mode DEFAULT \\"
         "    link/ether 02:00:00:00:00:01 brd ff:ff:ff:ff:ff:ff promiscuity 0 \\    bond_slave state ACTIVE "
@@ -162,7 +162,7 @@ def test_bond_member_has_no_kind() -> None:
     assert unparsed == ""
 
 
-def test_recorded_stack_resolves_to_lowest_interfaces() -> None:
+def test_stacked_interfaces_resolve_to_their_underlying_interfaces() -> None:
     stack = InterfaceStack(tuple(read(NESTED).values()), "eth0")
     wires = {name: sorted(stack.wires(name)) for name in ("eth0", "br0", "vx0", "mv0", "docker0", "virbr0", "lo")}
     assert wires == {
@@ -184,7 +184,7 @@ def test_recorded_stack_resolves_to_lowest_interfaces() -> None:
     ]
 
 
-def test_cyclic_stack_has_no_lowest_interface() -> None:
+def test_interfaces_stacked_in_a_cycle_have_no_underlying_interface() -> None:
     stack = InterfaceStack((Interface("a", parent="b"), Interface("b", parent="a")))
     assert stack.wires("a") == frozenset()
     assert stack.wires("absent") == frozenset()

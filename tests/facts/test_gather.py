@@ -29,7 +29,7 @@ SHELLS += [[path, "ash"] for path in [shutil.which("busybox")] if path]
 
 
 @pytest.mark.parametrize("sh", SHELLS, ids=lambda words: words[-1].rpartition("/")[2])
-async def test_script_works_in_every_shell(sh: list[str]) -> None:
+async def test_facts_script_works_in_every_shell(sh: list[str]) -> None:
     shell = FakeShell(local_processes((*sh, "-c")))
     facts = await gather_facts(shell, names=("localhost", "no-such-name.invalid"))
     assert facts.root == (facts.uid == 0)

@@ -141,7 +141,7 @@ def test_unparsed_text_is_kept_by_section() -> None:
     assert facts.clock is None
 
 
-def test_output_of_broken_corosync_is_kept() -> None:
+def test_error_output_of_a_broken_corosync_binary_is_kept() -> None:
     output = "path /usr/sbin/corosync\ncorosync: error while loading shared libraries: libqb.so.100: no\n"
     facts = gather.parse_facts("node1", {"version": output}, sent=0.0, received=0.0)
     assert (facts.corosync.version, facts.corosync.path) == ("", "/usr/sbin/corosync")
@@ -236,7 +236,9 @@ def test_failed_service_is_parsed() -> None:
         ("ActiveState=inactive", "", False),
     ],
 )
-def test_pacemaker_follows_if_enabled_or_stopped_with_corosync(corosync: str, pacemaker: str, follows: bool) -> None:
+def test_pacemaker_is_started_with_corosync_if_enabled_or_if_both_stopped_together(
+    corosync: str, pacemaker: str, follows: bool
+) -> None:
     assert pacemaker_follows(f"Manager=systemd\n{corosync}\n\n{pacemaker}") is follows
 
 
@@ -253,7 +255,9 @@ corosync 9 T 1 since=1 policy=0 in=docker-1.scope corosync"""
 
 
 @given(st.floats(-1e5, 1e5), st.floats(0, 20), st.floats(0, 20), st.floats(0, 20))
-def test_true_clock_offset_is_within_uncertainty(offset: float, there: float, work: float, back: float) -> None:
+def test_true_clock_offset_is_within_the_uncertainty_of_the_measurement(
+    offset: float, there: float, work: float, back: float
+) -> None:
     sent = 1_700_000_000.0
     begin = sent + there + offset
     end = sent + there + work + offset
@@ -265,7 +269,7 @@ def test_true_clock_offset_is_within_uncertainty(offset: float, there: float, wo
 
 
 @pytest.mark.parametrize(("begin", "end"), [("", "1"), ("1", ""), ("soon", "1")])
-def test_invalid_time_gives_no_clock(begin: str, end: str) -> None:
+def test_invalid_time_output_gives_no_clock_reading(begin: str, end: str) -> None:
     assert machine.clock(begin, end, sent=0.0, received=0.0, synchronised="") is None
 
 

@@ -24,7 +24,7 @@ THREADS = tomllib.loads((FIXTURES / "threads.toml").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("thread", THREADS)
-def test_line_from_public_issue_explains_its_actual_cause(thread: str) -> None:
+def test_explanation_of_log_line_from_a_bug_report_matches_the_actual_cause(thread: str) -> None:
     explained = " ".join(text for entry in explain(THREADS[thread]["line"]) for text in entry.message.describe())
     assert THREADS[thread]["says"] in explained
 
@@ -127,7 +127,7 @@ def test_parser_error_reason_keeps_full_message() -> None:
     assert start_reasons.match_reason(f"[MAIN  ] {text}") == (start_reasons.CONF, text, "")
 
 
-def test_line_with_exit_code_is_followed_by_code_entry() -> None:
+def test_explanation_of_a_log_line_is_followed_by_that_of_its_exit_code() -> None:
     found = explain_with_codes("corosync.service: Main process exited, code=exited, status=8/n/a")
     assert [entry.message.key for entry in found] == ["process-exited", "exit 8"]
     assert explain_with_codes("8") == ()
@@ -149,7 +149,7 @@ def test_expired_qnetd_certificate_does_not_suggest_removing_device() -> None:
     assert "qdevice remove" not in advice
 
 
-def test_code_is_found_by_key_number_or_name() -> None:
+def test_error_code_is_found_by_key_number_or_name() -> None:
     for text in ("exit 18", " exit 18\n"):
         assert [entry.message.key for entry in explain(text)] == ["exit 18"]
     assert [entry.message.key for entry in explain("8")] == ["exit 8", "error 8"]

@@ -146,12 +146,12 @@ def test_uniform_loss_is_attributed_to_link(count: int, share: float) -> None:
         (between({1, 2, 3, 4}, {5, 6, 7, 8}, drops=0.02), ["loss split 1+2+3+4 | 5+6+7+8 on 0: network"]),
     ],
 )
-def test_small_losses_are_located(faults: list[SimulatedFault], expected: list[str]) -> None:
+def test_low_packet_loss_is_attributed_to_the_correct_source(faults: list[SimulatedFault], expected: list[str]) -> None:
     assert {tuple(diagnose(simulate(8, faults, seed=seed))) for seed in range(20)} == {tuple(expected)}
 
 
 @pytest.mark.parametrize("state", [EndState.LATE, EndState.FAILED, EndState.PORT_TAKEN])
-def test_node_that_did_not_take_part_gives_no_cause(state: EndState) -> None:
+def test_node_that_did_not_take_part_in_the_probe_is_not_blamed(state: EndState) -> None:
     assert diagnose(simulate(3, states={2: state}, links=2)) == []
     assert diagnose(simulate(4, into(1), states={2: state})) == ["blocked into 1 on 0: unknown"]
 
@@ -177,12 +177,12 @@ def test_firewall_is_blamed_only_if_it_definitely_drops_packets(rules: str, poli
     assert found == [f"blocked into 2 on 0: {owner}"]
 
 
-def test_blocked_link_is_attributed_to_each_nodes_rule() -> None:
+def test_fully_blocked_link_is_attributed_to_the_firewall_of_each_node() -> None:
     expected = [f"blocked into {node} on 0: host-firewall" for node in (1, 2, 3)]
     assert diagnose(simulate(3, into(1, 2, 3)), filtering(1, 2, 3, rules="udp dport 5405 drop")) == expected
 
 
-def test_rule_for_one_source_is_attributed_to_receiver() -> None:
+def test_firewall_rule_blocking_one_sender_is_attributed_to_the_receiver() -> None:
     seen = simulate(3, [fault({1}, {2}, drops=1.0)])
     (cause,) = find_causes(seen, filtering(2, rules="ip saddr 10.0.0.1 udp dport 5405 counter packets 0 bytes 0 drop"))
     assert cause.rule is not None
@@ -198,7 +198,7 @@ def test_rejection_is_attributed_to_rejecting_node() -> None:
     assert (cause.node, cause.direction) == ("node2", "in")
 
 
-def test_rejection_on_both_links_is_one_cause() -> None:
+def test_packets_rejected_on_both_links_give_one_cause() -> None:
     """The node rejects from a different address on each link."""
     on_each = [
         fault(None, {2}, error=SendError.ADMINISTRATIVELY, by=f"10.{link}.0.2", links=(link,)) for link in (0, 1)
@@ -223,7 +223,7 @@ def test_rejection_in_both_directions_gives_two_causes() -> None:
     assert sorted((cause.node, cause.direction) for cause in causes) == [("node3", "in"), ("node3", "out")]
 
 
-def test_ambiguous_cause_includes_alternative() -> None:
+def test_ambiguous_diagnosis_includes_the_alternative_cause() -> None:
     """node1 reaches no other node and node3 does not reach node2. Blocked input on node2 would look similar."""
     seen = simulate(3, [*out_of(1), fault({3}, {2}, drops=1.0)])
     causes = find_causes(seen, {})
@@ -249,7 +249,7 @@ def test_healthy_node_is_never_blamed(count: int, seed: int) -> None:
 
 
 @given(seed=st.integers(0, 1 << 30), count=st.integers(2, 7), links=st.integers(1, 2))
-def test_causes_cover_exactly_the_blocked_pairs(seed: int, count: int, links: int) -> None:
+def test_diagnosed_causes_cover_exactly_the_blocked_node_pairs(seed: int, count: int, links: int) -> None:
     """For random pair failures, the causes cover every blocked pair and no working pair."""
     rng = random.Random(seed)
     share = rng.random()

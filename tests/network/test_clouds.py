@@ -32,7 +32,7 @@ def findings_in(cloud: Cloud, eth0: Interface | None = None) -> tuple[Finding, .
         ("openstack", "OpenStack", False),
     ],
 )
-def test_cloud_reports_missing_multicast(provider: str, name: str, is_certain: bool) -> None:
+def test_lack_of_multicast_is_reported_for_cloud_nodes(provider: str, name: str, is_certain: bool) -> None:
     (finding,) = findings_in(Cloud(provider))
     assert (finding.code, finding.severity) == ("cloud-unicast", Severity.INFO)
     assert name in finding.what

@@ -42,7 +42,7 @@ def test_correct_names_have_no_findings() -> None:
     assert codes_and_nodes(both, both, both) == []
 
 
-def test_peer_name_on_loopback_is_a_warning() -> None:
+def test_peer_name_resolving_to_loopback_is_a_warning() -> None:
     (finding,) = found({"node2": "127.0.1.1"})
     assert (finding.code, finding.node, finding.severity) == ("peer-on-loopback", "node1", Severity.WARNING)
     assert finding.place == "node2"
@@ -50,7 +50,7 @@ def test_peer_name_on_loopback_is_a_warning() -> None:
     assert "10.0.0.2" in finding.remedies[0].commands[-1]
 
 
-def test_alias_on_loopback_distinguishes_peer_from_owner() -> None:
+def test_alias_resolving_to_loopback_is_reported_differently_on_its_node_and_on_peers() -> None:
     assert codes_and_nodes({"db2": "127.0.1.1"}, {"db2": "127.0.1.1"}, {"db2": "10.0.0.2"}) == [
         ("peer-on-loopback", "node1"),
         ("name-on-loopback", "node2"),
@@ -120,7 +120,7 @@ def test_ipv6_result_on_only_one_node_is_reported() -> None:
     assert "ip_version: ipv4" in finding.remedies[0].manual
 
 
-def test_ipv6_for_only_some_names_is_reported() -> None:
+def test_mix_of_names_with_and_without_ipv6_addresses_is_reported() -> None:
     mixed = {"node2": "10.0.0.2 fd00::2"}
     (finding,) = found(mixed, mixed, mixed)
     assert (finding.code, finding.place) == ("names-mix-families", "node2")
@@ -174,7 +174,7 @@ def test_unresolved_alias_is_fixed_with_address_from_other_nodes() -> None:
     assert not finding.remedies[0].is_automatic
 
 
-def test_own_aliases_on_loopback_keep_separate_addresses() -> None:
+def test_fix_for_aliases_resolving_to_loopback_gives_each_alias_its_own_address() -> None:
     """Each alias may belong to a different link, and so to a different address."""
     aliases = {"db1": "10.0.0.1", "db1-b": "fd00::1"}
     looped = {"node1": "127.0.1.1", "db1": "127.0.1.1", "db1-b": "127.0.1.1"}

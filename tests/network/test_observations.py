@@ -117,7 +117,7 @@ def test_corosync_1_paths_come_from_bindnetaddr() -> None:
     assert (path.link, path.port, path.ends) == (0, 5405, ends)
 
 
-def test_configured_qnetd_returns_server() -> None:
+def test_configured_qnetd_returns_the_server_from_the_conf() -> None:
     text = b"quorum {\nprovider: corosync_votequorum\ndevice {\nmodel: net\nnet {\nhost: qnetd.example\n}\n}\n}\n"
     assert configured_qnetd(summary.summarize(text, V3)) == QnetdServer("qnetd.example", 5403)
     assert configured_qnetd(summary.summarize(b"quorum {\nprovider: corosync_votequorum\n}\n", V3)) is None

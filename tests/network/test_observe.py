@@ -27,7 +27,7 @@ def nodes(folder: Path, *programs: str, **before: str) -> Shells:
     return Shells({name: NodeWithTools(folder / name, named[name], before=before.get(name, "true")) for name in named})
 
 
-async def test_python_and_perl_interoperate_on_all_paths(tmp_path: Path) -> None:
+async def test_python_and_perl_probes_interoperate_on_all_paths(tmp_path: Path) -> None:
     shells = nodes(tmp_path, "python3", "perl", "perl")
     second = ("127.0.1.1", "127.0.1.2", "127.0.1.3")
     observed = await observe(shells, (loopback_path(*THREE), loopback_path(*second, link=1, mtu=9000)))
@@ -80,7 +80,7 @@ async def test_slow_sudo_does_not_affect_results(tmp_path: Path) -> None:
     assert [pair.arrived for pair in observed.pairs] == [250, 250]
 
 
-async def test_late_node_is_excluded_and_others_are_measured(tmp_path: Path) -> None:
+async def test_node_that_starts_the_probe_too_late_is_excluded_and_others_are_measured(tmp_path: Path) -> None:
     shells = nodes(tmp_path, "perl", "perl", "perl", node3="sleep 60")
     observed = await observe(shells, (loopback_path(*THREE),), patience=4)
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.BOUND, EndState.LATE]

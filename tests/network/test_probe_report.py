@@ -84,7 +84,7 @@ def test_tcpdump_hint_uses_probed_port() -> None:
     assert "udp port 5406" in blocked.remedies[-1].manual
 
 
-def test_pair_with_unknown_size_is_not_shown_as_faulty() -> None:
+def test_node_pair_with_unknown_maximum_packet_size_is_not_shown_as_faulty() -> None:
     seen = simulate(2)
     counted = replace(seen, pairs=tuple(replace(pair, largest=None) for pair in seen.pairs))
     shown = plain_text(render_probe(report(counted).observations, RenderContext(80, 0.0)))
@@ -120,7 +120,9 @@ udp dport 5405 drop
         ("nftables", NFT.format(family="ip", table="filter", chain="INPUT"), "ufw", "ufw allow proto udp"),
     ],
 )
-def test_host_firewall_remedy_uses_managing_tool(tool: str, rules: str, front_end: str, command: str) -> None:
+def test_firewall_remedy_uses_the_tool_that_manages_the_firewall(
+    tool: str, rules: str, front_end: str, command: str
+) -> None:
     firewalls = (Firewall(tool, True, rules), *([Firewall(front_end, True)] if front_end else []))
     finding = only(report(simulate(3, into(2)), node_facts={"node2": facts("node2", firewalls=firewalls)}).findings)
     (remedy,) = finding.remedies
@@ -149,7 +151,7 @@ def test_cloud_firewall_command_is_a_manual_remedy(provider: str, command: str) 
     assert not any(remedy.is_automatic for remedy in finding.remedies)
 
 
-def test_late_node_is_reported_as_untested() -> None:
+def test_node_that_starts_the_probe_too_late_is_reported_as_untested() -> None:
     finding = only(report(simulate(3, states={2: EndState.LATE})).findings[:1] or ())
     assert (finding.severity, finding.node) == (Severity.INFO, "node2")
     assert finding.code == "udp-unproven"

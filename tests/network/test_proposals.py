@@ -370,7 +370,7 @@ def mark(link: LinkProposal, links: tuple[LinkProposal, ...]) -> str:
 
 
 @pytest.mark.parametrize("name", NETWORKS)
-def test_links_have_expected_order_and_reasons(name: str) -> None:
+def test_proposed_links_have_the_expected_order_and_reasons(name: str) -> None:
     nodes, expected = NETWORKS[name]
     links = propose_links(nodes)
     rows = [f"{link.network} {mark(link, links)} {'; '.join((link.reason, *link.notes))}" for link in links]
@@ -452,7 +452,7 @@ NODE = (interface("lo", "127.0.0.1/8"), interface("eth0", "10.0.0.70/26", "10.0.
         ("fd00::", None),
     ],
 )
-def test_bound_address_matches_corosync(bindnetaddr: str, expected: str | None) -> None:
+def test_bound_address_returns_the_address_that_corosync_would_bind_to(bindnetaddr: str, expected: str | None) -> None:
     assert bound_address(NODE, ip_address(bindnetaddr)) == (ip_address(expected) if expected else None)
 
 
