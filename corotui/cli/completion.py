@@ -107,7 +107,7 @@ def _nodes(directory: str) -> list[Candidate]:
 
 
 def _values_of(kind: str, directory: str) -> list[Candidate]:
-    """Return the candidates for a metavar such as NODE. Imports are local so that completion stays fast."""
+    """Return the completions for an argument type such as NODE. Imports are local so that completion stays fast."""
     match kind:
         case "DIR":
             return [DIRECTORY]

@@ -21,4 +21,4 @@ MEANINGS: Final = {
     INTERRUPTED: "interrupted by a signal; a running change stops at a safe point",
     BROKEN_PIPE: "standard output was closed (broken pipe)",
 }
-"""The description of each code in the help, the manual pages and the guide."""
+"""The description of each exit code in the help, the manual pages and the guide."""

@@ -1,4 +1,7 @@
-"""The command line's side of the approval gate: show a plan, prompt, run it, and prompt again if it has changed."""
+"""Approval of plans on the command line: show a plan, prompt for confirmation, and run it.
+
+If the plan has become out of date, the operator is prompted again with a new plan.
+"""
 
 from __future__ import annotations
 
@@ -36,11 +39,11 @@ class Change(Generic[P]):
 
 
 class DryRunEnded(Exception):
-    """Ends a command after its plan has passed the gate in a dry run."""
+    """Raised to end a dry run after its plan has passed the safety checks."""
 
 
 class Gate:
-    """Runs the changes of one command."""
+    """Gets approval for each change that a command plans, and runs the change."""
 
     def __init__(self, workflow: Workflow, args: argparse.Namespace, out: Output) -> None:
         self.workflow = workflow
@@ -57,7 +60,7 @@ class Gate:
 
     @property
     def can_prompt(self) -> bool:
-        """True if an operator will be prompted."""
+        """True if the operator will be prompted for confirmation."""
         is_unattended = self._args.yes or self._out.json or vars(self._args).get("dry_run", False)
         return not is_unattended and has_terminal()
 
@@ -137,7 +140,7 @@ def options_from(args: argparse.Namespace) -> PlanOptions:
 
 
 async def run_command(args: argparse.Namespace, out: Output, work: Callable[[Gate], Awaitable[Outcome]]) -> int:
-    """Open the cluster directory, do the work of a changing command, print its outcome and return the exit code.
+    """Open the cluster directory, run a command that changes the cluster, print its outcome and return the exit code.
 
     With --json, the last line is {"event": "done", ...}, even after an error. A dry run prints no such line.
     """

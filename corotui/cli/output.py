@@ -53,7 +53,7 @@ class Output:
         A rollback uses the passwords that were already entered. If it needs another, `corotui recover` prompts for it.
         """
         self.ignore_write_errors = False
-        """True if a lost terminal or closed pipe only ends the output, so that a change is not aborted halfway."""
+        """True if write errors from a lost terminal or closed pipe are ignored, so that they cannot abort a change."""
 
     def context(self, now: float = 0.0) -> RenderContext:
         """Return the context for rendering console rows on stdout. `now` is the Unix time for computing ages."""
@@ -116,7 +116,10 @@ class Output:
             self.important(line)
 
     def important(self, line: str) -> None:
-        """Write a one-line message to stderr, even with --quiet. Use this for errors and prompt context."""
+        """Write a one-line message to stderr, even with --quiet.
+
+        Use this for errors and for text that explains a prompt.
+        """
         self._write_message(outgoing_line(line))
 
     def info_block(self, text: str) -> None:
@@ -182,7 +185,7 @@ class Output:
             sys.stderr.flush()
 
     def _write_lines(self, text: str, stream: TextIO) -> None:
-        """Write lines over the status line. On a terminal, they appear above an active prompt."""
+        """Clear the status line and write the text. On a terminal, the text appears above an active prompt."""
         self.show_status("")
         text = text if can_encode(text, stream.encoding) else to_ascii(text)
         lines = colour_marks(text, stream) + "\n"

@@ -14,7 +14,7 @@ from corotui.workflow.fix_plan import FixPlan
 
 
 def as_fix_plan(plan: Plan) -> FixPlan:
-    """Return a plan that consists of a rollout alone."""
+    """Wrap the plan of a rollout in a `FixPlan` that has no other steps."""
     return FixPlan(rollout=plan, summary=() if plan.is_empty else plan.summary)
 
 

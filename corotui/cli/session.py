@@ -85,7 +85,7 @@ _ENDED = {
     ProgressState.SKIPPED: ("info", "nothing to do"),
     ProgressState.FAILED: ("error", ""),
 }
-"""Maps each final state of a step to its symbol and, if the symbol is not enough, a label."""
+"""Maps each final state of a step to its symbol and, if the symbol is ambiguous, a label."""
 
 
 class StepReporter:
@@ -160,7 +160,7 @@ class StepReporter:
             self._out.show_status(f"  {step:{_COLUMN}}  {count}{text}")
 
     def _write(self, step: str) -> None:
-        """Print a step with one line per state of its nodes.
+        """Print a finished step, with one line for each group of nodes that had the same result.
 
         If the step itself has a detail text, that text replaces the lines of the successful nodes.
         """

@@ -47,7 +47,7 @@ _RESTATES = {
     "address-is-name": ("node-address",),
     "bindnet-address": ("node-address",),
 }
-"""For each code, the codes of daemon errors that already report the same problem on the same line."""
+"""Maps a lint code to the codes of the daemon errors that make it redundant if they are on the same line."""
 _LINTS = (
     names_and_values.lint_names,
     names_and_values.lint_values,
@@ -245,7 +245,7 @@ def find_line_for_3(document: Document) -> ConfLine | None:
 
 
 def _older_release_diagnostic(document: Document, older: Version, refused: Diagnostic) -> Diagnostic:
-    """Return the single diagnostic for a file that is valid for an older release."""
+    """Return the diagnostic that reports that the file was written for an older corosync release."""
     nodes = "" if conf_nodes(document) or any(member_addresses(document)) else " NAME=ADDRESS NAME=ADDRESS…"
     why = (
         f"corosync 3 rejects the file. {refused.message} Run `corotui conf convert FILE{nodes}` to convert it for "
@@ -348,7 +348,8 @@ def _complete_statement(document: Document, line: ConfLine) -> Fix | None:
 def _close_section(document: Document, last: ConfLine) -> Fix:
     """Return the fix for a missing closing brace.
 
-    The brace goes before the first section that belongs outside, because that section has no effect while it is nested.
+    The brace is inserted before the first section that is nested by mistake, because that section has no effect while
+    it is nested.
     """
     above = next(
         filter(None, (names_and_values.close_above(document, section) for section in document.root.walk())), None

@@ -34,7 +34,7 @@ class CmapEntry(NamedTuple):
     """A value in the map, with the line that set it."""
 
     value: str | int
-    """An int if corosync stores the value as a number."""
+    """The value, as an int if corosync stores it as a number."""
     line: int
 
 
@@ -112,9 +112,15 @@ _SUBSYS: Final = "logging.logger_subsys"
 _DAEMON: Final = "logging.logging_daemon"
 _UIDGID: Final = "uidgid"
 _DEFERRED_SECTIONS = (_INTERFACE, _SUBSYS, _DAEMON)
-"""Sections whose options are stored at the closing brace, under the number or name that the section sets."""
+"""Sections whose options corosync stores only at the closing brace.
+
+Their cmap keys include the link number or name, which is itself an option of the section.
+"""
 _SINGLE_POINTERS = frozenset({"knet_transport", "subsys", "name"})
-"""Deferred options that the parser holds in separate variables. It holds members and logging options in a list."""
+"""Options that corosync's parser keeps in individual variables until their section closes.
+
+It keeps members and logging options in a list instead.
+"""
 REPEATABLE_SECTIONS_V1: Final = ("service", "uidgid")
 """Sections that may be repeated in 1.x. For all other sections, 1.x reads only the first occurrence."""
 
@@ -133,7 +139,10 @@ _CHOICES = {
     "system.allow_knet_handle_fallback": "system.allow_knet_handle_fallback",
 }
 FULL_PATH_SINCE = Version(3, 1, 10)
-"""Earlier releases also apply a section's rules to an unknown nested section, including its closing brace."""
+"""The first release whose parser identifies a section by its full path.
+
+Earlier releases apply a section's rules to an unknown nested section too, including its closing brace.
+"""
 
 
 def load_map(lines: Iterable[ConfLine], release: Version) -> Cmap:
@@ -226,10 +235,10 @@ class _Loader:
         self.path, self.rules = self.stack.pop()
 
     def _store_deferred(self, number: int) -> None:
-        """Store the deferred options.
+        """Store the options that corosync's parser holds back until their section closes.
 
-        Before 3.1.10, the closing brace of a nested section also frees them, and the next closing brace uses them
-        again.
+        Before 3.1.10, the closing brace of a nested section also frees these options, and the next closing brace uses
+        the freed memory.
         """
         if self.freed:
             self.crash(number, is_double_free=self.freed <= _SINGLE_POINTERS)
@@ -242,7 +251,7 @@ class _Loader:
             self._store_logger(number)
 
     def _stays_referenced(self, name: str) -> bool:
-        """True if the parser keeps its pointer to a value after freeing the value."""
+        """True if corosync's parser keeps a dangling pointer to this option's value after freeing it."""
         return self.rules != _INTERFACE or name == "knet_transport" or name.startswith("member.")
 
     def add_option(self, line: ConfLine) -> None:

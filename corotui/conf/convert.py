@@ -104,7 +104,7 @@ class Conversion:
 def find_refusals(document: Document, release: Version | None = None) -> tuple[Diagnostic, ...]:
     """Return the errors for which `release` rejects the file.
 
-    Without a release, a file that an older corosync accepts has no errors.
+    If `release` is None, a file that corosync 1.x or 2.x accepts is treated as having no errors.
     """
     if release is None and find_line_for_3(document) is None and not refusals(document, _older_release(document)):
         return ()

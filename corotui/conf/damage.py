@@ -34,7 +34,7 @@ class Damage(NamedTuple):
 
 
 _ENCODINGS = ("utf-16", "byte-order-mark")
-"""Unambiguous damage. Its repair is always kept."""
+"""The codes of encoding damage. These repairs are always applied, because the detection is certain."""
 _NEVER_INTENDED = ("odd-blank", "invisible", "quotes", "trailing-comment")
 """Damage that corosync may accept as part of a name or value, but that is never intentional."""
 
@@ -42,7 +42,7 @@ _NEVER_INTENDED = ("odd-blank", "invisible", "quotes", "trailing-comment")
 def find_damage(document: Document, release: Version, *, is_refused: bool) -> Damage | None:
     """Return the file-wide damage, or None. `is_refused` is true if corosync rejects the file.
 
-    A repair is kept if it reduces the number of daemon errors. Repairs in `_NEVER_INTENDED` are also kept if that
+    A repair is kept only if it reduces the number of daemon errors. Repairs in `_NEVER_INTENDED` are also kept if that
     number stays the same.
     """
     text = document.text
@@ -97,9 +97,10 @@ _FOLDED_WORD = re.compile(r"[{}]|[^\s{}]+")
 
 
 def _unfolded(text: str) -> str:
-    """Put each brace and option on a separate line, if many of them or a whole section share one line.
+    """Split lines that were joined by accident, so that each brace and option is on a separate line.
 
-    If the text has a comment, only one-line sections are split, because the end of the comment is unknown.
+    The whole text is split if it averages more than two options per line. Otherwise only one-line sections are split.
+    The same applies if the text has a comment, because the end of the comment is unknown.
     """
     lines, option_count = _statements(text)
     if option_count > 2 * len([line for line in text.split("\n") if line.strip()]) and "#" not in text:

@@ -31,7 +31,7 @@ class Severity(StrEnum):
 _RANKS = {severity: rank for rank, severity in enumerate(Severity)}
 
 Stage = Literal["parser", "start", "wrong"]
-"""When corosync rejects the file: in the "parser", at "start", or never, although the setting is "wrong"."""
+"""The stage at which corosync rejects the file: "parser" or "start". "wrong" means that it accepts a bad setting."""
 
 Part = Literal["line", "key", "value"]
 """The part of a line that a diagnostic refers to."""
@@ -100,7 +100,7 @@ class Diagnostic:
     fix: Fix | None = None
     """The automatic fix, or None if there is no certain fix."""
     secondary: bool = False
-    """True if it follows from another diagnostic, or is unreliable until that one is fixed."""
+    """True if this diagnostic is a consequence of another diagnostic, or is unreliable until the other is fixed."""
 
     def to_json(self) -> dict[str, object]:
         """Return all fields, with `fix` as an object or null."""

@@ -97,7 +97,7 @@ class Timers:
     token_retransmit: int
     """The time after which the token is retransmitted."""
     hold: int
-    """How long the representative holds the token while the cluster is idle."""
+    """How long the ring's representative node holds the token while the cluster is idle."""
     join: int
     """How long to wait for join messages."""
     consensus: int
@@ -205,14 +205,17 @@ def default_port(link: int, grammar: int, *, broadcast: bool = False) -> int:
 
 
 def new_ring_port(link: int, grammar: int) -> int:
-    """Return the port of a link in a new configuration. 1.x and 2.x also send from the port below, which stays free."""
+    """Return the port of a link in a new configuration.
+
+    1.x and 2.x also send from the next lower port, so that port is left free.
+    """
     return default_port(link, grammar, broadcast=grammar < 3)
 
 
 def ring_port(cmap: Cmap, link: int, release: Version) -> int:
     """Return the port on which corosync listens on a link. All packets to a node go to this port.
 
-    The udp transport uses the port below only to send multicast (exec/totemudp.c, 3.1.7), so that port need not be
+    The udp transport uses the next lower port only to send multicast (exec/totemudp.c, 3.1.7), so that port need not be
     reachable. knet and udpu silently replace 0 with the default.
     """
     broadcast = any(cmap.text(f"totem.interface.{number}.broadcast") == "yes" for number in range(link + 1))
@@ -307,7 +310,7 @@ def is_valid_tie_breaker(text: str | None) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ConfEffects:
-    """The behavior that follows from a configuration file alone. Times are in milliseconds."""
+    """The cluster behavior that can be derived from the configuration file alone. Times are in milliseconds."""
 
     nodes: int
     """The number of nodes."""

@@ -51,7 +51,7 @@ class Host:
     authkey_known: bool = True
     """True if `authkey_bytes` is known."""
     assumed: tuple[str, ...] = ()
-    """Facts about the host that were not provided and are assumed true; phrases without a final period."""
+    """The assumptions made about facts that were not provided, each as a phrase without a final period."""
     crypto_models: tuple[str, ...] = ("nss", "openssl")
     """The crypto models that the host's kronosnet supports."""
     compression_models: tuple[str, ...] = ("zlib", "lz4", "lz4hc", "lzo2", "lzma", "bzip2", "zstd")

@@ -60,9 +60,9 @@ class SettingChange:
     why: str = ""
     """Why `apply_method` is needed, or what to do. Empty if no explanation is needed."""
     moved_link: int | None = None
-    """The link that two reloads can remove and add again to avoid a full stop, or None if that is not possible.
+    """The link that can be removed and added again by two reloads, which applies the change without a full stop.
 
-    Another link must carry the cluster traffic in the meantime.
+    None if that is not possible. Another link must carry the cluster traffic in the meantime.
     """
     kind: ChangeKind = ChangeKind.VALUE
 
@@ -256,7 +256,11 @@ def _can_move(option: Option | None, release: Version) -> bool:
 
 
 def _node(old: ConfNode, new: ConfNode, links: set[int], *, moves: bool) -> Iterator[SettingChange]:
-    """Yield the changes of one node. `links` are the links that remain; `moves` is true if they can be re-added."""
+    """Yield the changes to one node's name, votes and addresses.
+
+    `links` are the links that exist in both configurations. `moves` is True if an address can be changed by removing
+    its link and adding it again.
+    """
     if old.name != new.name:
         known = new.nodeid or next(iter(new.addresses.values()), new.label)
         yield SettingChange(f"name of node {known}", old.name or None, new.name or None, "reload")
@@ -322,7 +326,10 @@ def _shown(key: str) -> str:
 
 
 def _is_same_crypto(key: str, before: Cmap, after: Cmap, release: Version) -> bool:
-    """True if changing one of `_CIPHERS` has no effect. secauth determines a cipher or hash that is not set."""
+    """True if the change of `key` leaves the effective cipher or hash the same.
+
+    If the cipher or hash is not set, secauth determines it.
+    """
     old = effective_crypto(before, release)
     new = effective_crypto(after, release)
     if key == "totem.secauth":

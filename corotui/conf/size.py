@@ -8,13 +8,13 @@ from corotui.conf.constants import MAX_NODES
 from corotui.errors import FileError
 
 MAX_CONF_SIZE: Final = 256 << 10
-"""Bytes: 384 nodes with 8 addresses each take 120 KiB."""
+"""The maximum file size in bytes. A file with 384 nodes and 8 links has 120 KiB."""
 MAX_CONF_STATEMENTS: Final = 6_000
-"""Lines other than comments and blank lines: 384 nodes with 8 links take 5,000."""
+"""The maximum number of lines, not counting comments and blank lines. A file with 384 nodes and 8 links has 5,000."""
 MAX_CONF_LINES: Final = 20_000
-"""All lines."""
+"""The maximum number of lines, including comments and blank lines."""
 MAX_CONF_SECTIONS: Final = 1_000
-"""Opening braces. This also limits the nesting."""
+"""The maximum number of sections, counted by their opening braces. This also limits the nesting depth."""
 
 
 class Excess(NamedTuple):

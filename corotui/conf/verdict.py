@@ -67,7 +67,7 @@ class Verdict:
     start_message: str
     """The error message of a failed start, or "" if the start succeeds."""
     assumed: tuple[str, ...] = ()
-    """Facts about the host that were not provided and are assumed true; phrases without a final period."""
+    """The assumptions made about host facts that were not provided, each as a phrase without a final period."""
 
     def to_json(self) -> dict[str, object]:
         return asdict(self)
@@ -293,7 +293,10 @@ class _DaemonModel:
                     self.refuse("logging", f"{ERROR_PREFIX}{text}.", key, exit_code=exit_code)
 
     def _is_assumed(self, path: str, known: object, assumption: str) -> bool:
-        """True if the path is unknown and assumed to exist. corosync does not expand ~, so such a path never exists."""
+        """True if the path is assumed to exist because the facts about the host do not cover it.
+
+        A path that starts with ~ is never assumed to exist, because corosync does not expand ~.
+        """
         if known is not None or path.startswith("~"):
             return False
         self.resolver.assume(assumption)
@@ -318,7 +321,10 @@ class _DaemonModel:
             self.refuse("state-dir", message, "system.state_dir", exit_code=16)
 
     def _choices(self) -> None:
-        """Validate the choices that the parser does not check, and the models that the host's kronosnet supports."""
+        """Validate the enumerated options that the parser does not check, and the crypto and compression models.
+
+        The host's kronosnet must support the models.
+        """
         for key, (code, what) in _LATE_CHOICES.items():
             option = options.find(key)
             given = self.cmap.text(key)
@@ -523,7 +529,7 @@ class _DaemonModel:
             self.refuse("families", f"Nodes for link {link.number} have different IP families", line=link.line)
 
     def _link_set(self) -> None:
-        """Validate the links as a set."""
+        """Validate the rules that involve several links, such as that all nodes have the same number of links."""
         links = list(self.links.values())
         if self.release.grammar < 3:
             self._ring_set(links)
@@ -541,7 +547,7 @@ class _DaemonModel:
                 self.refuse("link-count", "Not all nodes have the same number of links", line=short.line)
 
     def _ring_set(self, rings: list[_Link]) -> None:
-        """Validate the rings of 1.x and 2.x as a set."""
+        """Validate the rules of 1.x and 2.x that involve both rings: IP family, rrp_mode and distinct ports."""
         if len({ring.bind.version for ring in rings if ring.bind is not None}) > 1:
             self.refuse("families", "Not all bind address belong to the same IP family", line=rings[1].line)
         if len(rings) < 2:

@@ -38,7 +38,7 @@ _SCRIPTS = {
     "routes": "read the routes on",
     "snapshot": "compared the plan with",
 }
-"""Name of a read-only script -> the summary that precedes its node names in the log. Enter shows the script."""
+"""Maps the name of a read-only script to the summary that the log shows for it. Enter shows the full script."""
 
 EntryKind = Literal["command", "output", "note", "bad"]
 
@@ -48,7 +48,7 @@ class LogEntry:
     """A command on one or more nodes, a line of its output, or a message."""
 
     kind: EntryKind
-    """The kind "bad" is a message about a failure."""
+    """The type of the entry. "bad" marks a message about a failure."""
     timestamp: float
     """The start time, in Unix seconds."""
     text: str
@@ -130,7 +130,7 @@ class ActivityLog:
         return kept
 
     def append(self, entry: LogEntry) -> None:
-        """Add an entry, and drops old ones if the log is full."""
+        """Add an entry, and drop the oldest entries if the log is full."""
         self.entries.append(entry)
         if len(self.entries) <= CAPACITY:
             return
@@ -159,7 +159,10 @@ class ActivityLog:
         self._running[run] = entry
 
     def _merge_into_recent(self, kind: EntryKind, merge_key: str, node: str, timestamp: float) -> LogEntry | None:
-        """Add the node to a matching recent entry of other nodes. Return that entry, or None if there is none."""
+        """Add the node to a recent entry that shows the same command or text for other nodes.
+
+        Return that entry, or None if there is none.
+        """
         for entry in self.entries[: -_MERGE_DEPTH - 1 : -1]:
             if (
                 entry.kind == kind
@@ -257,11 +260,11 @@ class LogPane(RowList):
 
     @property
     def is_line(self) -> bool:
-        """True if the log is one line."""
+        """True if the log is collapsed to a single line."""
         return not (self.is_enlarged or self.has_focus or self.shows_failure)
 
     def cycle_size(self) -> None:
-        """Switch to the next of the three sizes."""
+        """Switch the log to the next size: one line, half of the screen, or nearly all of it."""
         self._size_level = (self._size_level + 1) % 3
 
     def set_screen_height(self, height: int) -> None:

@@ -42,7 +42,7 @@ def _import_all() -> None:
 
 
 class BackgroundTasks:
-    """Run tasks and reports their failures. A watch is a read-only task that runs until it is canceled."""
+    """Runs tasks and reports their failures. A watch is a read-only task that runs until it is canceled."""
 
     def __init__(
         self,
@@ -93,7 +93,7 @@ class BackgroundTasks:
             self._watches[name].cancel()
 
     async def stop_watches(self) -> None:
-        """Cancel all watches and waits for them."""
+        """Cancel all watches and wait for them to end."""
         for task in self._watches.values():
             task.cancel()
         if self._watches:

@@ -1,4 +1,4 @@
-"""The console's changes to a cluster. Each function makes a plan and returns its dialog for the approval gate."""
+"""Cluster changes that the console can start. Each function makes a plan and returns its confirmation dialog."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str
 
 
 async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
-    """Plan the rollout of the directory's corosync.conf again. The dialog lists the steps, because they are new."""
+    """Make a new plan for the rollout of the directory's corosync.conf.
+
+    The dialog lists the steps, because the operator has not seen them yet.
+    """
     plan = await console.workflow.rollout.plan()
     return None if plan.is_empty else rollout_dialog(console, title, plan, (*plan.summary, *plan.warnings))
 
@@ -94,7 +97,7 @@ async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[Qd
 
 
 async def recover(console: Session, *, undo: bool = False) -> None:
-    """Prompt for the recovery of the interrupted rollout, and afterwards for that of the quorum device, if any."""
+    """Prompt for the recovery of the interrupted rollout, and then of the interrupted quorum device change, if any."""
     workflow = console.workflow
     device = workflow.recovery.device_request(undo=undo)
 
@@ -148,7 +151,7 @@ async def fix(
 ) -> None:
     """Prompt for the fixes of these findings and run them. `on_fixed` is awaited if all of them ran.
 
-    If the plan turns out to be out of date, its findings may be too. `check_again` then returns the current findings.
+    If the plan becomes out of date, `check_again` is called to get the current findings for a new plan.
     """
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}

@@ -151,7 +151,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._prompter = ConsolePrompter()  # used only for adoption; an open cluster has its own
         # Report failures in the list. In an open cluster, they would seem to concern that cluster's nodes.
         self.background = BackgroundTasks(self.show_message, user_state_folder() / "console.log")
-        """Polls and adopts clusters."""
+        """The background tasks that poll and import clusters."""
         # Keep references to the widgets, because a status can arrive while the screen is being removed.
         self._header = StatusLine()
         self._rows = RowList()

@@ -233,7 +233,7 @@ class EditedConf:
         self._editor.set_diagnostics(self.diagnostics)
 
     def diagnostic_at_cursor(self, selected: object) -> Diagnostic | None:
-        """Return the diagnostic of the cursor line if the editor has the focus, otherwise the `selected` one."""
+        """Return the diagnostic on the cursor line if the editor has the focus, otherwise the `selected` diagnostic."""
         if self._editor.has_focus:
             line = self._editor.cursor_location[0] + 1
             return next((diagnostic for diagnostic in self.diagnostics if diagnostic.line == line), None)

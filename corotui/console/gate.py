@@ -1,4 +1,7 @@
-"""The console's side of the approval gate: show a plan, prompt, run it, and prompt again if it has changed."""
+"""Approval of plans in the console: show a plan, prompt for confirmation, and run it.
+
+If the plan has become out of date, the operator is prompted again with a new plan.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ class PlanDialog(Generic[P]):
     plan: P
     execute: Callable[[Approved[P]], Awaitable[object]]
     lines: Sequence[str] = ()
-    """The description of the plan. The gate adds the overridden checks and the impact."""
+    """The description of the plan. `confirm_plan` adds the overridden safety checks and the impact."""
     details: Sequence[str] = ()
     """Text that follows the impact, such as a diff."""
     commands: Sequence[tuple[str, str]] = ()
@@ -42,7 +45,9 @@ async def plan_and_confirm(console: Session, prepare: Prepare[P], notice: str = 
 
 
 def confirm_plan(console: Session, dialog: PlanDialog[P], prepare: Prepare[P], notice: str = "") -> None:
-    """Prompt for a plan and run it if the operator agrees. Raises RefusedError if the plan has a final refusal.
+    """Prompt for a plan and run it if the operator agrees.
+
+    Raises RefusedError if the plan fails a safety check that cannot be overridden.
 
     Agreeing overrides the checks that the dialog lists. If the plan is out of date by then, nothing runs: `prepare`
     makes a new plan and the operator is prompted again.

@@ -17,7 +17,7 @@ class HelpTopic:
     commands: tuple[str, ...]
     """The equivalent corotui commands."""
     node_commands: tuple[str, ...]
-    """The commands that do the same by hand on a node."""
+    """The commands that an operator would run on a node to do the same without corotui."""
 
 
 TOPICS = (

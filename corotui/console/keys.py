@@ -34,7 +34,7 @@ class KeyBinding:
 
     @property
     def shown_key(self) -> str:
-        """The key to press."""
+        """The key to show in the footer and help: the operator's key from keys.toml, or else the default key."""
         return self.own_key or self.key
 
 
@@ -43,7 +43,7 @@ def do_nothing() -> None:
 
 
 def with_own_keys(keys: Sequence[KeyBinding], chosen: Mapping[str, str]) -> tuple[KeyBinding, ...]:
-    """Return the bindings with the operator's keys. `chosen` maps default keys to those keys."""
+    """Return the bindings with the keys from keys.toml applied. `chosen` maps each default key to its replacement."""
     return tuple(replace(key, own_key=chosen.get(key.key, "")) for key in keys)
 
 
@@ -141,7 +141,7 @@ _NAMES = {"/": "slash", "\\": "backslash", "@": "at", "-": "minus", "+": "plus",
 
 
 class NoticeKind(IntEnum):
-    """Why the operator should look at keys.toml, the most urgent reason first."""
+    """The kind of problem found in keys.toml, most urgent first."""
 
     INVALID_FILE = auto()
     DISRUPTIVE = auto()
@@ -164,11 +164,11 @@ class Keymap:
     """The keys that the operator has chosen, as Textual names them."""
 
     screen_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """Screen -> default key -> the operator's key, for the keys that the screen handles itself."""
+    """The replacement for each default key, by screen, for actions that the screen handles itself."""
     global_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """The same for the keys that the main screen handles in every step."""
+    """The replacement for each default key, by screen, for actions that the main screen handles in every step."""
     notices: tuple[KeyNotice, ...] = ()
-    """The most urgent first."""
+    """The messages about problems in keys.toml, most urgent first."""
 
     @property
     def start_message(self) -> str:

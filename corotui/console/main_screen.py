@@ -77,7 +77,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_rule = HorizontalRule()
         self.rules = (HorizontalRule(), HorizontalRule())
-        """The rules below the header and above the footer."""
+        """The horizontal lines below the header and above the footer."""
         self._key_hints = KeyHints()
         self._command_input = CommandInput(self._command_closed)
         back = "go back, clear a filter, leave the log, or stop at a safe point"
@@ -177,7 +177,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.render_all()
 
     def show_doctor(self, is_shown: bool = True) -> None:
-        """Show the doctor instead of the current step, or the step again."""
+        """Switch between the doctor pane and the pane of the current step."""
         self._doctor_open = is_shown
         self.app.call_later(self.show_current_pane)
 

@@ -48,7 +48,7 @@ class SessionView(Protocol):
         """Show a message until the next key press. An empty text clears the message."""
 
     def show_doctor(self, is_shown: bool = True) -> None:
-        """Show the doctor instead of the current step, or the step again."""
+        """Switch between the doctor pane and the pane of the current step."""
 
     async def show_current_pane(self) -> None:
         """Show the pane of the current step."""
@@ -72,7 +72,7 @@ class Session:
         self.style_context = app.style_context
         """The colors, characters and keys of this terminal."""
         self.workflow = workflow
-        """The engine that does the work."""
+        """The workflow that runs operations on the cluster."""
         self._prompter = prompter
         self.readonly = readonly
         """True if changes are currently forbidden."""
@@ -156,7 +156,7 @@ class Session:
             self._prompter.detach()
 
     async def close(self) -> None:
-        """End the watches and the connections."""
+        """Stop the background monitoring and close the connections to the nodes."""
         await self.background.stop_watches()
         await self.workflow.close()
 
@@ -282,7 +282,7 @@ class Session:
         return True
 
     def discover(self) -> None:
-        """Connect to all nodes and gathers their facts again."""
+        """Connect to all nodes and gather their facts again."""
         if reason := self.refusal(changes=False):
             self.show_message(reason)
         else:
@@ -312,14 +312,17 @@ class Session:
         self.show_message("Stopping at the next safe point. If none remains, the operation will run to completion.")
 
     def push_undo(self, description: str, revert: Callable[[], object]) -> None:
-        """Register how to undo a change until it is rolled out. `revert` may raise a CorotuiError.
+        """Register a function that undoes a change to the cluster directory, as long as the change is not rolled out.
 
-        `description` is a phrase such as "node2 was removed".
+        `revert` may raise a CorotuiError. `description` is a phrase such as "node2 was removed".
         """
         self._changes.append((description, revert))
 
     def undo(self) -> None:
-        """Undo the last change to the cluster directory, or show why that is not possible. A failed undo stays."""
+        """Undo the last change to the cluster directory, or show why that is not possible.
+
+        If the undo fails, the change stays on the undo stack.
+        """
         if reason := self.refusal():
             self.show_message(reason)
         elif not self._changes:
@@ -344,5 +347,5 @@ class Session:
             self.show_message("This is the first step." if target < 0 else "This is the last step.")
 
     def show_doctor(self, is_shown: bool = True) -> None:
-        """Show the doctor instead of the current step, or the step again."""
+        """Switch between the doctor pane and the pane of the current step."""
         self._view.show_doctor(is_shown)

@@ -87,7 +87,7 @@ class Instructions(NamedTuple):
     action: str
     why: str
     shell: str
-    """The equivalent commands, separated by semicolons."""
+    """The shell commands that are equivalent to this stage, separated by semicolons."""
 
 
 def instructions(tour: Tour, state: WorkflowState) -> Instructions:

@@ -122,7 +122,7 @@ class MessageBar(ConsolePart, Widget):
 
 
 Buttons = Mapping[str, str]
-"""The buttons of a dialog as key -> label. The harmless button comes first."""
+"""The label of each button of a dialog, by key. The first button is the default and changes nothing."""
 _STEPS = {"left": -1, "h": -1, "shift+tab": -1, "right": 1, "l": 1, "tab": 1}
 """Navigation key -> the number of buttons by which it moves the selection."""
 
@@ -342,7 +342,10 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             self._move_cursor((self._cursor_index + offset) % len(self._items))
 
     def action_page(self, pages: int) -> None:
-        """Scroll by a page and move the cursor along. The cursor stays on an item until its end is visible."""
+        """Scroll by a page and move the cursor with it.
+
+        The cursor stays on a tall item until the item's end is visible.
+        """
         height = max(1, self.size.height - 1)
         top = self.scroll_offset.y
         edge = top + self.size.height if pages > 0 else top

@@ -117,7 +117,7 @@ def _load_host_facts(path: str, out: Output) -> Host:
 
 
 def _host_for(document: Document, node: str | None, facts: Host | None) -> Host | None:
-    """Return the host to check the file for, or None for any host.
+    """Return the host that the file is checked against, or None if no host was specified.
 
     --facts describes the host. With only --as, the host's addresses are taken from the file.
     """
@@ -154,7 +154,7 @@ def _print_diagnostics(
 
 
 def _print_effects(effects: ConfEffects, out: Output) -> None:
-    """Print the timeouts and quorum that follow from the file, on one line."""
+    """Print the timeouts and quorum that result from the file's settings, on one line."""
     if not effects.nodes:
         return
     parts = [f"token timeout {effects.token_ms} ms", f"a failed node is removed after {effects.dead_node_ms} ms"]

@@ -140,7 +140,10 @@ def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -
 
 
 async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tuple[Sequence[Finding], bool, bool]:
-    """Plan, approve and run the fix. Return the findings that it was for, whether it failed, and whether it stopped."""
+    """Plan the fix selected by --fix, have it approved, and run it.
+
+    Return the findings that the fix addresses, whether it failed, and whether a signal interrupted it.
+    """
     workflow.edit.set_plan_options(options_from(args))
     plans: list[FixPlan] = []
     outcomes: list[Outcome] = []

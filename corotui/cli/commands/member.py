@@ -93,7 +93,7 @@ async def _propose(args: argparse.Namespace, workflow: Workflow) -> None:
 
 
 async def _rotate_key(gate: Gate, out: Output, removal: Outcome, removed: str) -> Outcome:
-    """Give the remaining nodes a new key after a removal, and return the outcome of both changes."""
+    """Rotate the authkey after a node was removed, and return the combined outcome of the removal and the rotation."""
     status = RolloutStatus.INTERRUPTED
     reason = "Stopped before a new key was created."
     try:

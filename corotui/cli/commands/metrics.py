@@ -45,7 +45,7 @@ async def serve_metrics(args: argparse.Namespace, out: Output) -> int:
 
 @contextmanager
 def _metrics_server(cluster: str, ring: Callable[[], Ring | None], host: str, port: int) -> Iterator[str]:
-    """Run an HTTP server in a thread and yield its URL. Each scrape exports the state that `ring` returns."""
+    """Run an HTTP server in a thread and yield its URL. Each scrape calls `ring` for the current cluster state."""
 
     class RingCollector(Collector):
         """Called by the Prometheus client library for each scrape."""
@@ -108,7 +108,10 @@ Sample = tuple[str, float | None, tuple[object, ...]]
 
 
 def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
-    """Return the metrics for a cluster state. An unreachable node has only its reachability and response age."""
+    """Return the metrics for a cluster state.
+
+    For an unreachable node, only its reachability and the age of its last response are exported.
+    """
     metrics = {}
     for name, (text, keys) in _METRICS.items():
         kind = CounterMetricFamily if name in _COUNTERS else GaugeMetricFamily

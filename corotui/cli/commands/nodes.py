@@ -104,7 +104,10 @@ async def check(args: argparse.Namespace, out: Output) -> int:
 async def _examine(
     args: argparse.Namespace, out: Output, networks: list[IpNetwork] | None = None
 ) -> tuple[WorkflowState, Mapping[str, CorotuiError]]:
-    """Query the nodes, select `networks` as links, and probe if --prove is set. Return the state and node errors."""
+    """Query the nodes, select `networks` as links, and test the links if --prove is set.
+
+    Return the workflow state and the error of each unreachable node.
+    """
     async with open_workflow(args, out, show_waiting=True) as workflow:
         await workflow.nodes.discover()
         if networks is not None:

@@ -238,7 +238,7 @@ async def _check_answer(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _explain(fault: ActiveFault, name: str, out: Output, document: Mapping[str, object], headline: str) -> int:
-    """Show the fault and the doctor's first finding for it."""
+    """Show the fault that the drill injected, and the doctor's first finding for that fault."""
     status = lifecycle.status(name)
     assert status is not None
     directory = str(status.cluster.directory)

@@ -59,9 +59,10 @@ async def status(args: argparse.Namespace, out: Output) -> int:
 
 
 def on_error(arguments: Sequence[str], what: str, out: Output) -> int | None:
-    """Print an error of `status --check` as UNKNOWN and return that exit code. Return None for other command lines.
+    """Print an error of `status --check` as the monitoring state UNKNOWN, and return the exit code of that state.
 
-    Monitoring systems would interpret the usual exit codes 1 and 2 as WARNING and CRITICAL.
+    Monitoring systems would interpret the usual exit codes 1 and 2 as WARNING and CRITICAL. Return None if the command
+    line has no --check.
     """
     if "--check" not in arguments:
         return None
@@ -117,7 +118,10 @@ def check_state(ring: Ring) -> CheckState:
 
 
 def check_line(cluster: str, ring: Ring) -> str:
-    """Return the plugin output: membership, the most severe finding, the number of others, and performance data."""
+    """Return the output line of `status --check` for a monitoring system.
+
+    It contains the membership, the most severe finding, the number of other findings, and performance data.
+    """
     text = f"{cluster}: {membership_summary(ring)}"
     if ring.findings:
         text += f". {ring.findings[0].what}"
@@ -127,7 +131,10 @@ def check_line(cluster: str, ring: Ring) -> str:
 
 
 def state_line(state: CheckState, text: str) -> str:
-    """Return the plugin output without performance data. "|" is replaced, because it starts the performance data."""
+    """Return the output line of `status --check` without performance data.
+
+    "|" is replaced, because monitoring systems read it as the start of the performance data.
+    """
     return f"COROSYNC {state.name} - {excerpt(text.replace('|', '/'), _MAX_TEXT)}"
 
 
@@ -202,7 +209,7 @@ async def _print_logs(workflow: Workflow, out: Output) -> None:
 
 
 def _significant_fields(ring: Ring) -> object:
-    """Return the fields of the cluster state whose change causes a new JSON document."""
+    """Return the fields of the cluster state that `watch --json` compares to detect a change."""
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
     return ring.healthy, ring.quorate, ring.members, findings
 
@@ -289,7 +296,7 @@ def _print_state(directory: Directory, history: HistoryReader, at: float, now: f
 
 
 _CSV_KEYS = ("text", "severity", "node", "detail", "kind", "source", "message", "message_detail", "fields")
-"""The JSON keys of an event that follow the time in CSV. New columns go at the end."""
+"""The JSON keys of an event that become the CSV columns after the time column. Add new columns at the end."""
 
 
 def csv_lines(changes: Iterable[RingEvent]) -> list[str]:

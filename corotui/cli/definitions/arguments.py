@@ -11,7 +11,7 @@ APPROVAL = """Before changing anything, corotui shows the plan and prompts for c
 prompt. --yes does not override safety checks: a plan that interrupts quorum also requires --allow-quorum-loss, and a
 plan that moves or stops Pacemaker resources requires --allow-pacemaker. If files or nodes change after planning, you
 are prompted again with a new plan; without a prompt, the command exits with code 4."""
-"""The paragraph that describes the approval gate in the help of a command that changes a cluster."""
+"""The help paragraph about confirmation, shared by all commands that change a cluster."""
 
 
 def add_flag(parser: argparse._ActionsContainer, *names: str, **options: Any) -> None:  # Any: passed to argparse
@@ -90,7 +90,7 @@ def add_allow_finding(parser: Parser) -> None:
 
 
 def add_impact_overrides(parser: Parser) -> None:
-    """Add the flags that the impact of a plan can require."""
+    """Add the flags that allow a plan to lose quorum or to affect Pacemaker resources."""
     _add_override(
         parser,
         "--allow-quorum-loss",

@@ -15,7 +15,7 @@ from corotui.cli.parser import Parser
 
 GROUP = Group("Help")
 GROUPS: tuple[Group, ...] = (SETUP, CHANGE, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
-"""All groups in the order of the help. `man` and `schema` accept the name of any command."""
+"""All command groups in the order of the help. `man` and `schema` accept the name of any command in them."""
 
 
 def _command_names() -> Collection[str]:

@@ -292,7 +292,7 @@ _SHORT_TOKEN = 1000  # ms; a busy host can miss a shorter timeout
 
 
 def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
-    """Report timers that corosync accepts, but that do not suit each other or the network."""
+    """Report timers that corosync accepts, but that are inconsistent with each other or unsuitable for the network."""
     times = context.timers
     consensus = context.option("totem.consensus")
     wanted = times.token * 12 // 10

@@ -47,7 +47,7 @@ class PlacedAddress(NamedTuple):
     link: int
     line: ConfLine
     address: Address | None
-    """None if the value is a host name."""
+    """The parsed IP address, or None if the value is a host name."""
 
 
 @dataclass(frozen=True, slots=True)

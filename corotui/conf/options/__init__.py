@@ -76,9 +76,12 @@ class Option:
     zero_means: str = ""
     """The special meaning of 0, if any."""
     values: tuple[str, ...] = ()
-    """The values of a choice, or the symbolic names of a number."""
+    """The allowed values if the option is a choice, or the symbolic names that a numeric option accepts."""
     earlier: tuple[tuple[Version, tuple[str, ...]], ...] = ()
-    """The values of a choice in older releases as (first release with other values, values), oldest first."""
+    """The allowed values in older releases, oldest first.
+
+    Each pair holds the release that changed the values, and the values that were allowed before it.
+    """
     transports: tuple[str, ...] = ()
     """The transports that use the option. Empty if all transports use it."""
     strict: bool = True
@@ -112,7 +115,7 @@ class Option:
         return next((later for first, later in reversed(self.defaults) if release >= first), self.default)
 
     def values_in(self, release: Version) -> tuple[str, ...]:
-        """Return the values of a choice in this release."""
+        """Return the values that this release allows for the option."""
         values = next((values for end, values in self.earlier if release < end), self.values)
         if self.key == "totem.transport" and release.has_only_knet:
             return ("knet",)

@@ -48,7 +48,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
     ]
 
     def __init__(self, heading: str, buttons: Buttons) -> None:
-        """The first of `buttons` is the harmless default."""
+        """The first of `buttons` is the default, and must be safe to choose by accident."""
         super().__init__()
         self.heading = heading
         self.buttons = buttons
@@ -88,7 +88,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
         raise NotImplementedError
 
     def action_decline(self) -> None:
-        """Choose the harmless button. Bound to Esc."""
+        """Choose the default button, which changes nothing. Bound to Esc."""
         if self.accepts_keys:
             self.choose(self._harmless)
         else:

@@ -36,7 +36,10 @@ class Form(Dialog[None]):
     def __init__(
         self, heading: str, text: str, button: str, form: FormFields, accept: Callable[[Mapping[str, str]], object]
     ) -> None:
-        """`button` is the label of Enter. `accept` receives the field values and can raise a CorotuiError."""
+        """`button` is the label of the submit button.
+
+        `accept` receives the field values, and can reject them by raising a CorotuiError.
+        """
         super().__init__(heading, {"esc": "cancel", "enter": button})
         self.text = text
         """The text that is shown while there is no error."""

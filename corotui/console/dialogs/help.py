@@ -32,7 +32,7 @@ _MEANINGS = {
     "down": "down",
     "partly": "partial or in progress",
 }
-"""State -> the meaning of its glyph."""
+"""The meaning of each state's glyph, as shown in the help."""
 
 
 class HelpDialog(Dialog[None]):

@@ -10,18 +10,18 @@ CLUSTER_LIST = "clusters"
 """The name of the list of clusters, as a screen and as a table of keys.toml."""
 STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
-"""The doctor uses the keys of the Ring step."""
+"""The names of all screens that have their own keys. The doctor pane uses the keys of the Ring step."""
 
 
 @dataclass(frozen=True, slots=True)
 class BindableAction:
-    """Something that a key can do."""
+    """An action that keys.toml can bind to a key."""
 
     name: str
     key: str
     """The default key, as Textual names it."""
     screens: tuple[str, ...] = ()
-    """The screens that handle the key themselves."""
+    """The screens that have their own handler for this action."""
     is_global: bool = False
     """True if the main screen handles the key in every step."""
     is_disruptive: bool = False

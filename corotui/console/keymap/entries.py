@@ -1,8 +1,8 @@
-"""Decides which action each entry of keys.toml means.
+"""Determines which action each entry of keys.toml refers to.
 
-An entry identifies an action by its name or by its default key. Some default keys had another meaning in the release
-with eight steps, and the file has no version. The other entries therefore decide which layout the file was written for.
-The modification time is not used: copying a file must not change its meaning.
+An entry identifies an action by its name or by its default key. Some default keys had another meaning in the old key
+layout, when the console had eight steps, and the file has no version. The other entries therefore decide which layout
+the file was written for. The modification time is not used: copying a file must not change its meaning.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ OLD_KEYS: Mapping[str, Mapping[str, str]] = {
     "rollout": {**_OLD_ROLLOUT, "k": "keep-failed"},
     "ring": {"r": "restart", "g": "upgrade", "n": "rotate-authkey"},
 }
-"""Table name -> key -> the action that the key had in the old layout."""
+"""The action that each default key had in the old key layout, by table name and key."""
 NEW_KEYS: Mapping[str, frozenset[str]] = {
     "nodes": frozenset("Xw"),
     "software": frozenset("fcBP"),
@@ -61,11 +61,14 @@ NEW_KEYS: Mapping[str, frozenset[str]] = {
     "rollout": frozenset("gcKF"),
     "ring": frozenset("RUAcf"),
 }
-"""Step -> the default keys that did nothing in that step in the old layout."""
+"""For each step, the default keys that were not bound in the old key layout."""
 _OLD_TABLES = ("prerequisites", "install", "review")
 _NEW_TABLES = ("software", CLUSTER_LIST)
 _EVERY_STEP_KEYS = ("f", "d", "r")
-"""The guide describes these keys as working in every step, so they never prove that a file is old."""
+"""Keys that the guide describes as working in every step.
+
+An entry for one of them is not evidence that keys.toml was written for the old key layout.
+"""
 
 
 class Layout(Enum):
@@ -97,16 +100,16 @@ class KeymapEntry:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """The meaning of an entry."""
+    """The interpretation of one entry of keys.toml."""
 
     entry: KeymapEntry
     actions: tuple[BindableAction, ...]
-    """Empty if the entry is ignored."""
+    """The actions that the entry binds. Empty if the entry is ignored."""
     notice: KeyNotice | None = None
 
 
 def interpret(entries: Sequence[KeymapEntry]) -> list[Reading]:
-    """Return the meaning of each entry."""
+    """Determine which actions each entry of keys.toml binds."""
     evidence = {layout for entry in entries if (layout := _evidence(entry)) is not None}
     layout = evidence.pop() if len(evidence) == 1 else None
     return [_interpret(entry, layout) for entry in entries]
@@ -124,7 +127,7 @@ def _current_actions(entry: KeymapEntry) -> tuple[BindableAction, ...]:
 
 
 def _old_action(entry: KeymapEntry) -> BindableAction | None:
-    """Return the action that the entry had in the old layout, unless it is the same as today."""
+    """Return the action that the entry's key had in the old key layout, or None if it had none or it is unchanged."""
     name = OLD_KEYS.get(entry.table, {}).get(parse_key(entry.left))
     if name is None or _current_actions(entry) == (ACTIONS[name],):
         return None
@@ -132,7 +135,7 @@ def _old_action(entry: KeymapEntry) -> BindableAction | None:
 
 
 def _evidence(entry: KeymapEntry) -> Layout | None:
-    """Return the only layout for which the entry makes sense, or None if it fits both."""
+    """Return the key layout that the entry must have been written for, or None if the entry is valid in both."""
     if entry.is_named:
         return None  # Replacing one key with a name must not make the other entries look current.
     if entry.table in _OLD_TABLES:
@@ -171,7 +174,7 @@ def _interpret(entry: KeymapEntry, layout: Layout | None) -> Reading:
 
 
 def _unchanged(entry: KeymapEntry, actions: tuple[BindableAction, ...]) -> Reading:
-    """Return the reading of an entry that had no other meaning in the old layout."""
+    """Interpret an entry whose key did not have a different action in the old key layout."""
     if not actions:
         return _ignored(entry, "no action here has that name or key. The help of each screen lists the names.")
     if entry.table == TOP_LEVEL and not entry.is_named and any(action.is_disruptive for action in actions):

@@ -13,7 +13,7 @@ from corotui.directory.files import read_toml
 from corotui.errors import CorotuiError, FileError
 
 MAX_ENTRIES = 1000
-"""More than a file needs to bind every action on every screen."""
+"""The maximum number of entries in keys.toml. It is more than enough to bind every action on every screen."""
 
 
 def keymap_file(environ: Mapping[str, str]) -> Path:
@@ -105,7 +105,7 @@ class _Assignment:
         self.keys[action] = key
 
     def _resolve_default_keys(self, action: BindableAction, entry: KeymapEntry) -> None:
-        """Decide between the operator's key for `action` and other actions that have that key by default."""
+        """Resolve conflicts between the key chosen for `action` and the default keys of other actions."""
         key = self.keys[action]
         if key == action.key:
             return
@@ -123,7 +123,10 @@ class _Assignment:
             self._report(f'{entry} leaves {other.name} without a key. Add {other.name} = "KEY" or "{NO_KEY}".')
 
     def _keeps_default_key(self, action: BindableAction, entry: KeymapEntry) -> bool:
-        """True if a step's own key wins over a top-level entry, as it did before actions had names."""
+        """True if `action` keeps its default key although a top-level entry of keys.toml assigns that key elsewhere.
+
+        A step's own keys took precedence over such entries in releases without action names, and they still do.
+        """
         if entry.table != TOP_LEVEL or entry.is_named or self._screen == CLUSTER_LIST:
             return False
         return self._screen in action.screens and action.key not in NEW_KEYS[self._screen]

@@ -93,7 +93,7 @@ class StepPane(ConsolePart, Vertical):
     def data_time(self, state: WorkflowState) -> float:
         """Return the Unix time of the oldest data in the pane, or 0 if it is unknown or the rows show their own times.
 
-        The title shows a time, because an age would keep changing an idle screen.
+        The title shows this time rather than an age, so that an idle screen does not have to be redrawn.
         """
         if self.step not in (Step.NETWORK, Step.CONFIGURATION):
             return 0.0
@@ -265,4 +265,4 @@ class StepPane(ConsolePart, Vertical):
         return self.state.findings
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
-        """Called after all fixes have run. It is not called after a failure, which has to stay on the screen."""
+        """Called after all fixes have succeeded. Skipped after a failure, so that the error stays visible."""

@@ -20,7 +20,7 @@ _MAX_EVENTS = 10  # recent events shown beside the causes
 
 
 def render_doctor(state: WorkflowState, context: RenderContext, gone: Finding | None = None) -> list[Row]:
-    """Return the causes, most likely first. `gone` is the finding that was just fixed."""
+    """Return the diagnosed causes, most likely first. `gone` is the finding that was just fixed."""
     if state.doctor is None:
         return context.text(
             "Examining the nodes." if state.busy else "Press r to examine the nodes. This changes nothing."

@@ -84,7 +84,7 @@ class NetworkPane(StepPane):
         self.console.push_undo("the selection of links was changed", partial(choose, before))
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
-        """Probe again if a probe reported one of the findings."""
+        """Test the links again if one of the fixed findings came from the last link test."""
         probe = self.state.probe
         if probe is not None and any(finding in probe.findings for finding in findings):
             await self.workflow.nodes.probe()

@@ -76,7 +76,7 @@ _MEDIUM = 68
 _HIGH_LOSS = 50
 """The packet loss, in percent, at which a bar reaches its full height."""
 _MAX_CHANGES = 3
-"""Maximum number of events shown above a past state. The list below it shows all of them."""
+"""The maximum number of events shown above a past cluster state. The event list further down shows all events."""
 _NEAR = 15.0
 """Log lines within this many seconds of an event are shown with the event."""
 _MAX_RUNS = 50
@@ -266,12 +266,12 @@ class RingPane(StepPane):
         self._spans = deque(_SPANS)
         """The names of the time spans. The first one is selected."""
         self._followed = ""
-        """The node whose link statistics are loaded, or ""."""
+        """The node whose link statistics are loaded, or "" if there is none."""
         self._runs: Sequence[Run] = ()
         self._opened: set[Run] = set()
         """The operations whose events are expanded."""
         self._journal_of: object = None
-        """The state for which the journal was last read."""
+        """The state when the journal was last read. The journal is read again only if that state changes."""
 
     def activate(self) -> None:
         self.console.watch_ring()
@@ -441,7 +441,10 @@ class RingPane(StepPane):
     # History
 
     async def _load_past(self, at: float | None, changes: int) -> None:
-        """Show the state at time `at`, moved by `changes` events. If `at` is None, start from the displayed time."""
+        """Show the cluster state at time `at`, or at the displayed time if `at` is None.
+
+        `changes` is the number of events to step forward from that time, or backward if it is negative.
+        """
         async with self._history_lock:  # a second key press continues from the result of the first
             now = self.style_context.now()
             if at is None:

@@ -159,7 +159,10 @@ _RESULTS = {
 
 
 def _describe_other_process(progress: Progress) -> str:
-    """Return who runs a change in another corotui, or how it ended. Returns "" for this process's own work."""
+    """Describe an operation that another corotui process is running or has finished, and who started it.
+
+    Return "" for an operation of this process.
+    """
     if progress.in_this_process:
         return ""
     operator = progress.operator or "another corotui"

@@ -16,7 +16,10 @@ from corotui.cluster.phrasing import format_age
 from corotui.cluster.text import display_width, outgoing_line, truncate_to_width
 
 StyleName = Literal["", "accent", "broken", "needs", "context", "strong", "key", "rule"]
-"""Semantic style names. The theme defines their appearance: "broken" is red, and "needs" (attention) is yellow."""
+"""Semantic style names.
+
+The theme defines their appearance: "broken" is red, and "needs" (for "needs attention") is yellow.
+"""
 Piece = tuple[str, StyleName]
 
 WIDE = 110  # minimum page width, in cells, for a two-column layout
@@ -252,7 +255,7 @@ class RenderContext:
 
     @property
     def measure(self) -> int:
-        """The maximum width at which a left-aligned and a right-aligned text still read as one line."""
+        """The width of a line with left-aligned and right-aligned text, capped to keep the two close together."""
         return min(self.width, 100)
 
     def ago(self, timestamp: float) -> str:

@@ -30,7 +30,7 @@ from corotui.workflow.state import ProgressKind, Step, WorkflowState
 _FEW_NODES = 5  # maximum number of nodes whose matrix fits beside the links on a wide screen
 _WIDE_CELL = 9
 _MAX_ROWS = 32
-"""The maximum number of senders shown. The worst come first."""
+"""The maximum number of sending nodes shown in the probe results. Nodes with the worst results come first."""
 _LOSS = 0.005  # smallest fraction of lost packets that is shown
 
 
@@ -153,7 +153,7 @@ def render_probe(observations: Observations, context: RenderContext) -> list[Row
 
 
 def _problem_score(passed: bool | None, pair: PairObservation) -> float:
-    """Return a score from 0 (no problem) to 1 (no packet arrives)."""
+    """Rate a probe result from 0 (no problem) to 1 (all packets lost)."""
     if passed is None:
         return 0.001
     if not passed:

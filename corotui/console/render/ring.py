@@ -92,7 +92,7 @@ def as_planned(line: StyledLine) -> StyledLine:
 
 
 def _daemon_column(heading: str, read: Callable[[NodeView], Value]) -> Column[NodeView]:
-    """Return a column that has a value only for nodes whose corosync is running and was reached."""
+    """Return a column that is empty for nodes that are unreachable or are not running corosync."""
     return Column(heading, lambda node: read(node) if node.reachable and node.running else None, right_aligned=True)
 
 

@@ -234,7 +234,8 @@ class ConsoleApp(ErrorBarrier, App[int]):
     def _display(self, screen: Screen[Any], renderable: RenderableType | None) -> None:  # Any: as in Textual
         """Override Textual's only output path to write the difference from the last frame instead of whole widgets.
 
-        Frames are skipped while the terminal is behind. A stalled terminal would otherwise accumulate megabytes.
+        Frames are skipped while the terminal has not read the earlier output. A stalled terminal would otherwise
+        accumulate megabytes.
         """
         driver = self._driver
         if not isinstance(driver, ConsoleDriver):

@@ -106,9 +106,10 @@ def _style_sequence(style: Style | None, console: Console) -> str:
 
 
 def _text_end(cells: Sequence[Cell]) -> int:
-    """Return the column from which the line has only spaces of one style and can be erased.
+    """Return the column at which the line's trailing spaces begin, so that one erase sequence can replace them.
 
-    Short runs are not erased. A single space may be a cursor, whose style an erased cell cannot have.
+    The spaces must all have the same style. Short runs are not erased, because a single space may be a cursor, whose
+    style an erased cell cannot have.
     """
     end = len(cells)
     last = cells[-1]

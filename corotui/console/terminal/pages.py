@@ -39,14 +39,14 @@ class OpenCluster(Page, Protocol):
 
     @property
     def workflow(self) -> Workflow:
-        """The engine that works on the cluster."""
+        """The workflow that runs operations on the cluster."""
 
     @property
     def is_working(self) -> bool:
         """True if work is running that continues after the screen closes."""
 
     async def close(self) -> None:
-        """End the watches and the connections."""
+        """Stop the background monitoring and close the connections to the nodes."""
 
 
 class ClusterList(Page, Protocol):
