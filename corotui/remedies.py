@@ -100,11 +100,11 @@ class _FixRun:
     shells: Shells
     report: EventSink
     stop: StopRequest
-    """Checked before each remedy."""
+    """The request to stop, which is checked before each remedy is started."""
     conf: bytes | None
     """The cluster directory's corosync.conf, or None if it does not exist."""
     lock: ClusterLock | None
-    """The node locks, or None if no other operator can change the nodes."""
+    """The locks on the nodes, or None if no locks are needed because no other operator can change the nodes."""
 
     async def run_on_node(self, node: str, remedies: Sequence[Remedy]) -> list[FixResult]:
         results: list[FixResult] = []

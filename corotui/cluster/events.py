@@ -70,7 +70,10 @@ class CommandStarted(_BaseEvent):
     """The script passed to `sh -s`. Empty for other commands, and if the script contains a secret."""
     purpose: Purpose = Purpose.WORK
     merge_key: str = ""
-    """The same for one command on several nodes, although each copy contains its own random token. Empty if unknown."""
+    """A key for grouping the runs of the same command on different nodes. Empty if unknown.
+
+    The command text cannot be used for this, because it contains a different random token on each node.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,7 +82,7 @@ class CommandOutput(_BaseEvent):
 
     node: str
     run: int
-    """The `run` of the matching CommandStarted event."""
+    """The number of the command execution, which equals `run` in the matching CommandStarted event."""
     text: str
 
 
@@ -91,9 +94,9 @@ class CommandEnded(_BaseEvent):
     command: str
     """The command as shown in the activity log."""
     run: int
-    """The `run` of the matching CommandStarted event."""
+    """The number of the command execution, which equals `run` in the matching CommandStarted event."""
     exit_code: int | None
-    """None if the command was interrupted by a timeout, a lost connection or a signal."""
+    """The exit code, or None if the command was interrupted by a timeout, a lost connection or a signal."""
     seconds: float
     """How long the command ran."""
     error: str = ""
@@ -109,7 +112,7 @@ class StepChanged(_BaseEvent):
     """The name of the step, such as "stage", "test", "commit", "start", "ring" or "fix"."""
     state: ProgressState
     node: str | None = None
-    """None if the event applies to the step as a whole."""
+    """The node that the event applies to, or None if it applies to the step as a whole."""
     detail: str = ""
     """What the step is waiting for, or why it failed."""
     limit: float | None = None
@@ -139,7 +142,7 @@ class Note(_BaseEvent):
 
     text: str
     node: str | None = None
-    """None if the message is not about a specific node."""
+    """The node that the message is about, or None if it is not about a specific node."""
 
 
 Event = CommandStarted | CommandOutput | CommandEnded | StepChanged | NodeState | FindingRaised | Note

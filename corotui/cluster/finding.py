@@ -51,7 +51,7 @@ NODE_UNREACHABLE = "node-unreachable"
 COROSYNC_MISSING = "corosync-missing"
 """Code of the finding that corosync is not installed on a node."""
 RESPONSE_PENDING = "not-answered-yet"
-"""Code of the note in an early result that the doctor is still waiting for a node or a network probe."""
+"""Code of the finding that the doctor is still waiting for a node or a network probe, in a preliminary result."""
 UNEXPLAINED = "unknown"
 """Code of the finding for a fault that matches no known cause."""
 SETTLING = "settling"
@@ -148,9 +148,9 @@ class Finding:
     evidence: tuple[Evidence, ...] = ()
     """The observations that support the finding."""
     remedies: tuple[Remedy, ...] = ()
-    """Possible fixes, best first. One per node is sufficient, unless their titles state otherwise."""
+    """Possible fixes, best first. Applying one fix per node is sufficient, unless the titles state otherwise."""
     certain: bool = True
-    """False if only one piece of evidence supports the finding."""
+    """True if the finding is certain, or False if only one piece of evidence supports it."""
     ruled_out: tuple[str, ...] = ()
     """Other causes that were checked and excluded, with the reason for each."""
 

@@ -1,4 +1,6 @@
-"""Limits on output from nodes, so that a hostile or broken node costs no more than the largest real cluster.
+"""Limits on the size of output from nodes.
+
+They ensure that a hostile or broken node cannot use more time or memory than the largest real cluster would.
 
 corosync's own limits are in `conf/constants.py`. The limits here are the most that a node's tools print for a cluster
 of that size, plus a margin. Excess output is dropped and reported.

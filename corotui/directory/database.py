@@ -67,7 +67,10 @@ class StateDatabase:
     def __init__(
         self, path: Path, tables: Tables, *, durable: bool, read_from: sqlite3.Connection | None = None
     ) -> None:
-        """Open the file for writing, or use `read_from` until the first change. Callers use `connect`."""
+        """Open the file for writing, or read from `read_from` until the first change.
+
+        Do not call this directly; use `connect`.
+        """
         self._path = path
         self._tables = tables
         self._durable = durable
@@ -85,7 +88,10 @@ class StateDatabase:
         return connection
 
     def _leave_unwritable_file(self) -> None:
-        """Switch to a copy in memory if the file has become unwritable; using it could raise SIGBUS."""
+        """Switch to an in-memory copy if the database file has become unwritable.
+
+        Continuing to use the file could kill the process with SIGBUS.
+        """
         if self._reader is not None and not self._in_transaction and not is_writable(self._path):
             copy = _read_only_copy(self._path, self._tables)
             self.close()
@@ -363,7 +369,7 @@ def _copy_name(path: Path, kind: str) -> Path:
 
 
 def newest_corrupt_database(state_dir: Path) -> Path | None:
-    """Return the most recently renamed corrupt state.db, or None if there is none."""
+    """Return the path of the most recent state.db that was renamed because it was corrupt, or None if there is none."""
     return max(state_dir.glob("state.db.damaged-*[0-9]"), default=None)
 
 

@@ -156,7 +156,7 @@ class Directory:
 
     @property
     def lock_holder(self) -> LockHolder | None:
-        """The process recorded in the lock file, or None. Unless `is_locked` is true, it may have been killed."""
+        """The process recorded in the lock file, or None. If `is_locked` is false, it may have been killed."""
         return LockHolder.parse(read_optional(self.state_dir / "lock") or b"")
 
     def open_database(self, *, report: EventSink = ignore_event) -> StateDatabase:

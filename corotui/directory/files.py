@@ -235,7 +235,10 @@ def check_folder(path: Path) -> None:
 
 
 def check_file(path: Path) -> os.stat_result | None:
-    """Return the status of a file, or None if it is missing. Check its directory first. Raises UntrustedFileError."""
+    """Return the stat result of a file, or None if it is missing. Raises UntrustedFileError.
+
+    The caller must check the file's directory first.
+    """
     try:
         status = path.lstat()
     except FileNotFoundError:

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 
 def is_writable(path: Path) -> bool:
-    """True unless the database, its -wal or -shm file, or its directory exists and cannot be written."""
+    """Return False if the database, its -wal or -shm file, or its directory exists but cannot be written."""
     places = (path.parent, path, f"{path}-wal", f"{path}-shm")
     return all(os.access(place, os.W_OK) or not os.path.lexists(place) for place in places)
 

@@ -38,9 +38,10 @@ def new_cluster_toml(name: str) -> bytes:
 
 
 def describe(data: bytes, before: Cluster, now: Cluster) -> bytes:
-    """Update `data`, the text that describes `before`, with the nodes and installation settings of `now`.
+    """Return the cluster.toml text `data`, updated with the nodes and installation settings of `now`.
 
-    A node that replaces another node reuses its table. Unchanged settings keep their formatting.
+    `before` is the cluster that `data` currently describes. A node that replaces another node reuses its table.
+    Unchanged settings keep their formatting.
     """
     document = tomlkit.parse(data.decode("utf-8-sig"))
     _apply(document, "install", _install_keys(before.install), _install_keys(now.install))

@@ -54,9 +54,9 @@ class Answer:
     seconds: float
     """Time since the drill began."""
     right_fault: bool
-    """True if the answer has the correct fault."""
+    """True if the user identified the correct fault."""
     right_node: bool
-    """True if the answer has the correct node."""
+    """True if the user identified the correct node."""
 
     @property
     def is_right(self) -> bool:
@@ -134,7 +134,7 @@ def reveal(*, name: str = DEFAULT_NAME) -> ActiveFault:
 
 
 def _wait_for_full_membership(record: InstanceRecord, members: list[str], *, limit: float) -> bool:
-    """Wait up to `limit` seconds for all `members` to be in one membership. Return True if they are."""
+    """Wait up to `limit` seconds for all nodes in `members` to join the same membership. Return True if they do."""
     deadline = time.monotonic() + limit
     while True:
         views = ring_views(record)

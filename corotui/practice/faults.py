@@ -38,7 +38,7 @@ class FaultStep:
 
     scope: NodeScope
     script: str
-    """Runs with `sh -eu`, so commands that are allowed to fail must end with `|| true`."""
+    """The script text. It runs with `sh -eu`, so commands that are allowed to fail must end with `|| true`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,10 @@ class Fault:
     They must be idempotent and must also work after an interrupted injection.
     """
     edited_files: tuple[str, ...] = ()
-    """Files that the fault edits. They are backed up first, and healing restores those not modified since."""
+    """The paths of the files that the fault edits.
+
+    They are backed up first. Healing restores each file unless it was modified after the fault was injected.
+    """
     edited_nodes: NodeScope = NodeScope.NODE
     """The nodes on which the files are edited."""
     restarted_nodes: NodeScope = NodeScope.NONE
@@ -67,17 +70,17 @@ class Fault:
     $VETHS, $PEER_VETHS, $ADDRESS, $SPARE, $PEER and $PORTS are substituted.
     """
     needs_corosync: bool = True
-    """Whether corosync must be running on the node."""
+    """True if the fault can be injected only while corosync is running on the node."""
     needs_file: str = ""
-    """A file that must exist on the node, or ""."""
+    """The path of a file that must exist on the node before the fault can be injected, or ""."""
     needs_links: int = 1
-    """The minimum number of links."""
+    """The minimum number of links that a cluster needs for this fault."""
     needs_nodes: int = 1
-    """The minimum number of nodes."""
+    """The minimum number of nodes that a cluster needs for this fault."""
     powers_off: bool = False
     """Whether the fault powers off the node."""
     needs_unit: str = ""
-    """A systemd unit that must be active on the node, or ""."""
+    """A systemd unit that must be active on the node before the fault can be injected, or ""."""
 
 
 def on_node(script: str) -> tuple[FaultStep, ...]:
@@ -95,13 +98,13 @@ mkdir -p "$KEEP/was" "$KEEP/left"
 for file in $FILES; do [ ! -e "$file" ] || cp -a --parents "$file" "$KEEP/was"; done
 touch "$KEEP/backed-up"
 """
-"""Backs up the files before the fault edits them."""
+"""A script that backs up the files that a fault is about to edit."""
 
 NOTE_EDITED = """\
 for file in $FILES; do [ ! -e "$file" ] || cp -a --parents "$file" "$KEEP/left"; done
 touch "$KEEP/edited"
 """
-"""Saves the files as the fault left them, so that later modifications can be detected."""
+"""A script that saves a copy of the files that a fault has edited, so that later modifications can be detected."""
 
 RESTORE = """\
 [ -e "$KEEP/backed-up" ] || exit 0  # nothing was edited on this node, or the files are already restored
@@ -118,7 +121,10 @@ for file in $FILES; do
 done
 rm "$KEEP/backed-up"
 """
-"""Restores the files. Those modified, created or removed after the injection are printed and left unchanged."""
+"""A script that restores the files that a fault edited.
+
+If a file was modified, created or removed after the injection, the script prints its path and leaves it unchanged.
+"""
 
 
 HOSTS = "/etc/hosts"
@@ -352,7 +358,7 @@ systemctl daemon-reload
 
 
 def on_wire(rules: str) -> tuple[str, str]:
-    """Return an nft bridge table that filters the traffic between the nodes on the host."""
+    """Return an nft bridge table that runs on the host and filters the traffic between the nodes."""
     return ("bridge", f"chain path {{ type filter hook forward priority 0; policy accept;\n{rules}}}\n")
 
 

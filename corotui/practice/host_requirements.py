@@ -69,7 +69,10 @@ def missing_packages() -> list[str]:
 
 
 def unmet_requirements() -> list[str]:
-    """Return the obstacles or, if there are none, one message for each missing package."""
+    """Return the reasons why practice nodes cannot run on this machine.
+
+    Missing packages are listed, one per message, only if there is no other reason.
+    """
     return obstacles() or [f"The package {package} is missing." for package in missing_packages()]
 
 

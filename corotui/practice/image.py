@@ -234,7 +234,10 @@ def ensure_image(image: Image, release: str, *, report: EventSink = ignore_event
 
 
 def ensure_images(shape: Shape, *, report: EventSink = ignore_event) -> list[tuple[str, Path]]:
-    """Return the release and the image of each machine, with the qnetd host last. Build missing images."""
+    """Build any missing images, and return the OS release and image path for each machine.
+
+    The qnetd host, if there is one, comes last.
+    """
     if shape.pacemaker:
         node_image = Image.PACEMAKER
     elif shape.installed:

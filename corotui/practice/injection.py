@@ -27,7 +27,7 @@ timeout 5 corosync-cmapctl runtime.config.totem.token
 timeout 5 corosync-cmapctl -m stats stats.srp.time_since_token_last_received
 true
 """
-"""Prints a node's view of the membership, for `parse`."""
+"""A script that prints a node's view of the cluster membership. `parse` reads its output."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -324,7 +324,9 @@ def _query_ring_view(record: InstanceRecord, node: str) -> RingView:
 
 
 def _wait_for_ring(record: InstanceRecord) -> None:
-    """Wait until the membership from before the first fault is restored.
+    """Wait until the cluster has the same membership as before the first fault was injected.
+
+    Raises WorkError after _RING_LIMIT seconds.
 
     Raises WorkError after _RING_LIMIT seconds.
     """

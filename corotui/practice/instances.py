@@ -154,7 +154,7 @@ class InstanceRecord:
     """The number from which the network addresses and interface names are derived."""
     shape: Shape
     boot: str
-    """The host's boot ID. After a reboot of the host, only the files remain."""
+    """The host's boot ID, used to detect a reboot. A reboot removes all of the cluster's resources except its files."""
     directory: str
     """Path of the cluster directory."""
     given: bool
@@ -177,14 +177,14 @@ class InstanceRecord:
     drill: Drill | None = None
     """The drill in progress. Its fault is included in `faults`."""
     before: Mapping[str, int] = field(default_factory=dict)
-    """The number of members that each node saw before the first active fault, by node.
+    """The number of cluster members that each node reported before the first active fault was injected.
 
-    If corosync was not running on a node at that time, the count is taken before a later fault.
+    If corosync was not running on a node at that time, its count is recorded when a later fault is injected.
     """
     password: str = field(default="", repr=False)
     """The user's password if `password_sudo` is set, otherwise ""."""
     complete: bool = False
-    """Whether `up` finished."""
+    """True if `up` finished creating the cluster."""
     qnetd: PracticeNode | None = None
     """The corosync-qnetd host, if any."""
 
@@ -194,7 +194,7 @@ class InstanceRecord:
         return (*self.nodes, self.qnetd) if self.qnetd else self.nodes
 
     def to_practice(self) -> PracticeCluster:
-        """Return the public description of the practice cluster."""
+        """Return the PracticeCluster that corresponds to this record."""
         return PracticeCluster(
             self.name,
             Path(self.directory),
@@ -252,7 +252,10 @@ def all_names() -> list[str]:
 
 
 def readable_records() -> list[InstanceRecord]:
-    """Return all readable records, sorted by name. An unreadable record must not block other clusters."""
+    """Return the records of all practice clusters, sorted by name.
+
+    Unreadable records are skipped, so that they do not prevent the use of other clusters.
+    """
     records = []
     for name in all_names():
         with suppress(WorkError):

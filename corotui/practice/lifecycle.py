@@ -215,7 +215,7 @@ def up(
 
 
 def down(name: str = DEFAULT_NAME, *, report: EventSink = ignore_event) -> bool:
-    """Remove a practice cluster and exactly its recorded resources. Return False if it does not exist."""
+    """Remove a practice cluster and the host resources listed in its record. Return False if it does not exist."""
     validate_name(name)
     if not instances.instance(name).is_dir():
         return False
@@ -276,7 +276,10 @@ def _is_up(record: InstanceRecord) -> bool:
 
 
 def _check_same(record: InstanceRecord, shape: Shape, directory: Path | None) -> None:
-    """Raise RefusedError if a node is powered off, or if the request differs by more than additional nodes."""
+    """Raise RefusedError if the running cluster does not match the requested settings, or if a node is powered off.
+
+    A request for additional nodes does not count as a mismatch.
+    """
     grown = replace(record.shape, nodes=max(shape.nodes, record.shape.nodes), release=shape.release)
     requested = itertools.cycle(shape.release.split(",") if shape.release and shape.nodes <= len(record.nodes) else [])
     other_release = any(node.release != release for node, release in zip(record.nodes, requested, strict=False))
@@ -297,7 +300,7 @@ def _check_same(record: InstanceRecord, shape: Shape, directory: Path | None) ->
 def _allocate(name: str, shape: Shape, images: Sequence[tuple[str, Path]], directory: Path | None) -> InstanceRecord:
     """Choose the networks and names of a new cluster, and save its record before anything is created.
 
-    `images` has the release and the image of each machine.
+    `images` contains the OS release and the image path for each machine.
     """
     with instances.lock("instances"):
         # A running cluster with an unreadable record is still detected, by its routes.
@@ -364,7 +367,7 @@ def _boot(record: InstanceRecord, machines: Sequence[PracticeNode]) -> InstanceR
 
 
 def _raise_limits(extra_nodes: int = 0) -> None:
-    """Raise the kernel settings as needed for all practice clusters plus `extra_nodes`."""
+    """Raise the host's kernel limits so that they suffice for all existing practice nodes and `extra_nodes` more."""
     with instances.lock("instances"):
         network.raise_limits(extra_nodes + sum(record.shape.machines for record in instances.readable_records()))
 
@@ -445,9 +448,10 @@ def node_environment() -> dict[str, str]:
 def allocate_machines(
     cluster: str, slot: int, shape: Shape, names: list[str], images: Sequence[tuple[str, Path]], *, first: int = 1
 ) -> tuple[list[PracticeNode], list[NodeResources]]:
-    """Return new machines and the host resources that they will use.
+    """Return descriptions of new machines and of the host resources that they will use.
 
-    `images` has the release and the image of each machine. `first` is the last address octet of the first machine.
+    `images` contains the OS release and the image path for each machine. `first` is the last address octet of the first
+    machine.
     """
     home = instances.instance(cluster)
     hierarchies = processes.cgroup_hierarchies()

@@ -51,7 +51,7 @@ class Shape:
     qnetd: bool = False
     """Whether an additional machine runs corosync-qnetd."""
     release: str = ""
-    """Comma-separated OS releases, assigned to the nodes in turn.
+    """Comma-separated OS releases, assigned to the nodes in round-robin order.
 
     If empty, a new cluster uses the default release and an added node uses the release of the last node.
     """

@@ -57,7 +57,10 @@ def _chains() -> Iterator[dict[str, str]]:
 
 
 def _list_nft(kind: str, arguments: list[str], *, may_be_gone: bool = False) -> list[dict[str, str]]:
-    """Return the nft objects of a kind ("chain", "rule") with string values. `may_be_gone` turns errors into []."""
+    """Return the nft objects of one kind ("chain" or "rule") as dictionaries of strings.
+
+    If `may_be_gone` is True and nft fails, return an empty list instead of raising an error.
+    """
     result = run(["nft", "-j", *arguments], check=not may_be_gone)
     if result.returncode != 0:
         return []
@@ -102,9 +105,10 @@ def table(slot: int) -> str:
 
 
 def free_slot(taken: Iterable[int], *, first: int) -> int:
-    """Return the lowest slot, starting at `first`, that is not taken and whose networks the host does not use.
+    """Return the lowest unused slot number, starting at `first`. The slot determines a cluster's subnets.
 
-    Raises RefusedError if there is none.
+    A slot is skipped if it is in `taken`, or if its subnets overlap a network of the host. Raises RefusedError if no
+    slot is free.
     """
     used = set(taken)
     known = _local_networks()
@@ -116,7 +120,10 @@ def free_slot(taken: Iterable[int], *, first: int) -> int:
 
 
 def refuse_existing(record: InstanceRecord) -> None:
-    """Raise RefusedError if an interface or namespace in the record already exists. corotui does not own it."""
+    """Raise RefusedError if an interface or namespace that the cluster needs already exists on the host.
+
+    corotui did not create it and must not reuse it.
+    """
     interfaces = {path.name for path in Path("/sys/class/net").iterdir()}
     wanted = {*record.bridges, *(name for resources in record.things for name in resources.veths)}
     existing = sorted(wanted & interfaces)
@@ -149,7 +156,7 @@ def connect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None:
 
 
 def remove_network(record: InstanceRecord) -> None:
-    """Remove the parts of the cluster's network that exist."""
+    """Remove the cluster's network, skipping any parts that do not exist."""
     disconnect(record, record.machines)
     _remove_interfaces(record.bridges)
     remove_forwarding(_comment(record))
@@ -255,7 +262,9 @@ _INSTANCES_PER_NODE = 12
 
 
 def raise_limits(nodes: int) -> None:
-    """Raise kernel settings for `nodes` nodes, the total of all practice clusters. Never lower a value.
+    """Raise the host's kernel limits so that they suffice for `nodes` nodes. Limits are never lowered.
+
+    `nodes` is the total number of nodes in all practice clusters.
 
     The caller must hold the "instances" lock. The same applies to `restore_limits`.
     """

@@ -38,7 +38,7 @@ def mount_memory(cluster: InstanceRecord) -> None:
 
 
 def mount_roots(cluster: InstanceRecord, names: Iterable[str]) -> None:
-    """Mount each node's root directory as an overlay of the node's tmpfs directory on its image."""
+    """Mount each node's root directory as an overlay file system, with a writable tmpfs layer on top of its image."""
     for resources in map(cluster.resources_of, names):
         upper = Path(cluster.tmpfs, resources.node, "upper")
         work = Path(cluster.tmpfs, resources.node, "work")
@@ -79,7 +79,10 @@ def _unmount_below(directories: Iterable[str]) -> None:
 
 
 def start(cluster: InstanceRecord, names: Iterable[str]) -> InstanceRecord:
-    """Boot nodes that outlive this process. Each node process is recorded before it is allowed to run."""
+    """Boot the nodes, which keep running after this process exits.
+
+    Each node's process is saved in the cluster's record before it is allowed to run.
+    """
     for name in names:
         resources = cluster.resources_of(name)
         if has_lost_supervisor(cluster, name):  # a second init in the same namespaces would conflict with the first

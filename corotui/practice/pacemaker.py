@@ -124,7 +124,10 @@ def device_folder(cluster: InstanceRecord) -> Path:
 
 
 def start_fence_device(cluster: InstanceRecord) -> InstanceRecord:
-    """Start the host process that powers off nodes. It outlives this process."""
+    """Start the host process that powers off nodes when Pacemaker fences them.
+
+    It keeps running after this process exits.
+    """
     folder = device_folder(cluster)
     folder.mkdir()
     os.mkfifo(folder / "requests", 0o600)

@@ -40,7 +40,7 @@ class GatedProcess:
         self.process = NodeProcess(node, process.pid, start_time(process.pid) or 0)
 
     def release(self) -> None:
-        """Let the program run."""
+        """Allow the waiting process to execute its program."""
         self._gate.write(b"go\n")
         self._gate.close()
 

@@ -48,10 +48,15 @@ MAX_OUTPUT = 16 << 20
 START_TIMEOUT = 20.0
 """Seconds allowed for a command to start, excluding password prompts. The command's own timeout begins afterwards."""
 CHANNELS = 8
-"""Maximum concurrent commands per node. Below sshd's MaxSessions (10), to leave channels for an idle shell and a kill.
+"""The maximum number of concurrent commands per node.
+
+It is below sshd's MaxSessions (10), which leaves one channel for an idle shell and one for killing a command.
 """
 SPARE = 10
-"""Extra seconds added to the timeout on the node, which only takes effect if the connection is lost."""
+"""Seconds added to a command's timeout to obtain the timeout that the node itself enforces.
+
+The node's timeout only takes effect if the connection is lost.
+"""
 CHUNK = 1 << 16
 """Bytes per read or write."""
 _SLOW_NETWORK = 100_000  # bytes per second; used to compute the timeout of an upload
@@ -132,15 +137,18 @@ class CommandRun:
     """The timeout, first for startup and then for the command. It is paused during prompts."""
     process: Process | None = None
     exited: asyncio.Future[int | None] = field(default_factory=lambda: asyncio.get_running_loop().create_future())
-    """The exit code, or None after a signal. Raises ConnectionError if the connection was lost first."""
+    """A future for the exit code, which is None if the command was killed by a signal.
+
+    It raises ConnectionError if the connection was lost before the command exited.
+    """
     groups: set[int] = field(default_factory=set)
     """The process ID and process group ID. Empty until the command has started."""
     startup_output: bytearray = field(default_factory=bytearray)
     """What the login shell and sudo printed before the command started."""
     out: bytearray = field(default_factory=bytearray)
-    """The retained part of stdout."""
+    """The command's stdout so far, up to `limit` bytes."""
     err: bytearray = field(default_factory=bytearray)
-    """The retained part of stderr."""
+    """The command's stderr so far, up to `limit` bytes."""
     truncated: bool = False
     """True if an output stream exceeded `limit`."""
 
@@ -156,7 +164,7 @@ class CommandRun:
 
     @property
     def public_stdout(self) -> bytes:
-        """The stdout that may be attached to an error. Empty for a secret command."""
+        """The command's stdout for use in an error, or nothing if the command's output is secret."""
         return b"" if self.purpose is Purpose.SECRET else bytes(self.out)
 
     def keep(self, buffer: bytearray, chunk: bytes) -> None:
@@ -230,7 +238,10 @@ class CommandShell(ABC):
     """Base class for shells. A subclass only has to implement `_spawn`."""
 
     def __init__(self, node: str, user: str, *, sudo: bool, prompts: CachedPrompts, report: EventSink) -> None:
-        """`user` is the login name. If `sudo` is true and the user is not root, privileged commands use sudo."""
+        """Initialize the shell for the login name `user`.
+
+        If `sudo` is true and the user is not root, privileged commands use sudo.
+        """
         self.node = node
         self._user = user
         self._sudo = sudo and user != "root"
@@ -403,7 +414,10 @@ class CommandShell(ABC):
                     process.close()
 
     async def _exit_code(self, command: CommandRun) -> int | None:
-        """Wait for the command and return its exit code, or None after a signal. Raises NodeUnreachableError."""
+        """Wait for the command and return its exit code, or None if it was killed by a signal.
+
+        Raises NodeUnreachableError if the connection is lost.
+        """
         try:
             return await asyncio.shield(command.exited)
         except ConnectionError as error:
@@ -462,7 +476,8 @@ class CommandShell(ABC):
     ) -> AsyncGenerator[str, None]:
         """Yield the command's output as lines of limited length. Raises CommandError at the end if the command failed.
 
-        `is_endless` is for sessions. Their output is not limited or logged, and any exit is a failure.
+        `is_endless` is True for a session, which is not expected to exit. Its output is then neither limited nor
+        logged, and any exit is a failure.
         """
         last: deque[str] = deque(maxlen=_LAST_LINES)
         async with aclosing(self._stdout(command, inf if is_endless else MAX_OUTPUT)) as chunks:
@@ -540,7 +555,10 @@ class CommandShell(ABC):
             await process.write(line)
 
     async def _rejection_error(self, command: CommandRun, process: Process, answers: list[Secret]) -> CorotuiError:
-        """Wait briefly for the login shell or sudo to exit, and return the error for the command that did not run."""
+        """Return the error for a command that the login shell or sudo refused to run.
+
+        Wait briefly for the login shell or sudo to exit first.
+        """
         await process.write_eof()
         try:
             await asyncio.wait_for(process.wait(), _LINGER)
@@ -620,7 +638,7 @@ async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, Non
 
 
 def restart_clock(command: CommandRun) -> None:
-    """Give a command START_TIMEOUT seconds from now to start."""
+    """Reset the command's timeout, so that it has START_TIMEOUT seconds from now to start."""
     command.clock.reschedule(asyncio.get_running_loop().time() + START_TIMEOUT)
 
 

@@ -33,7 +33,10 @@ from corotui.ssh.prompts import CachedPrompts
 from corotui.ssh.remote import RemoteShell
 
 HANDSHAKE_TRIES = 3
-"""sshd drops unauthenticated connections beyond MaxStartups (10:30:100), so a failed handshake is retried."""
+"""The maximum number of attempts at an ssh handshake.
+
+Retries are needed because sshd drops unauthenticated connections beyond MaxStartups (10:30:100).
+"""
 KEEPALIVE = 7.0
 """Seconds between keepalives. The connection is considered lost after two unanswered keepalives."""
 HOST_KEY_ALGORITHMS = (
@@ -73,10 +76,13 @@ _NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EADDRNOTAVAIL, errno.E
 
 
 class ShellConnector:
-    """Connects shells, and owns the shared connections to jump hosts."""
+    """Connects to nodes and returns their shells. Owns the jump host connections, which the nodes share."""
 
     def __init__(self, known_hosts: Path, ssh_config: str | None, prompts: CachedPrompts) -> None:
-        """`known_hosts` is the file in the cluster directory. For `ssh_config`, see `resolve_target`."""
+        """Initialize the connector with the path of the cluster directory's known_hosts file.
+
+        See `resolve_target` for the meaning of `ssh_config`.
+        """
         self._known_hosts = known_hosts
         self._config = ssh_config
         self._prompts = prompts
@@ -118,7 +124,10 @@ class ShellConnector:
         await asyncio.gather(*map(_close, connections))
 
     async def _jump_connection(self, node: str, jumps: tuple[SshTarget, ...]) -> asyncssh.SSHClientConnection:
-        """Return the connection to the last jump host. Nodes that wait for the same attempt share its error."""
+        """Return the connection to the last jump host on a route, opening it if necessary.
+
+        If the attempt fails, all nodes that were waiting for it get the same error.
+        """
         # Targets that differ only in their host key settings or their route get separate connections.
         async with self._attempts.turn(jumps):
             known = self._jumps.get(jumps)
@@ -156,7 +165,9 @@ class Connector:
     known_hosts: Path
     prompts: CachedPrompts
     on_lost: Callable[[str], None] = lambda reason: None
-    """Called with the reason if the connection is lost later. Not needed for a jump host, whose nodes report the loss.
+    """A callback that receives the reason if the established connection is lost.
+
+    A jump host needs no callback, because the connections to the nodes behind it report the loss.
     """
 
     async def connect(self) -> asyncssh.SSHClientConnection:
@@ -194,7 +205,10 @@ class Connector:
     async def _handshake(
         self, known: HostKeys, *, certificates: bool
     ) -> asyncssh.SSHClientConnection | tuple[LoginClient, Exception]:
-        """Return the connection, or the client and its error. Raises NodeUnreachableError if the TCP connect fails."""
+        """Attempt one ssh handshake. Return the connection on success, or the login client and the error on failure.
+
+        Raises NodeUnreachableError if the TCP connection cannot be opened.
+        """
         sock = None if self.tunnel or self.target.proxy_command else await self._connect_socket()
         clock = asyncio.timeout(STAGE_TIMEOUT)
         login = LoginClient(self.node, self.target, self.prompts, clock, known, self.on_lost)

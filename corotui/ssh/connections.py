@@ -208,10 +208,10 @@ class OpeningShell:
 
 
 async def wait_until_done_or_late(work: Collection[asyncio.Task[object]]) -> bool:
-    """Wait for one task per node. Return False when all have finished, or True as soon as the rest are late.
+    """Wait for one task per node. Return False if all tasks finish, or True as soon as the unfinished tasks are late.
 
     The remaining tasks are late if at least half have finished and no other finishes within `_GRACE_FRACTION` of the
-    elapsed time. A task that returns a CorotuiError does not count as a response.
+    elapsed time. If every finished task returned a CorotuiError, the wait is `_GRACE_AFTER_FAILURES` seconds instead.
     """
     started = time.monotonic()
     while pending := [task for task in work if not task.done()]:

@@ -1,4 +1,4 @@
-"""Parallel operations on several nodes, their results, and stopping at a safe point instead of during a change."""
+"""Run operations on several nodes in parallel, collect their results, and stop them only at safe points."""
 
 from __future__ import annotations
 

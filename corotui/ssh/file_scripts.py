@@ -29,10 +29,10 @@ EXIT_FOREIGN_FILE = 3
 EXIT_NOT_HELD = 5
 """Exit code of COMMIT and ROLL_BACK if the node's lock is no longer held with the given token."""
 NO_LOCK = "-"
-"""The token to pass if the caller holds no lock."""
+"""The lock token to pass to the scripts if the caller holds no lock."""
 TIMEOUT = 30.0  # seconds for one script
 MAX_KEY_SIZE = 4096
-"""Bytes. corosync-keygen cannot generate a larger key."""
+"""The maximum size of an authkey in bytes. corosync-keygen cannot generate a larger key."""
 
 
 # The first `shift` drops the script's name, which labels it in process lists (`RemoteScript.name`). The second `shift`
@@ -43,10 +43,10 @@ umask 077
 new={_STAGED_SUFFIX}${{1:+-$1}} test=.corotui-test${{1:+-$1}} previous={PREVIOUS_SUFFIX}
 shift
 """
-"""The common start of all scripts."""
+"""The shell code with which every script in this module begins."""
 
 SUMS = RemoteScript(PREAMBLE + 'print_sums "$@"\n', timeout=TIMEOUT, name="sums", reuse_shell=True)
-"""`sums ID TARGET …`: prints "sum TARGET SHA256" for each target."""
+"""A script that prints "sum TARGET SHA256" for each target file. Usage: `sums ID TARGET …`."""
 
 KEYGEN = RemoteScript(
     PREAMBLE
@@ -65,7 +65,9 @@ print_sums "$1$new"
     timeout=TIMEOUT,
     name="keygen",
 )
-"""`keygen ID TARGET tool|random`: generates a key next to the target. `corosync-keygen -l` does not wait for entropy.
+"""A script that generates a key next to the target file. Usage: `keygen ID TARGET tool|random`.
+
+It uses `corosync-keygen -l`, which does not wait for entropy, if the last argument is "tool".
 """
 
 COMMIT = RemoteScript(
@@ -109,8 +111,9 @@ done
     name="commit",
     reuse_shell=True,
 )
-"""`commit ID TOKEN TARGET BEFORE AFTER …`: replaces each target with its staged file, keeps the old file as
-`.corotui-previous`, and prints "sum TARGET SHA256".
+"""A script that installs the staged files. Usage: `commit ID TOKEN TARGET BEFORE AFTER …`.
+
+It replaces each target with its staged file, keeps the old file as `.corotui-previous`, and prints "sum TARGET SHA256".
 
 BEFORE and AFTER are SHA-256 checksums, or "-" for a missing file. If BEFORE is "any", the comparison is skipped. If a
 target matches neither checksum, the script prints "strange TARGET SHA256" and replaces nothing. A target without a
@@ -147,7 +150,9 @@ exit $bad
     timeout=TIMEOUT,
     name="put-back",
 )
-"""`put-back ID TOKEN TARGET BEFORE AFTER …`: undoes the commit and the staging. The arguments are as for COMMIT.
+"""A script that restores the previous files and removes the staged ones.
+
+Usage: `put-back ID TOKEN TARGET BEFORE AFTER …`. The arguments are the same as for COMMIT.
 
 Only a file that this rollout wrote is restored or removed. For any other file, the script leaves it in place, prints
 "strange TARGET SHA256" and exits with EXIT_FOREIGN_FILE.
@@ -169,10 +174,16 @@ exit 0
     timeout=TIMEOUT,
     name="unstage",
 )
-"""`unstage ID TARGET … in PATH …`: removes the staged files, and each PATH (a test log or an empty directory)."""
+"""A script that removes the staged files. Usage: `unstage ID TARGET … in PATH …`.
+
+It also removes each PATH, which is a test log or an empty directory.
+"""
 
 DROP_PREVIOUS = RemoteScript(PREAMBLE + 'for t; do rm -f "$t$previous"; done\n', timeout=TIMEOUT, name="forget")
-"""`forget ID TARGET …`: removes the previous files. An old key is not needed once the cluster uses the new key."""
+"""A script that removes the `.corotui-previous` backup of each target file. Usage: `forget ID TARGET …`.
+
+An old key is not needed once the cluster uses the new key.
+"""
 
 
 def new_file_id() -> str:
@@ -199,7 +210,7 @@ def expect_done(result: CommandResult) -> CommandResult:
 
 
 OWNER = RemoteScript(PREAMBLE + '[ ! -f "$1" ] || stat -L -c "%a %u %g" "$1"\n', timeout=TIMEOUT, name="owner")
-"""`owner ID FILE`: prints the numeric mode, uid and gid of a file, or nothing if it does not exist."""
+"""A script that prints a file's numeric mode, uid and gid, or nothing if it is missing. Usage: `owner ID FILE`."""
 
 
 @dataclass(frozen=True, slots=True)

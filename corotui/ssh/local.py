@@ -25,7 +25,10 @@ class LocalShell(CommandShell):
         report: EventSink = ignore_event,
         prompts: CachedPrompts | None = None,
     ) -> None:
-        """`prompts` is the password cache shared with other shells. Without it, the operator is never prompted."""
+        """Initialize the shell. `prompts` is the password cache that it shares with other shells.
+
+        If `prompts` is not given, the operator is never prompted.
+        """
         root = os.geteuid() == 0
         user = "root" if root else getpass.getuser()
         cached = prompts or CachedPrompts(NonInteractive())

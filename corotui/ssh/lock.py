@@ -93,7 +93,7 @@ class NodeLock:
     """The lock on one node. Call `open`, then `take`, and always `release`."""
 
     def __init__(self, shell: Shell, token: str) -> None:
-        """`token` identifies this holder to the scripts on the node."""
+        """Initialize the lock. `token` identifies this lock holder to the scripts that run on the node."""
         self.node = shell.node
         self.identity = ""
         """The machine ID and host name, which identify the node regardless of its name in cluster.toml."""
@@ -141,7 +141,10 @@ class NodeLock:
             raise _lock_error(self.node, response)
 
     def show_step(self, holder: LockHolder) -> None:
-        """Update the holder's description on the node with the next heartbeat, within HEARTBEAT_SECONDS seconds."""
+        """Set the step that the node's lock file shows to other operators.
+
+        The next heartbeat sends it to the node, within HEARTBEAT_SECONDS seconds.
+        """
         self._text = holder.to_text()
 
     async def release(self) -> None:
@@ -205,9 +208,9 @@ class ClusterLock:
     """The locks on all nodes that a change involves."""
 
     def __init__(self, shells: Shells, holder: LockHolder, record_step: Callable[[str], None]) -> None:
-        """`record_step` writes the current step to the lock file of the cluster directory."""
+        """Initialize the locks. `record_step` writes the current step to the cluster directory's lock file."""
         self.token = secrets.token_hex(8)
-        """Identifies this holder on the nodes."""
+        """A random token that identifies this process as the lock holder on the nodes."""
         self._shells = shells
         self.holder = holder
         """The description of this process that is stored in the locks."""

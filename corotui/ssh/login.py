@@ -41,7 +41,10 @@ class LoginClient(asyncssh.SSHClient):
         known: HostKeys,
         on_lost: Callable[[str], None],
     ) -> None:
-        """`clock` is the stage's timeout. `on_lost` is called with the reason if the connection is lost later."""
+        """Initialize the client. `clock` is the timeout of the current connection stage.
+
+        `on_lost` is called with the reason if the connection is lost later.
+        """
         self._node = node
         self._target = target
         self._known = known
@@ -65,7 +68,10 @@ class LoginClient(asyncssh.SSHClient):
         self.was_prompted = False
         """True if the operator was prompted. sshd may have closed the connection in the meantime (LoginGraceTime)."""
         self.has_connection = False
-        """True once asyncssh owns the connection and will close it. False until a jump host has reached the port."""
+        """True once asyncssh has taken over the connection and is responsible for closing it.
+
+        When connecting through a jump host, it stays False until the jump host has connected to the node's port.
+        """
 
     @property
     def tried(self) -> str:
@@ -140,7 +146,10 @@ class LoginClient(asyncssh.SSHClient):
         return await self._answer("keyboard-interactive", questions)
 
     async def _answer(self, method: str, questions: Sequence[str]) -> list[str] | None:
-        """Return the operator's answers, or None if the operator declines. PAM usually prompts for the password."""
+        """Return the operator's answers to keyboard-interactive prompts, or None if the operator declines.
+
+        With PAM, the prompt is usually for the password.
+        """
         answers: list[str] = []
         for question in questions:
             destination = self._target.destination_and_route

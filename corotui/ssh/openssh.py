@@ -211,7 +211,7 @@ async def resolve_target(host: str, ssh: Ssh, config: str | None, *, level: int 
 
 
 def _config_error(output: str) -> FileError:
-    """Convert ssh's complaint about its configuration to a FileError."""
+    """Convert a configuration error that ssh reported to a FileError."""
     if found := _CONFIG_ERROR.findall(output):
         path, line, what = found[-1]
         return FileError(path, one_line(what), line=int(line))
@@ -232,7 +232,10 @@ class KnownKey:
     name: str
     """The name under which the host is listed."""
     is_exact: bool
-    """True if the line also matches the port. Other lines can make a key trusted, but cannot show that it changed."""
+    """True if the known_hosts line matches the port as well as the host.
+
+    A line that matches only the host can make a key trusted, but is never taken as evidence that the key has changed.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,7 +246,10 @@ class HostKeys:
 
     @property
     def exact(self) -> tuple[KnownKey, ...]:
-        """The keys for exactly this host and port. If there are any, a different key means that the key has changed."""
+        """The known keys that match both the host and the port.
+
+        If there are any and the host presents a different key, its host key has changed.
+        """
         return tuple(line for line in self.lines if line.is_exact and not line.marker)
 
     @property

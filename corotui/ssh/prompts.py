@@ -247,7 +247,10 @@ class CachedPrompts:
         self._sudo_accepted.add((node, user))
 
     def _nodes_without_password(self, node: str, user: str, wrong: Secret | None) -> list[str]:
-        """Return the other nodes with this user that have no password yet, or the password that `node` rejected."""
+        """Return the other nodes that have the same login user and still need a sudo password.
+
+        These nodes have no cached password, or only the password `wrong`, which sudo rejected on `node`.
+        """
         if self._sudo_users.get(node) != user:
             return []
         return [

@@ -75,7 +75,11 @@ class RemoteShell(CommandShell):
         return super()._start_error(command)
 
     async def _spawn(self, line: str) -> Process:
-        """Start a command line. Retry for _SESSIONS_END seconds, because a busy sshd still counts closed sessions."""
+        """Start a command line on the node.
+
+        If sshd refuses the session, retry for _SESSIONS_END seconds, because a busy sshd may still count sessions that
+        were just closed toward MaxSessions.
+        """
         async for _ in attempts(_SESSIONS_END, 0.1):
             try:
                 return await self._open_session(line)
@@ -117,7 +121,7 @@ class RemoteShell(CommandShell):
 
 
 class _Session(asyncssh.SSHClientProcess[bytes]):
-    """An exec channel that signals the exit status on arrival, which may be long before its streams close."""
+    """An ssh exec channel that reports the exit status as soon as it arrives, even if the streams are still open."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -24,11 +24,14 @@ from corotui.errors import CommandStoppedError, CommandTimeoutError, WorkError
 from corotui.ssh.shell import CommandResult, Shell
 
 TIMEOUT_EXIT_CODE = 124
-"""The exit code of the `limit` function if the tool timed out."""
+"""The exit code that the shell function `limit` returns if the program that it runs times out."""
 CHECK_SH = "Test `sh -s` on the node. The usual cause is a login shell that prints output or replaces sh."
 """Advice for a script that did not produce its expected output."""
 CONF_SECTION = "conf"
-"""The section that is decoded as latin-1, to preserve a file byte for byte. Other sections are decoded as UTF-8."""
+"""The name of the output section that is decoded as latin-1, which preserves a file byte for byte.
+
+Other sections are decoded as UTF-8.
+"""
 
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
 _FUNCTION = re.compile(r"^(\w+)\(\) \{(?: [^\n]*\}|\n.*?^\})\n", re.MULTILINE | re.DOTALL)
@@ -92,7 +95,10 @@ class RemoteScript:
     name: str = ""
     """An optional first argument that labels the script in process lists. The script must `shift` it."""
     reuse_shell: bool = False
-    """See `Shell.run`. Set it only if the script starts no daemon and waits for all its processes."""
+    """True if the script may run in the root shell of an earlier command (see `Shell.run`).
+
+    Set it only if the script starts no daemon and waits for all its processes.
+    """
 
     @property
     def text(self) -> str:
@@ -137,14 +143,19 @@ class RemoteScript:
 WHILE_RUNNING = RemoteScript(
     'shift\nwhile_running sh -c "$1"\n', limit=64 << 10, name="while-running", reuse_shell=True
 )
-"""`while-running LINE`: runs a command line that uses corosync's query tools, and returns its exit code.
+"""A script that runs a command line that uses corosync's query tools, and exits with its exit code.
+
+Usage: `while-running LINE`.
 
 It also fails unless the same daemon is running before and after the command. Without the daemon, any user on the node
 could forge the response.
 """
 
 RECENT_LOG = RemoteScript('shift\nrecent_log "$@" | tail -n 1000\n', timeout=15.0, name="journal")
-"""`journal MS FORM [UNTIL]`: prints recent log messages from and about corosync. See `recent_log` in functions.sh."""
+"""A script that prints recent log messages from and about corosync. Usage: `journal MS FORM [UNTIL]`.
+
+See `recent_log` in functions.sh.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,10 +193,14 @@ def text_of(sections: Mapping[str, OutputSection], name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class FramedScript:
-    """A script that runs its commands through `section`, so that each command's output is returned separately."""
+    """A script whose output has one named section for each command run with the shell function `section`."""
 
     body: str
-    """The source. `$1` is `name`, and the arguments follow. `corosync_pids` contains the daemon's process IDs."""
+    """The script's source code.
+
+    In the script, `$1` is `name` and the caller's arguments follow. The variable `corosync_pids` contains the daemon's
+    process IDs.
+    """
     name: str
     """Labels the script in a process list."""
     seconds: float = 15.0
@@ -193,7 +208,7 @@ class FramedScript:
     limit: int = 2 << 20
     """Maximum bytes of output kept. A script that prints much more is terminated."""
     reuse_shell: bool = False
-    """See RemoteScript."""
+    """True if the script may run in the root shell of an earlier command. See `RemoteScript.reuse_shell`."""
 
     @property
     def script(self) -> RemoteScript:

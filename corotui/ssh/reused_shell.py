@@ -38,10 +38,13 @@ class MarkedOutput:
         self._marker = marker
         self._pending = b""
         self.exit_code: int | None = None
-        """The number after the marker, None until it has arrived."""
+        """The command's exit code, which follows the end marker. None until it has been received."""
 
     def feed(self, chunk: bytes) -> bytes:
-        """Return the command's output in `chunk`. Bytes that may start the marker are held back for the next call."""
+        """Process a chunk of the stream and return the part that is the command's output.
+
+        Bytes that could be the start of the end marker are held back until the next call.
+        """
         data = self._pending + chunk
         output, marker, rest = data.partition(self._marker)
         if not marker:
@@ -60,7 +63,10 @@ class ReusedShellProcess(Process):
     """One command in a running shell."""
 
     def __init__(self, shell: CommandRun, keep_shell: Callable[[CommandRun], None]) -> None:
-        """`shell` is a running SHELL_COMMAND. It is passed to `keep_shell` if the command ends normally."""
+        """Wrap `shell`, a process that is running SHELL_COMMAND.
+
+        If the command ends normally, the shell is passed to `keep_shell` for reuse.
+        """
         assert shell.process is not None
         super().__init__(None, shell.process.stdout, shell.process.stderr)
         self._shell = shell

@@ -20,11 +20,11 @@ class CommandResult:
     command: str
     """The command as shown to the operator."""
     exit_code: int | None
-    """None if the command was killed by a signal."""
+    """The exit code, or None if the command was killed by a signal."""
     stdout: bytes
-    """Raw bytes. Use `text` for display."""
+    """The command's stdout as raw bytes. Use `text` for display."""
     stderr: bytes
-    """Raw bytes. Use `error_text` for display."""
+    """The command's stderr as raw bytes. Use `error_text` for display."""
     seconds: float
     """How long the command ran."""
     truncated: bool = False
