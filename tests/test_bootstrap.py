@@ -23,7 +23,9 @@ from corotui import bootstrap
         ),
     ],
 )
-def test_fresh_clone_starts_installation_without_libraries(tmp_path: Path, python_output: str, expected: str) -> None:
+def test_fresh_clone_starts_installation_if_dependencies_are_missing(
+    tmp_path: Path, python_output: str, expected: str
+) -> None:
     """The virtual environment's Python is a stub that prints `python_output` and fails."""
     ignored = shutil.ignore_patterns("__pycache__")
     shutil.copytree(bootstrap.CHECKOUT / "corotui", tmp_path / "corotui", ignore=ignored)

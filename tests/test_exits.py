@@ -55,7 +55,7 @@ def terminal_writes(tree: ast.Module) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("source", ["print(1)", "import sys\nsys.stderr.write('x')", "import sys\nf = sys.stdout"])
-def test_check_detects_terminal_write(source: str) -> None:
+def test_source_check_detects_direct_write_to_terminal(source: str) -> None:
     assert list(terminal_writes(ast.parse(source)))
 
 

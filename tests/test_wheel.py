@@ -75,7 +75,7 @@ def test_git_archive_version_includes_commit(tmp_path: Path) -> None:
     assert re.fullmatch(BUILD, done.stdout.strip()), done
 
 
-def test_old_python_exits_with_required_version(
+def test_old_python_exits_and_prints_required_version(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     source = Path(corotui.__file__).read_text(encoding="utf-8")

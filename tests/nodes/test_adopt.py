@@ -51,7 +51,7 @@ def test_adopt_refuses_nonempty_directory(ring: PracticeCluster, tmp_path: Path)
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
 
 
-def test_new_directory_connects_to_its_nodes(ring: PracticeCluster, tmp_path: Path) -> None:
+def test_directory_created_by_new_connects_with_the_given_ssh_user(ring: PracticeCluster, tmp_path: Path) -> None:
     where = tmp_path / "db"
     words = [f"{node.name}=ec2-user@{node.host}" for node in ring.nodes]
     assert corotui("new", where, *words, "--sudo").returncode == 0

@@ -127,7 +127,7 @@ def test_apply_refuses_changed_host_key(clean: Path, practice: PracticeCluster) 
     assert fingerprint(practice) == before
 
 
-def test_yes_does_not_accept_unknown_host_key(clean: Path, practice: PracticeCluster) -> None:
+def test_yes_flag_does_not_accept_unknown_host_key(clean: Path, practice: PracticeCluster) -> None:
     (clean / ".corotui" / "known_hosts").write_text("")
     assert corotui("apply", clean, "--yes").returncode == 4
     done = corotui("plan", clean, "--accept-new-host-keys")
@@ -180,7 +180,7 @@ def test_apply_refuses_invalid_conf_without_changing_nodes(clean: Path, practice
     assert fingerprint(practice) == before
 
 
-def test_replacing_foreign_cluster_requires_take_over(quick: Path, practice: PracticeCluster) -> None:
+def test_replacing_another_cluster_requires_take_over_flag(quick: Path, practice: PracticeCluster) -> None:
     foreign = FOREIGN.replace("ADDRESS", practice.node("node2").host)
     inside(practice, "node2", "cat >/etc/corosync/corosync.conf; systemctl start corosync", stdin=foreign)
     before = fingerprint(practice)

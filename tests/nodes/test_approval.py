@@ -113,7 +113,9 @@ def answer_once(monkeypatch: pytest.MonkeyPatch, disturb: Callable[[], object], 
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_change_during_prompt_runs_nothing(nodes: PracticeCluster, db: Path, tmp_path: Path, command: str) -> None:
+def test_command_runs_nothing_if_conf_changes_during_confirmation_prompt(
+    nodes: PracticeCluster, db: Path, tmp_path: Path, command: str
+) -> None:
     conf = db / "corosync.conf"
     places = {"DIR": str(db), "QNETD": nodes.qnetd.host}
     words = [places.get(word, word) for word in command.split()]

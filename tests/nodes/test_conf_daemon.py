@@ -32,16 +32,16 @@ def compared(possible: None, request: pytest.FixtureRequest) -> dict[str, Any]:
     return found
 
 
-def test_config_test_matches_prediction(compared: dict[str, Any]) -> None:
+def test_checker_predicts_result_of_corosync_config_test(compared: dict[str, Any]) -> None:
     assert compared["files"] == 600
     assert len(compared["disagreements"]) <= 3, compared["disagreements"]
 
 
-def test_start_matches_prediction(compared: dict[str, Any]) -> None:
+def test_checker_predicts_whether_corosync_starts(compared: dict[str, Any]) -> None:
     assert compared["start_disagreements"] == []
 
 
-def test_predicted_crashes_match_the_daemon(possible: None, tmp_path: Path) -> None:
+def test_checker_predicts_which_files_crash_corosync(possible: None, tmp_path: Path) -> None:
     settings = [
         *(f"window_size: {size}" for size in (16367, 16368, 20000)),
         *(f"netmtu: {size}" for size in (7, 10, 90, 1500, 2097243)),

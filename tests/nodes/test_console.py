@@ -39,7 +39,7 @@ def clean(practice: PracticeCluster, tmp_path: Path) -> Path:
     return directory(practice, tmp_path / "db")
 
 
-def test_enter_leads_from_bare_nodes_to_a_running_cluster(practice_factory: PracticeFactory) -> None:
+def test_pressing_enter_repeatedly_sets_up_cluster_on_bare_nodes(practice_factory: PracticeFactory) -> None:
     bare = practice_factory(bare=True)
     with terminal(str(bare.directory)) as ui:
         press_enter_until_ring(ui)
@@ -74,7 +74,7 @@ def test_setup_with_sudo_password_never_shows_or_stores_it(practice_factory: Pra
     assert not [path for path in kept.rglob("*") if path.is_file() and nodes.password.encode() in path.read_bytes()]
 
 
-def test_next_console_completes_setup_after_a_lost_terminal(clean: Path, practice: PracticeCluster) -> None:
+def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Path, practice: PracticeCluster) -> None:
     with terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
         while "▸ Rollout" not in ui.screen.text:

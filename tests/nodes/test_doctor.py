@@ -167,7 +167,7 @@ async def test_healthy_cluster_has_no_findings(ring: PracticeCluster) -> None:
         await assert_no_faults(ring, shells)
 
 
-async def test_examination_after_restart_has_only_transient_findings(ring: PracticeCluster) -> None:
+async def test_doctor_reports_only_transient_findings_after_restart(ring: PracticeCluster) -> None:
     async with opened(ring) as shells:
         await wait_until_healthy(ring, shells)
         inside(ring, VICTIM, "systemctl restart corosync")
@@ -262,13 +262,13 @@ async def test_fault_is_injected_and_healed_completely(ring: PracticeCluster, fa
         assert [item.fault for item in practice_clusters.status(ring.name).faults] == [fault]
 
 
-async def test_disconnected_pair_is_reported_as_pair(ring: PracticeCluster) -> None:
+async def test_dropped_traffic_between_two_nodes_is_attributed_to_the_pair(ring: PracticeCluster) -> None:
     async with injected(ring, "pair-cut") as shells:
         found = await diagnosed(ring, shells, "silent-drop")
     assert (found.node, found.place) == (None, "node2-node3")
 
 
-async def test_different_conf_on_member_is_warning(ring: PracticeCluster) -> None:
+async def test_differing_conf_on_cluster_member_is_a_warning(ring: PracticeCluster) -> None:
     async with injected(ring, "conf-differs") as shells:
         await wait_until_healthy(ring, shells)
         found = await diagnosed(ring, shells, "conf-differs")

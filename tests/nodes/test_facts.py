@@ -71,7 +71,7 @@ async def test_running_cluster_is_reported_without_port_conflict(practice: Pract
     assert "port-in-use" not in codes
 
 
-async def test_name_on_loopback_is_found_and_fixed(restored: PracticeCluster) -> None:
+async def test_node_name_that_resolves_to_loopback_is_found_and_fixed(restored: PracticeCluster) -> None:
     inside(
         restored, "node2", "sed -i '/node2/d' /etc/hosts; printf '127.0.1.1 node2.example.org node2\\n' >>/etc/hosts"
     )
@@ -104,7 +104,9 @@ async def test_unresolved_name_is_found_and_fixed(restored: PracticeCluster) -> 
         (STATEFUL, Severity.WARNING),
     ],
 )
-async def test_host_firewall_is_found_and_opened(restored: PracticeCluster, rules: str, severity: Severity) -> None:
+async def test_blocking_host_firewall_is_found_and_fixed(
+    restored: PracticeCluster, rules: str, severity: Severity
+) -> None:
     inside(restored, "node3", f"echo 'table inet tried {{ chain c {{ {rules}; }}; }}' | nft -f -")
     async with shells_to(restored) as shells:
         facts = await facts_of(shells)

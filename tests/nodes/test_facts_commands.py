@@ -56,7 +56,7 @@ def test_check_exit_code_reflects_errors(practice: PracticeCluster) -> None:
     assert any("nft" in command for command in blocked[0]["remedies"][0]["commands"])
 
 
-def test_check_prove_verifies_all_pairs(practice: PracticeCluster) -> None:
+def test_check_with_prove_flag_probes_every_pair_of_nodes(practice: PracticeCluster) -> None:
     code, found = document("check", str(practice.directory), "--prove")
     assert code == 0, found
     assert found["probe"]["ok"]
@@ -77,7 +77,7 @@ def test_node_without_sshd_fails_and_others_are_reported(practice: PracticeClust
     assert list(findings["failed"]) == ["node3"]
 
 
-def test_network_reports_selected_link_and_reason(practice: PracticeCluster) -> None:
+def test_network_command_reports_selected_link_and_reason(practice: PracticeCluster) -> None:
     code, found = document("network", str(practice.directory))
     assert code == 0, found
     assert len(found["used"]) == 1

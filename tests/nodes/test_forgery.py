@@ -134,7 +134,7 @@ async def gather_everything(practice: PracticeCluster, shells: dict[str, Shell])
             group.create_task(take_snapshot(shell, key_path=KEY))
 
 
-async def test_no_sentinel_is_seen_by_who_reads_all_command_lines(ring: PracticeCluster) -> None:
+async def test_unprivileged_user_cannot_read_script_sentinel_from_process_list(ring: PracticeCluster) -> None:
     async with shells_to(ring) as shells:
         watch = f"cat >/tmp/watch; {AS_NOBODY} perl /tmp/watch 5; rm /tmp/watch"
         watching = asyncio.create_task(asyncio.to_thread(inside, ring, VICTIM, watch, stdin=WATCH))
@@ -148,7 +148,7 @@ async def test_no_sentinel_is_seen_by_who_reads_all_command_lines(ring: Practice
         assert sentinels == ""
 
 
-async def test_processes_and_sockets_of_nobody_change_neither_facts_nor_plan(
+async def test_unprivileged_processes_and_sockets_do_not_affect_facts_or_plan(
     ring: PracticeCluster, tmp_path: Path
 ) -> None:
     path = directory(ring, tmp_path / "db")
@@ -179,7 +179,7 @@ async def test_processes_and_sockets_of_nobody_change_neither_facts_nor_plan(
         wait_for_members(ring, {node.name: 3 for node in ring.nodes})
 
 
-async def test_lines_that_nobody_writes_to_syslog_are_no_evidence(ring: PracticeCluster) -> None:
+async def test_syslog_lines_forged_by_unprivileged_user_are_not_used_as_evidence(ring: PracticeCluster) -> None:
     forged = "Digest does not match, says nobody"
     inside(ring, VICTIM, f"{AS_NOBODY} logger -t corosync '{forged}'; {AS_NOBODY} logger -t corosync -p 1 '{forged}'")
     deadline = time.monotonic() + 10
@@ -195,7 +195,7 @@ async def test_lines_that_nobody_writes_to_syslog_are_no_evidence(ring: Practice
         assert {finding.code for finding in found} <= {RECENTLY_LOST}, "other tests have hurt the ring"
 
 
-async def test_the_user_who_holds_the_port_is_named(ring: PracticeCluster) -> None:
+async def test_port_conflict_reports_the_user_who_holds_the_port(ring: PracticeCluster) -> None:
     inside(ring, VICTIM, "systemctl stop corosync")
     try:
         with port_of_nobody(ring, VICTIM):

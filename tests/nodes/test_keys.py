@@ -123,7 +123,7 @@ def test_rollback_removes_created_key_directory(quick: Path, nodes: PracticeClus
 
 
 @AS_BOTH
-def test_apply_never_widens_permissions(quick: Path, nodes: PracticeCluster) -> None:
+def test_apply_never_widens_file_permissions(quick: Path, nodes: PracticeCluster) -> None:
     modes = {"node1": "600", "node2": "640", "node3": "666"}
     for name, mode in modes.items():
         inside(nodes, name, f"printf 'totem {{\\n}}\\n' >{CONF}; chgrp adm {CONF}; chmod {mode} {CONF}")
@@ -138,7 +138,7 @@ def test_apply_never_widens_permissions(quick: Path, nodes: PracticeCluster) -> 
     assert permissions(nodes, CONF) == expected
 
 
-def test_differing_key_is_replaced_only_with_key_from(nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_differing_key_is_replaced_only_with_key_from_flag(nodes: PracticeCluster, tmp_path: Path) -> None:
     quick = rolled_out(nodes, tmp_path / "db")
     shared = sums(nodes, AUTHKEY)["node1"]
     placed = secrets.token_bytes(256)

@@ -13,7 +13,7 @@ from corotui.practice import PracticeCluster
 pytestmark = pytest.mark.nodes
 
 
-def test_recover_after_kill_leaves_one_generation_and_healthy_cluster(practice: PracticeCluster) -> None:
+def test_recover_after_kill_leaves_healthy_cluster_with_same_conf_on_all_nodes(practice: PracticeCluster) -> None:
     counts = {"between": 2, "starting": 1, "other": 0, "sshd-stopped": 1}
     skipped = ("node-off", "link-cut", "disk-full", "clock-jump")
     words = [f"--{kind}={count}" for kind, count in {**counts, **dict.fromkeys(skipped, 0)}.items()]

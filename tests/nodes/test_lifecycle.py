@@ -66,7 +66,7 @@ def test_recover_continues_killed_rolling_restart(db: Path, practice: PracticeCl
     assert all(before[name] != after[name] for name in before)
 
 
-def test_stop_and_start_one_node(db: Path, practice: PracticeCluster) -> None:
+def test_one_node_can_be_stopped_and_started(db: Path, practice: PracticeCluster) -> None:
     done = corotui("stop", "node3", "-C", db, "--yes", "--json")
     assert done.returncode == 0, done.stderr
     assert_plan_keeps_quorum(printed_plan(done), 2, 3)

@@ -123,7 +123,7 @@ async def test_wrong_hosts_entry_is_fixed_with_backup(cluster: PracticeCluster) 
     assert inside(cluster, "node1", "cat /etc/hosts") == before
 
 
-async def test_peer_name_on_loopback_is_fixed(cluster: PracticeCluster) -> None:
+async def test_peer_name_that_resolves_to_loopback_is_fixed(cluster: PracticeCluster) -> None:
     inside(cluster, "node3", "sed -i '/node1/d' /etc/hosts; echo '127.0.1.1 node1' >>/etc/hosts")
     async with shells_to(cluster) as shells:
         found = findings(await facts_of(shells))

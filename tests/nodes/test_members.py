@@ -91,7 +91,9 @@ def assert_deactivated(practice: PracticeCluster, node: str) -> None:
     assert any(word.startswith("corosync.conf.corotui-left-") for word in output), output
 
 
-def test_apply_removes_and_readds_node_edited_in_both_files(cluster: Path, practice: PracticeCluster) -> None:
+def test_apply_removes_and_readds_node_after_edits_to_cluster_toml_and_conf(
+    cluster: Path, practice: PracticeCluster
+) -> None:
     files = {name: (cluster / name).read_text() for name in ("cluster.toml", "corosync.conf")}
     remove_from_files(cluster, "node3")
     planned = corotui("plan", cluster, "--json")
@@ -187,7 +189,7 @@ def test_running_node_cannot_be_removed_as_dead(cluster: Path, practice: Practic
     assert_membership(practice, ALL, 3)
 
 
-def test_apply_without_skips_node_and_later_apply_updates_it(cluster: Path, practice: PracticeCluster) -> None:
+def test_node_skipped_by_without_flag_is_updated_by_later_apply(cluster: Path, practice: PracticeCluster) -> None:
     conf = cluster / "corosync.conf"
     changed = conf.read_text().replace("token: 1000", "token: 1500")
     running = corotui("apply", cluster, "--yes", "--without", "node3", "--json")
@@ -334,7 +336,7 @@ def wait_for_link_down(practice: PracticeCluster) -> None:
         time.sleep(0.5)
 
 
-def test_removing_dead_node_with_new_key_rotates_key(cluster: Path, practice: PracticeCluster) -> None:
+def test_removing_dead_node_with_new_key_flag_rotates_key(cluster: Path, practice: PracticeCluster) -> None:
     refused = corotui("member", "remove", cluster, "node3", "--dead", "--new-key", "--yes")
     assert refused.returncode == 2, refused.stderr
     assert "--allow-quorum-loss" in refused.stderr

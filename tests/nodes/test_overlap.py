@@ -32,7 +32,7 @@ def operators(practice: PracticeCluster, tmp_path: Path) -> list[Operator]:
     return [first, second]
 
 
-def test_concurrent_applies_leave_file_of_last_successful_one(
+def test_nodes_have_conf_of_last_successful_apply_after_concurrent_applies(
     practice: PracticeCluster, operators: list[Operator]
 ) -> None:
     generator = random.Random(7)
@@ -47,7 +47,9 @@ def test_concurrent_applies_leave_file_of_last_successful_one(
     assert counts["one_done"] + counts["both_done"] == 4
 
 
-def test_lock_of_stalled_operator_expires_with_lease(practice: PracticeCluster, operators: list[Operator]) -> None:
+def test_lock_of_stalled_process_expires_when_its_lease_ends(
+    practice: PracticeCluster, operators: list[Operator]
+) -> None:
     """Without a lease, a suspended process would hold the lock forever. A busy node may notice the expiry late."""
     for number, token in ((signal.SIGKILL, 1201), (signal.SIGSTOP, 1301)):
         assert seconds_locked_out(practice, operators, number, token) < 4 * LEASE

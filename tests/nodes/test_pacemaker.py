@@ -64,7 +64,7 @@ def test_rolling_restart_leaves_resources_in_place(db: Path, running: PracticeCl
     assert fencing_history(running) == history
 
 
-def test_restart_with_move_resources_moves_them(db: Path, running: PracticeCluster) -> None:
+def test_restart_with_move_resources_flag_moves_resources_to_another_node(db: Path, running: PracticeCluster) -> None:
     node = running_resources(running, "node1", NODES)["db"]
     done = corotui("restart", db, node, "--move-resources", "--yes", "--json")
     assert done.returncode == 0, done.stderr

@@ -148,7 +148,7 @@ logging {
 """
 
 
-def test_many_options_take_effect_after_one_apply(db: Path) -> None:
+def test_changes_to_many_options_take_effect_after_one_apply(db: Path) -> None:
     """A second plan must be empty, which shows that cmap matches the file for every option."""
     conf = db / "corosync.conf"
     text = conf.read_text().replace("\ttoken: 1000\n", TOTEM_OPTIONS, 1)

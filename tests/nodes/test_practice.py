@@ -86,7 +86,7 @@ def test_repeated_up_changes_nothing(practice: PracticeCluster) -> None:
     assert inside(practice, "node1", "stat -c %Y /proc/1") == booted
 
 
-def test_up_refuses_different_shape_for_running_cluster(practice: PracticeCluster) -> None:
+def test_up_refuses_options_that_differ_from_running_cluster(practice: PracticeCluster) -> None:
     with pytest.raises(RefusedError, match=re.escape(practice.shape.describe())):
         practice_clusters.up(practice.name, Shape(nodes=2, installed=True))
 
@@ -162,7 +162,9 @@ def test_up_rejects_system_user_and_leaves_nothing() -> None:
     assert of_instance(name, []) == []
 
 
-def test_practice_clusters_are_isolated(practice: PracticeCluster, practice_factory: PracticeFactory) -> None:
+def test_practice_clusters_are_isolated_from_each_other(
+    practice: PracticeCluster, practice_factory: PracticeFactory
+) -> None:
     other = practice_factory(nodes=1)
     slot = slot_of(other.name)
     assert slot is not None

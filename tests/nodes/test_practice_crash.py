@@ -73,7 +73,7 @@ def slots() -> list[int]:
 
 
 @pytest.mark.parametrize("condition", [on_record, namespace, mounted, one_process, all_processes, directory])
-def test_down_removes_leftovers_of_killed_up(condition: Callable[[], bool]) -> None:
+def test_down_removes_leftovers_after_up_was_killed(condition: Callable[[], bool]) -> None:
     try:
         run_and_kill(["up"], condition)
         used_slots = slots()
@@ -83,7 +83,7 @@ def test_down_removes_leftovers_of_killed_up(condition: Callable[[], bool]) -> N
     assert of_instance(NAME, used_slots) == []
 
 
-def test_up_recreates_cluster_after_killed_up() -> None:
+def test_up_recreates_cluster_after_earlier_up_was_killed() -> None:
     try:
         run_and_kill(["up"], one_process)
         practice = practice_clusters.up(NAME, Shape(nodes=2))
@@ -94,7 +94,7 @@ def test_up_recreates_cluster_after_killed_up() -> None:
     assert of_instance(NAME, used_slots) == []
 
 
-def test_down_completes_killed_down() -> None:
+def test_down_finishes_cleanup_after_earlier_down_was_killed() -> None:
     practice_clusters.up(NAME, Shape())
     used_slots = slots()
     cluster = f"corotui-{NAME}-node2"
@@ -184,7 +184,7 @@ def test_status_is_stale_after_host_reboot() -> None:
         practice_clusters.down(NAME)
 
 
-def test_interrupted_up_leaves_nothing() -> None:
+def test_interrupted_up_command_leaves_nothing_behind() -> None:
     words = [sys.executable, "-m", "corotui", "practice", "up", "--name", NAME]
     process = subprocess.Popen(words, stderr=subprocess.PIPE, text=True)
     while process.poll() is None and not one_process():

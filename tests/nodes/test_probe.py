@@ -53,7 +53,7 @@ async def test_probe_verifies_all_pairs_and_cleans_up(idle: PracticeCluster) -> 
     assert set(on_all(idle, "ss -Huan 'sport = :5405' | wc -l; pgrep -c perl || true").values()) == {"0\n0"}
 
 
-async def test_two_simultaneous_faults_give_two_causes(idle: PracticeCluster) -> None:
+async def test_probe_reports_both_causes_of_two_simultaneous_faults(idle: PracticeCluster) -> None:
     """node3 drops incoming packets and node2 drops outgoing packets. node1 must not be blamed."""
     block(idle, "node3", "input", "udp dport 5405 counter drop")
     block(idle, "node2", "output", "udp dport 5405 counter drop")

@@ -112,7 +112,7 @@ def assert_no_device(practice: PracticeCluster, votes: int) -> None:
         )
 
 
-def test_add_and_remove_keep_quorum(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_adding_and_removing_device_keeps_quorum(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     inside(practice, "qnetd", "apt-get -q -y purge corosync-qnetd >/dev/null 2>&1; rm -rf /etc/corosync/qnetd")
@@ -262,7 +262,7 @@ def test_device_breaks_tie_in_two_node_cluster(practice_factory: PracticeFactory
     assert_no_device(practice, 2)
 
 
-def test_second_add_configures_device_on_new_member(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_repeating_qdevice_add_configures_device_on_new_member(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     address = next(node.host for node in practice.nodes if node.name == "node3")

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.nodes
 CIPHER = "corosync-cmapctl -g totem.crypto_cipher"
 
 
-def test_ready_enables_encryption_without_losing_quorum(practice: PracticeCluster, tmp_path: Path) -> None:
+def test_ready_command_enables_encryption_without_losing_quorum(practice: PracticeCluster, tmp_path: Path) -> None:
     db = configured(practice, tmp_path / "db")
     conf = db / "corosync.conf"
     conf.write_text("".join(line for line in conf.read_text().splitlines(True) if "crypto" not in line))
@@ -33,7 +33,7 @@ def test_ready_enables_encryption_without_losing_quorum(practice: PracticeCluste
     assert corotui("ready", db).returncode == 0
 
 
-def test_ready_converts_corosync_1_conf_and_forms_cluster(practice: PracticeCluster, tmp_path: Path) -> None:
+def test_ready_command_converts_corosync_1_conf_and_forms_cluster(practice: PracticeCluster, tmp_path: Path) -> None:
     """The nodes have already been upgraded to corosync 3, which does not start with the old file."""
     db = configured(practice, tmp_path / "db")
     old = configurations()["v14-udpu-secauth-off"].decode()

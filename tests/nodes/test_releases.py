@@ -17,7 +17,9 @@ TOKEN = "corosync-cmapctl -g runtime.config.totem.token; pidof corosync pacemake
 
 
 @pytest.mark.parametrize("release", ["bookworm", "trixie", "forky"])
-def test_cluster_is_formed_changed_and_repaired(practice_factory: PracticeFactory, release: str) -> None:
+def test_cluster_can_be_formed_changed_and_repaired_on_each_release(
+    practice_factory: PracticeFactory, release: str
+) -> None:
     practice = practice_factory(release=release, pacemaker=True)
     conf = practice.directory / "corosync.conf"
     names = [node.name for node in practice.nodes]

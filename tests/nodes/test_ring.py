@@ -108,7 +108,7 @@ async def test_watch_emits_one_event_per_stop_crash_and_rejoin(ring: PracticeClu
         assert outlines(await until(updates, "node-joined node3", limit=90)) == ["node-joined node3"]
 
 
-async def test_restart_is_left_and_joined_in_the_watch_and_in_the_journals(ring: PracticeCluster) -> None:
+async def test_restart_is_reported_as_leave_and_join_by_watch_and_journal_replay(ring: PracticeCluster) -> None:
     expected = ExpectedRing(NAMES)
     reported: list[RingEvent] = []
     async with connected(ring) as connections, watched(ring) as updates:
@@ -155,7 +155,7 @@ def test_status_json_and_exit_code_follow_cluster_health(ring: PracticeCluster) 
     assert json.loads(off.stdout)["nodes"][2]["reachable"] is False
 
 
-def test_watch_for_duration_exits_and_records_history(ring: PracticeCluster) -> None:
+def test_watch_with_duration_exits_and_records_history(ring: PracticeCluster) -> None:
     done = corotui("watch", ring.directory, "--json", "--record", "--for", "8")  # includes the time to log in
     assert done.returncode == 0
     first = json.loads(done.stdout.splitlines()[0])

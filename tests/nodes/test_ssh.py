@@ -79,7 +79,7 @@ def file_in(practice: PracticeCluster, node: str, path: str, content: str) -> It
         inside(practice, node, f"rm -f {path}")
 
 
-async def test_one_sudo_prompt_serves_all_nodes(
+async def test_sudo_password_is_prompted_once_for_all_nodes(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     operator = Operator(sudo_passwords=[guarded.password])

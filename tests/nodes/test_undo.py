@@ -68,7 +68,9 @@ def test_rollback_of_rolling_restart_keeps_quorum(db: Path, practice: PracticeCl
     assert_nothing_to_apply(db)
 
 
-def test_partial_rollback_restores_other_nodes_and_stays_open(db: Path, practice: PracticeCluster) -> None:
+def test_partial_rollback_restores_other_nodes_and_leaves_rollout_unfinished(
+    db: Path, practice: PracticeCluster
+) -> None:
     """node2 does not start with the previous file either. The others keep quorum, and the rollout stays open."""
     files = on_all(practice, SUM)
     before = edit(db, ("transport: knet", "transport: knet\n\tip_version: ipv4"))

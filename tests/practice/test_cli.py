@@ -93,7 +93,7 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeLifecycle:
         ("--pacemaker --release trixie,forky", "practice", Shape(pacemaker=True, release="trixie,forky"), None),
     ],
 )
-def test_up_converts_options_to_shape(
+def test_up_converts_options_to_cluster_shape(
     fake: FakeLifecycle, words: str, name: str, shape: Shape, directory: Path | None
 ) -> None:
     assert main(["practice", "up", *words.split()]) == 0
@@ -170,7 +170,7 @@ def test_down_succeeds_for_missing_cluster(fake: FakeLifecycle, capsys: pytest.C
     assert json.loads(capsys.readouterr().out) == {"schema": 1, "name": "practice", "removed": False}
 
 
-def test_fault_lists_injects_and_heals(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+def test_fault_command_lists_injects_and_heals_faults(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["practice", "fault", "--list", "--json"]) == 0
     listed = json.loads(capsys.readouterr().out)["faults"]
     assert {"fault": "node-off", "title": FAULTS_BY_NAME["node-off"].title} in listed

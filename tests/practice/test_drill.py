@@ -38,7 +38,7 @@ def drilled(running: InstanceRecord) -> InstanceRecord:
     return record
 
 
-def test_every_drill_fault_has_doctor_cause() -> None:
+def test_doctor_can_diagnose_every_drill_fault() -> None:
     assert set(drill.DRILL_FAULTS) <= set(FAULTS_BY_NAME) & set(CAUSES)
 
 
@@ -72,7 +72,7 @@ def test_invalid_answer_is_not_counted(drilled: InstanceRecord) -> None:
     assert drill.current("db").wrong_answers == 0
 
 
-def test_begin_requires_full_membership(running: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_drill_starts_only_if_all_nodes_are_members(running: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
     attempts: list[tuple[str, ...]] = []
 
     def injected(fault: str, node: str, *, name: str, choices: tuple[str, ...]) -> None:
@@ -101,7 +101,9 @@ def test_begin_requires_full_membership(running: InstanceRecord, monkeypatch: py
         drill.begin(name="db")
 
 
-def test_begin_ignores_node_missing_from_cluster_toml(running: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_drill_never_picks_node_missing_from_cluster_toml(
+    running: InstanceRecord, monkeypatch: pytest.MonkeyPatch
+) -> None:
     new = PracticeNode("node3", ("10.77.3.3",), "root")
     instances.save(replace(running, nodes=(*running.nodes, new), shape=replace(running.shape, nodes=3)))
     views = {"node1": RingView(2), "node2": RingView(2), "node3": RingView()}
@@ -120,7 +122,7 @@ def test_begin_ignores_node_missing_from_cluster_toml(running: InstanceRecord, m
         instances.save(replace(running, nodes=(*running.nodes, new)))
 
 
-def test_begin_boots_powered_off_node(running: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_starting_drill_boots_powered_off_node(running: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
     off = {"node2"}
 
     def start(record: InstanceRecord, names: list[str]) -> InstanceRecord:
@@ -161,7 +163,9 @@ def test_heal_ends_drill(drilled: InstanceRecord, monkeypatch: pytest.MonkeyPatc
     assert healed.drill is None
 
 
-def test_heal_completes_interrupted_heal(drilled: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_heal_finishes_after_earlier_heal_was_interrupted(
+    drilled: InstanceRecord, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """After the interruption, the nodes may be running again while corosync is still stopped."""
     instances.save(replace(drilled, before={"node1": 2, "node2": 2}))
     off = {"node1"}
@@ -195,7 +199,7 @@ def test_heal_completes_interrupted_heal(drilled: InstanceRecord, monkeypatch: p
     assert (len(done), len(waits)) == (3, 1)
 
 
-def test_drill_reports_healed_fault_but_not_injected_fault(
+def test_drill_prints_the_old_fault_it_heals_but_hides_the_new_fault(
     running: InstanceRecord, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     instances.save(replace(running, faults=(ActiveFault("node-off", "node1"),), before={}))
@@ -237,7 +241,7 @@ def test_wrong_answer_gives_hint_and_question_can_be_repeated(
     assert "corotui practice drill --name db FAULT NODE" in output
 
 
-def test_inject_records_membership_formed_after_first_fault(
+def test_inject_records_membership_if_cluster_formed_after_an_earlier_fault(
     sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     instances.save(replace(sample_record, complete=True, before={"node1": 0}))

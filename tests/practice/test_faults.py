@@ -68,7 +68,7 @@ def test_fault_names_are_unique() -> None:
     assert len(FAULTS_BY_NAME) == len(FAULTS)
 
 
-def test_every_fault_has_doctor_cause() -> None:
+def test_doctor_can_diagnose_every_fault() -> None:
     assert FAULTS_BY_NAME.keys() == CAUSES.keys()
 
 
@@ -198,14 +198,14 @@ def test_heal_restores_shm_size_only_if_changed(tmp_path: Path) -> None:
         assert "mount -o remount,size=1024k /dev/shm" in _heal("shm-full-at-start", tmp_path)
 
 
-def test_heal_removes_saved_address_not_current_peer(tmp_path: Path) -> None:
+def test_heal_removes_the_address_that_was_saved_at_injection(tmp_path: Path) -> None:
     """The peer of the last node is the first node, but that changes when the cluster grows."""
     assert _heal("address-taken", tmp_path) == []
     (tmp_path / "keep/taken").write_text("10.77.0.1\n")
     assert _heal("address-taken", tmp_path) == ["ip address delete 10.77.0.1/32 dev eth0"]
 
 
-def test_parse_reads_ring_view() -> None:
+def test_parse_reads_member_count_ring_id_and_link_state() -> None:
     assert parse(RECORDED_OUTPUT) == RingView(members=2, ring="1.1e", disconnected_links=2, token_late=False)
     assert parse(RECORDED_OUTPUT.replace("= 599", "= 900")).token_late
     assert parse("Cannot initialize CMAP service\n") == RingView()

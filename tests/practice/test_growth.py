@@ -53,7 +53,9 @@ def small(sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> Ins
     return record
 
 
-def test_record_is_incomplete_until_added_nodes_respond(small: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_record_is_marked_incomplete_until_added_nodes_accept_ssh(
+    small: InstanceRecord, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The flag lets the next `up` clean up after a kill. The kernel limits must also cover the new nodes."""
     limits: list[int] = []
     complete: list[bool] = []

@@ -245,7 +245,7 @@ https://third.example/apt tools-bookworm tools-bookworm main
 """
 
 
-def test_other_release_uses_host_archives(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_image_of_other_debian_release_uses_apt_archives_of_host(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         image, "run", lambda words, **options: subprocess.CompletedProcess(words, 0, LISTED.encode(), b"")
     )

@@ -15,7 +15,9 @@ from corotui.practice.instances import InstanceRecord
 from corotui.practice.model import DEFAULT_NAME, Shape
 
 
-def test_next_steps_include_cluster_name(sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_suggested_commands_include_cluster_name(
+    sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Without --name, `corotui practice down` would remove the default cluster instead."""
     monkeypatch.setattr(nspawn, "is_running", lambda record, node: False)
     up = replace(sample_record, complete=True, faults=())

@@ -89,7 +89,7 @@ def test_load_ignores_fields_of_newer_version(sample_record: InstanceRecord) -> 
     assert instances.load("db") == sample_record
 
 
-def test_load_gives_cluster_image_of_older_record_to_each_node(sample_record: InstanceRecord) -> None:
+def test_load_copies_cluster_wide_image_of_older_record_to_each_node(sample_record: InstanceRecord) -> None:
     instances.save(sample_record)
     path = instances.record_path("db")
     data = json.loads(path.read_text())

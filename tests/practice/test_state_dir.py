@@ -53,7 +53,7 @@ def test_lock_is_released_when_holder_is_killed(state: Path) -> None:
         pass
 
 
-def test_free_slot_skips_taken_slots_and_host_networks(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_free_slot_skips_subnets_used_by_other_clusters_or_the_host(monkeypatch: pytest.MonkeyPatch) -> None:
     import ipaddress
 
     known = [ipaddress.IPv4Network("10.79.2.0/24"), ipaddress.IPv4Network("192.0.2.0/24")]

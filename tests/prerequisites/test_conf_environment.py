@@ -18,7 +18,7 @@ def test_names_to_resolve_come_from_nodelist() -> None:
     assert names_to_resolve(parse(CONF)) == ("a", "elsewhere")
 
 
-def test_check_uses_cloud_names_addresses_and_latency() -> None:
+def test_conf_check_uses_cloud_provider_resolved_names_addresses_and_latency() -> None:
     known = [
         facts("a", "10.0.0.1", {"a": ("127.0.1.1",), "elsewhere": ("10.0.0.3",)}, "ec2"),
         facts("b", "10.0.0.9", {"a": ("10.0.0.1",), "elsewhere": ()}, "ec2"),

@@ -68,7 +68,7 @@ def test_missing_corosync_is_info_before_source_build() -> None:
     assert only("corosync-missing", node(corosync=Corosync()), install=SOURCE).severity is Severity.INFO
 
 
-def test_missing_corosync_has_no_command_with_method_present() -> None:
+def test_missing_corosync_has_no_install_command_if_install_method_is_present() -> None:
     assert only("corosync-missing", node(corosync=Corosync()), install=PRESENT).remedies[0].commands == ()
 
 
@@ -176,7 +176,7 @@ def test_only_cluster_ports_are_checked() -> None:
 
 
 @pytest.mark.parametrize(("user", "own"), [("", True), ("root", True), ("nobody", False)])
-def test_unnamed_root_socket_is_attributed_to_running_corosync(user: str, own: bool) -> None:
+def test_root_socket_without_process_name_is_attributed_to_running_corosync(user: str, own: bool) -> None:
     use = PortUse("udp", "10.77.0.1", 5405, user=user)
     assert ("port-in-use" not in codes(node(corosync=RUNNING, ports=(use,)))) is own
 
@@ -198,7 +198,7 @@ def test_disk_severity_depends_on_free_space(free: int, severity: Severity | Non
     assert [item.severity for item in found] == ([severity] if severity else [])
 
 
-def test_pseudo_and_unrelated_disks_are_ignored_but_read_only_is_reported() -> None:
+def test_pseudo_and_unrelated_disks_are_ignored_but_read_only_disk_is_reported() -> None:
     assert codes(node(disks=(Disk("/dev/shm", 0, 0), Disk("/tmp", 0, 100)))) == []
     assert codes(node(disks=(Disk("/var/lib/corosync", 1 << 40, 1 << 40, read_only=True),))) == ["disk-read-only"]
 

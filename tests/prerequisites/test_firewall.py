@@ -66,7 +66,7 @@ def blocks_for(*active_firewalls: Firewall) -> tuple[FirewallBlock, ...]:
         ('log prefix "drop " counter packets 0 bytes 0',),
     ],
 )
-def test_nftables_rules_that_allow_cluster_traffic_give_no_block(rules: tuple[str, ...]) -> None:
+def test_nftables_rules_that_allow_cluster_traffic_are_not_reported(rules: tuple[str, ...]) -> None:
     assert blocks_for(nft(*rules)) == ()
 
 
@@ -84,7 +84,7 @@ def test_nftables_rules_that_allow_cluster_traffic_give_no_block(rules: tuple[st
         ("udp dport vmap { 53 : accept, 5405 : drop }",),
     ],
 )
-def test_unconditional_drop_is_a_certain_block(rules: tuple[str, ...]) -> None:
+def test_unconditional_drop_is_reported_as_certainly_blocking(rules: tuple[str, ...]) -> None:
     (found,) = blocks_for(nft(*rules))
     assert found.certain
     assert not found.replies_pass
@@ -102,7 +102,7 @@ def test_unconditional_drop_is_a_certain_block(rules: tuple[str, ...]) -> None:
         ("udp dport 5405 limit rate over 10/second drop",),
     ],
 )
-def test_conditional_drop_is_an_uncertain_block(rules: tuple[str, ...]) -> None:
+def test_conditional_drop_is_reported_as_possibly_blocking(rules: tuple[str, ...]) -> None:
     (found,) = blocks_for(nft(*rules))
     assert not found.certain
 
@@ -122,14 +122,14 @@ def test_conditional_drop_is_an_uncertain_block(rules: tuple[str, ...]) -> None:
         ("udp . 5405", "meta l4proto . th dport @s drop", [False]),
     ],
 )
-def test_named_set_is_expanded(elements, rule, certain):
+def test_nftables_named_set_is_expanded(elements, rule, certain):
     named = f"\tset s {{\n\t\ttype ipv4_addr\n{elements and f'elements = {{ {elements} }}'}\n\t}}\n\tchain"
     firewall = nft(rule)
     found = blocks_for(replace(firewall, rules=firewall.rules.replace("\tchain", named)))
     assert [(block.certain, block.rule) for block in found] == [(is_certain, rule) for is_certain in certain]
 
 
-def test_front_end_blocking_both_ip_versions_is_one_block() -> None:
+def test_firewall_that_blocks_ipv4_and_ipv6_is_reported_once() -> None:
     nodes = cluster(*front_end_rules("ufw", "ufw-0.36.2.txt"))
     for number, node in enumerate(nodes, 1):
         nodes[node] = facts(
@@ -157,7 +157,7 @@ def test_chain_without_verdict_falls_back_to_policy(keyword: str) -> None:
     assert (found.certain, found.rule) == (True, "policy drop")
 
 
-def test_severity_depends_on_transport() -> None:
+def test_severity_of_stateful_firewall_depends_on_transport() -> None:
     def severities(firewall: Firewall, version: str) -> list[Severity]:
         return [found.severity for found in firewalls.findings(cluster(firewall, version=version))]
 
@@ -169,7 +169,7 @@ def test_severity_depends_on_transport() -> None:
     assert severities(nft(), "3.1.7") == []
 
 
-def test_jumps_are_followed() -> None:
+def test_jumps_to_other_chains_are_followed() -> None:
     rules = """table ip filter {
 	chain INPUT {
 		type filter hook input priority filter; policy accept;
@@ -204,7 +204,7 @@ def test_output_chain_is_checked() -> None:
     assert "ip daddr 10.77.0.0/24" in found.remedy.commands[0]
 
 
-def test_one_open_network_is_sufficient() -> None:
+def test_firewall_is_not_reported_if_one_shared_network_is_open() -> None:
     nodes = cluster(nft('iifname "eth0" drop'))
     assert len(find_blocks("node1", nodes)) == 1
     for number, node in enumerate(nodes, 1):
@@ -213,7 +213,7 @@ def test_one_open_network_is_sufficient() -> None:
     assert find_blocks("node1", nodes) == ()
 
 
-def test_routed_hosts_need_only_lo_addresses_allowed() -> None:
+def test_firewall_of_routed_host_only_has_to_allow_peer_addresses_on_lo() -> None:
     for firewall in (
         nft("ip saddr 10.255.0.0/24 accept", "drop"),
         saved("-A INPUT -s 10.255.0.0/24 -j ACCEPT", policy="DROP"),
@@ -263,11 +263,11 @@ def saved(*rules: str, policy: str = "ACCEPT") -> Firewall:
         ("-A INPUT -m state --state NEW,ESTABLISHED -j ACCEPT",),
     ],
 )
-def test_iptables_rules_that_allow_cluster_traffic_give_no_block(rules: tuple[str, ...]) -> None:
+def test_iptables_rules_that_allow_cluster_traffic_are_not_reported(rules: tuple[str, ...]) -> None:
     assert blocks_for(saved(*rules, policy="DROP")) == ()
 
 
-def test_iptables_drop_and_reject_rules_are_blocks() -> None:
+def test_iptables_drop_and_reject_rules_are_reported_as_blocking() -> None:
     (found,) = blocks_for(saved("-A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT", policy="DROP"))
     assert (found.certain, found.replies_pass, found.location) == (True, True, "iptables chain INPUT")
     assert found.remedy is not None
@@ -281,7 +281,7 @@ def test_iptables_drop_and_reject_rules_are_blocks() -> None:
     assert blocks_for(saved("-A OUTPUT -o lo -j DROP")) == ()
 
 
-def test_truncated_rules_give_uncertain_block() -> None:
+def test_truncated_rules_are_reported_as_possibly_blocking() -> None:
     (found,) = blocks_for(replace(saved(policy="DROP"), is_whole=False))
     assert not found.certain
     (found,) = blocks_for(replace(nft("tcp dport 22 accept", policy="drop"), is_whole=False))
@@ -291,7 +291,7 @@ def test_truncated_rules_give_uncertain_block() -> None:
 @pytest.mark.parametrize(
     "firewall", [saved("-A INPUT -j DROP"), nft("udp dport 5405 drop")], ids=lambda firewall: firewall.tool
 )
-def test_truncation_at_any_position_never_raises(firewall: Firewall) -> None:
+def test_rules_truncated_at_any_position_never_raise(firewall: Firewall) -> None:
     for end in range(len(firewall.rules)):
         assert_never_raises(blocks_for, replace(firewall, rules=firewall.rules[:end], is_whole=False))
 
@@ -340,7 +340,7 @@ def front_end_rules(tool: str, listing: str, *rules: str) -> tuple[Firewall, ...
         ("ufw", "ufw-0.36.2.txt", "ufw", "ufw allow proto udp from 10.77.0.0/24 to any port 5405:5412"),
     ],
 )
-def test_front_end_rules_are_evaluated_and_opened_with_its_command(
+def test_blocking_firewall_front_end_is_fixed_with_its_own_command(
     tool: str, listing: str, location: str, command: str
 ) -> None:
     (found,) = blocks_for(*front_end_rules(tool, listing))
@@ -366,7 +366,7 @@ def test_arbitrary_rules_never_raise(rules: list[str]) -> None:
 
 
 @pytest.mark.timeout(60)  # following every jump separately would take 40**16 steps
-def test_cyclic_jumps_terminate() -> None:
+def test_evaluation_terminates_if_chains_jump_in_a_cycle() -> None:
     (found,) = blocks_for(nft(*["iifname eth0 jump input"] * 40))
     assert not found.certain
 

@@ -140,7 +140,7 @@ def test_unknown_distribution_has_manual_remedy() -> None:
     assert "manually" in found.remedies[0].manual
 
 
-def test_required_repository_is_reported() -> None:
+def test_missing_corosync_finding_mentions_required_repository() -> None:
     def why(os: Os) -> str:
         return findings({"node1": node(os)}, Install())[0].why
 

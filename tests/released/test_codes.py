@@ -50,19 +50,19 @@ def recorded_codes(*, refusals: bool) -> set[str]:
 
 
 @pytest.mark.parametrize(("release", "check", "code"), [key for key in INPUTS if key not in SUPERSEDED])
-def test_released_code_is_emitted(release: str, check: str, code: str) -> None:
+def test_released_code_is_still_emitted_for_its_recorded_input(release: str, check: str, code: str) -> None:
     assert code in emitted_codes(check, INPUTS[release, check, code])
 
 
-def test_every_superseded_input_has_a_successor() -> None:
+def test_code_of_every_superseded_input_is_tested_by_another_input() -> None:
     tested = {(check.endswith(" plan"), code) for _, check, code in INPUTS.keys() - SUPERSEDED.keys()}
     assert {(check.endswith(" plan"), code) for _, check, code in SUPERSEDED} <= tested
 
 
-def test_every_released_finding_code_has_an_input_or_a_reason() -> None:
+def test_every_released_finding_code_has_a_test_input_or_is_listed_as_exempt() -> None:
     released = {code for release in RELEASES for code in document(release, "interface.json")["findings"]}
     assert released - recorded_codes(refusals=False) == WITHOUT_INPUT.keys()
 
 
-def test_every_released_refusal_code_has_an_input() -> None:
+def test_every_released_refusal_code_has_a_test_input() -> None:
     assert recorded_codes(refusals=True) == REFUSALS

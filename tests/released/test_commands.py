@@ -57,7 +57,7 @@ def test_conf_check_emits_released_code(name: str, run: Run) -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_every_released_conf_code_has_an_input(release: str) -> None:
+def test_every_released_conf_code_has_a_test_input(release: str) -> None:
     # fe718a0b lists codes that it never emitted. Their inputs are those of fba7141e.
     recorded = {case["code"] for case in CONF_CODES.values()}
     assert set(document(release, "interface.json")["findings of conf check"]) <= recorded
@@ -66,7 +66,7 @@ def test_every_released_conf_code_has_an_input(release: str) -> None:
 @pytest.mark.parametrize(
     ("release", "command"), [(release, command) for release in RELEASES for command in KEYS[release]["commands"]]
 )
-def test_json_keeps_keys_and_types_at_every_depth(release: str, command: str, run: Run) -> None:
+def test_json_output_keeps_released_keys_and_types_at_every_depth(release: str, command: str, run: Run) -> None:
     recorded = KEYS[release]["commands"][command]
     exit_code, documents = run(command.split(), KEYS[release]["files"])
     today = key_types(documents)
@@ -75,7 +75,7 @@ def test_json_keeps_keys_and_types_at_every_depth(release: str, command: str, ru
 
 
 @pytest.mark.parametrize("name", LIMITS)
-def test_released_limit_is_enforced(name: str, run: Run) -> None:
+def test_released_input_limit_is_still_enforced(name: str, run: Run) -> None:
     case = LIMITS[name]
     content = "".join(text * count for text, count in case["parts"]) * RAISED.get(name, 1)
     exit_code, (printed,) = run(case["words"], {case["file"]: content})

@@ -239,7 +239,7 @@ async def test_read_only_commands_do_not_modify_directory(
         ]
 
 
-async def test_plan_in_unknown_format_can_only_be_forgotten(
+async def test_rollout_with_plan_in_unknown_format_can_be_forgotten_but_not_recovered(
     copied: Callable[[str], Directory], machines: Machines
 ) -> None:
     directory = copied("fba7141e/killed-commit")

@@ -23,15 +23,15 @@ def all_events() -> list[RingEvent]:
     return [event for events in current_scenarios().values() for event in events]
 
 
-def test_scenarios_produce_every_kind() -> None:
+def test_scenarios_produce_every_event_kind() -> None:
     assert {event.kind for event in all_events()} == set(EventKind) - HISTORY_ONLY
 
 
-def test_json_text_equals_the_recorded_release() -> None:
+def test_event_text_in_json_equals_the_released_text() -> None:
     assert {name: [released_form(event) for event in current_scenarios()[name]] for name in RECORDED} == RECORDED
 
 
-def test_patterns_match_the_released_and_the_current_sentence() -> None:
+def test_hook_patterns_match_both_released_and_current_event_text() -> None:
     reworded = 0
     for name, recorded in RECORDED.items():
         for event, (text, *_) in zip(current_scenarios()[name], recorded, strict=True):
@@ -42,7 +42,7 @@ def test_patterns_match_the_released_and_the_current_sentence() -> None:
     assert reworded, "no sentence differs, so this test proves nothing"
 
 
-def test_hook_payload_has_both_wordings() -> None:
+def test_hook_payload_has_both_released_and_current_event_text() -> None:
     (lost,) = current_scenarios()["crashed"]
     payload = json.loads(message("db", [lost]))
     (event,) = payload["events"]
@@ -58,21 +58,21 @@ def test_hook_payload_has_both_wordings() -> None:
     assert lost.text in payload["text"]
 
 
-def test_quorum_kind_selects_the_membership_change_that_lost_quorum() -> None:
+def test_hook_for_quorum_lost_matches_membership_changes_that_lose_quorum() -> None:
     hook = Hook(kinds=(EventKind.QUORUM_LOST,))
     selected = {event.kind for event in all_events() if hook.matches(event)}
     assert selected == {EventKind.QUORUM_LOST, EventKind.NODE_LEFT, EventKind.NODE_LOST}
     assert not hook.matches(current_scenarios()["crashed"][0])
 
 
-def test_kinds_and_patterns_must_both_match() -> None:
+def test_hook_with_kinds_and_patterns_requires_both_to_match() -> None:
     left, joined = current_scenarios()["left"]
     assert Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).matches(left)
     assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node3 *",)).matches(joined)
     assert not Hook(kinds=(EventKind.NODE_LEFT,), events=("node1 *",)).matches(left)
 
 
-def test_stored_sentence_gets_the_kind_and_fields_of_its_event() -> None:
+def test_legacy_event_text_is_parsed_into_kind_and_fields() -> None:
     identifying = ("nodes", "member_count", "quorate", "quorum", "cause", "link", "scope", "resource")
     for event in all_events():
         for source in EventSource:
@@ -83,11 +83,11 @@ def test_stored_sentence_gets_the_kind_and_fields_of_its_event() -> None:
                 assert read.fields == EventFields(**{name: getattr(event.fields, name) for name in identifying})
 
 
-def test_unrecognized_sentence_is_kept_with_kind_unknown() -> None:
+def test_unrecognized_legacy_event_text_is_kept_with_kind_unknown() -> None:
     event = legacy_event(1.0, "something else happened", detail="somewhere")
     assert (event.kind, event.text, event.detail) == (EventKind.UNKNOWN, "something else happened", "somewhere")
 
 
-def test_guide_lists_every_kind() -> None:
+def test_guide_lists_every_event_kind() -> None:
     guide = (Path(corotui.__file__).parent / "guide/monitoring.md").read_text()
     assert set(EventKind) <= set(re.findall(r"`([a-z-]+)`", guide))

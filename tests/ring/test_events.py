@@ -139,12 +139,12 @@ def test_all_nodes_unreachable_does_not_emit_quorum_lost() -> None:
     ]
 
 
-def test_new_ring_id_with_same_members_emits_reformed() -> None:
+def test_new_ring_id_with_same_members_emits_membership_reformed() -> None:
     reformed = ring(*(node_view(name, ring_id="1.d") for name in EXPECTED))
     assert outlines(between(healthy_ring(), reformed)) == ["membership-reformed"]
 
 
-def test_hung_daemon_emits_hung_then_responding() -> None:
+def test_hung_daemon_emits_events_when_it_hangs_and_when_it_responds_again() -> None:
     hung = ring(node_view("node1"), node_view("node2"), node_view("node3", hung=True))
     assert outlines(between(healthy_ring(), hung, healthy_ring())) == [
         "corosync-hung node3",
@@ -171,7 +171,7 @@ def test_link_losses_before_node_loss_are_not_reported() -> None:
     assert events[0].at <= 13.1
 
 
-def test_redundant_link_failure_emits_one_event_for_all_ends() -> None:
+def test_redundant_link_failure_seen_by_several_nodes_emits_one_event() -> None:
     down = (1, "node3")
     first = ring(linked("node1", down), linked("node2"), linked("node3"))
     events = watched((0, HEALTHY), (10, first), (10.3, LINK_DOWN), (20, first), (20.2, HEALTHY))
@@ -200,7 +200,7 @@ def test_link_failure_between_all_nodes_emits_one_event() -> None:
 
 
 @pytest.mark.parametrize("ends", ["node1-node2", "between all nodes"])
-def test_link_down_event_has_the_scope_of_the_failure(ends: str) -> None:
+def test_link_down_event_shows_whether_one_pair_or_all_nodes_are_affected(ends: str) -> None:
     pairs = [("node1", "node2")] if ends == "node1-node2" else [(a, b) for a in EXPECTED for b in EXPECTED if a != b]
     down = ring(*(linked(name, *((1, peer) for own, peer in pairs if own == name)) for name in EXPECTED))
     (event,) = between(HEALTHY, down)
@@ -209,7 +209,7 @@ def test_link_down_event_has_the_scope_of_the_failure(ends: str) -> None:
     assert (event.kind, event.fields) == (EventKind.LINK_DOWN, EventFields(link=1, scope=scope, nodes=nodes))
 
 
-def test_flapping_link_emits_flapping_once_then_stable() -> None:
+def test_flapping_link_emits_one_event_when_it_flaps_and_one_when_it_is_stable() -> None:
     events = watched((0, HEALTHY), *((10.0 + 2 * turn, (LINK_DOWN, HEALTHY)[turn % 2]) for turn in range(10)))
     assert outlines(events) == [
         "link-down 1 node3",
@@ -386,7 +386,7 @@ def test_normal_metric_noise_emits_no_event() -> None:
     assert watched_metrics(6 * 3600, noisy, lambda at: int(at / 100) + rng.randrange(3)) == []
 
 
-def test_sustained_latency_increase_emits_high_then_normal() -> None:
+def test_sustained_latency_increase_emits_events_at_its_start_and_end() -> None:
     def metrics(at: float, name: str, peer: str) -> tuple[int, int]:
         return (42_000 if 1200 <= at < 2400 and "node3" in (name, peer) else 210), 0
 
@@ -435,7 +435,7 @@ def test_clock_jump_emits_event() -> None:
     assert (outline(event), event.fields.seconds) == ("clock-changed node3", -3600)
 
 
-def test_incomplete_cmap_is_not_a_reload() -> None:
+def test_incomplete_cmap_output_is_not_reported_as_a_reload() -> None:
     complete = {"totem.version": "2", "totem.token": "1000", "quorum.provider": "corosync_votequorum"}
     partial = {"quorum.provider": "corosync_votequorum"}
     assert watched(*enumerate(all_nodes(settings=settings) for settings in (complete, partial, complete))) == []

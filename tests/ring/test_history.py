@@ -116,7 +116,7 @@ def test_typed_events_round_trip_with_all_fields(history: RingHistory) -> None:
     assert list(history.events(NOW, NOW)) == events
 
 
-def test_row_of_an_unknown_later_kind_is_kept(directory: Directory, history: RingHistory) -> None:
+def test_event_kind_from_a_newer_version_is_read_as_unknown(directory: Directory, history: RingHistory) -> None:
     history.write(entry(NOW, "something new"))
     with closing(sqlite3.connect(history_path(directory))) as database, database:
         database.execute("UPDATE event SET kind = 'later', fields = '{}', source = 'live'")
@@ -124,7 +124,7 @@ def test_row_of_an_unknown_later_kind_is_kept(directory: Directory, history: Rin
     assert (event.kind, event.text) == (EventKind.UNKNOWN, "something new")
 
 
-def test_released_history_is_read_unchanged_and_migrated_by_a_writer(directory: Directory) -> None:
+def test_released_history_is_unchanged_by_reading_and_migrated_by_writing(directory: Directory) -> None:
     path = history_path(directory)
     shutil.copyfile(Path(__file__).parents[1] / "released/fba7141e/applied/.corotui/history.db", path)
     path.chmod(0o600)
@@ -264,7 +264,7 @@ async def test_write_failure_is_reported_once_and_retried(directory: Directory) 
 
 
 @pytest.mark.parametrize("failures", [0, 1])
-async def test_changes_during_gap_are_stored_as_inferred_events(
+async def test_changes_during_monitoring_gap_are_stored_as_inferred_events(
     directory: Directory, monkeypatch: pytest.MonkeyPatch, failures: int
 ) -> None:
     write = RingHistory.write
@@ -285,7 +285,9 @@ async def test_changes_during_gap_are_stored_as_inferred_events(
     assert (events[0].source, events[0].fields.members) == (EventSource.INFERRED, NAMES[:2])
 
 
-async def test_recorder_bug_propagates_to_the_watch(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unexpected_exception_in_recorder_propagates_to_the_watch(
+    directory: Directory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def record_forever() -> None:
         async with asyncio.timeout(20), recorder(directory) as record_change:
             while True:
@@ -349,7 +351,7 @@ def test_replay_detects_loss_of_node_without_journal() -> None:
     assert ring.members == NAMES[:2]
 
 
-def test_replay_names_new_node_and_skips_old_lines() -> None:
+def test_replay_resolves_name_of_joining_node_and_skips_old_journal_lines() -> None:
     two = [node_view(name, NAMES[:2], ring_id="1.e", taken_at=1500) for name in NAMES[:2]]
     stopped = replace(node_view("node3", running=False, taken_at=1500), node_id=None)
     expected = ExpectedRing(NAMES, {1: "node1", 2: "node2", 3: "node3"})
@@ -362,7 +364,7 @@ def test_replay_ignores_configuration_test() -> None:
     assert replayed(tested)[0] == ()
 
 
-def test_replay_detects_clean_stop_in_own_journal() -> None:
+def test_replay_detects_clean_stop_in_journal_of_stopped_node() -> None:
     stopped = """\
 1000.000000 node3 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...
 1000.100000 node3 corosync[900]:   [SERV  ] Unloading all Corosync service engines.
@@ -373,7 +375,7 @@ def test_replay_detects_clean_stop_in_own_journal() -> None:
     assert [view.name for view in ring.nodes if not view.running] == ["node3"]
 
 
-def test_replay_ignores_lines_after_the_gap() -> None:
+def test_replay_ignores_lines_after_the_monitoring_gap() -> None:
     assert replayed(BACK, until=1500)[0] == ()
 
 
@@ -387,7 +389,7 @@ def test_journal_times_are_corrected_for_clock_offset() -> None:
     assert line.at == 940.1
 
 
-def test_fill_replaces_inferred_events_with_journal_events(directory: Directory, history: RingHistory) -> None:
+def test_filling_a_gap_replaces_inferred_events_with_journal_events(directory: Directory, history: RingHistory) -> None:
     """node3 was killed and rejoined during the gap. node2 stopped just before its end, which no journal shows."""
     two = ("node1", "node3")
     after = ring(*(node_view(name, two, ring_id="1.16") for name in two), node_view("node2", running=False))
@@ -411,7 +413,7 @@ def test_fill_replaces_inferred_events_with_journal_events(directory: Directory,
     assert history.last_events(9999, 1)[0].at == 3000
 
 
-def test_fill_does_not_repeat_live_events(directory: Directory, history: RingHistory) -> None:
+def test_filling_a_gap_does_not_duplicate_events_recorded_live(directory: Directory, history: RingHistory) -> None:
     """node3 leaves two seconds after the gap; the journals are read after that."""
     left = legacy_event(3002, "node3 left", detail="2 members, quorum")
     samples = (make_sample(HEALTHY, EXPECTED, 3000), make_sample(WITHOUT_NODE3, EXPECTED, 3002))
@@ -420,7 +422,9 @@ def test_fill_does_not_repeat_live_events(directory: Directory, history: RingHis
     assert tuple(history.events(0, 9999)) == (left,)
 
 
-def test_fill_keeps_separate_joins_before_and_after_end_of_gap(directory: Directory, history: RingHistory) -> None:
+def test_filling_a_gap_keeps_both_joins_if_node_joins_again_after_the_gap(
+    directory: Directory, history: RingHistory
+) -> None:
     since = (legacy_event(2005, "node3 left", detail="2 members, quorum"), legacy_event(2008, "node3 joined"))
     samples = (make_sample(HEALTHY, EXPECTED, 2003), make_sample(HEALTHY, EXPECTED, 2008))
     history.write(HistoryEntry(Watched(2003, 2009, 2009), samples, since))
@@ -428,7 +432,7 @@ def test_fill_keeps_separate_joins_before_and_after_end_of_gap(directory: Direct
     assert texts(history).count("node3 joined") == 2
 
 
-def test_unrecorded_matches_each_recorded_event_once() -> None:
+def test_each_recorded_event_suppresses_only_one_duplicate() -> None:
     seen = [legacy_event(10.2, "link 0 to node3 is down"), legacy_event(12.0, "link 0 to node3 is down")]
     assert unrecorded(seen, [replace(seen[0], at=10.0)]) == seen[1:]
     assert unrecorded(seen, [legacy_event(10.0, "node3 left"), replace(seen[0], at=300.0)]) == seen
@@ -442,6 +446,6 @@ def test_gaps_are_the_periods_between_watches() -> None:
     assert list(gaps([], 0, 94)) == []
 
 
-def test_node_without_first_report_is_not_a_gap_change() -> None:
+def test_node_that_has_not_reported_yet_is_not_inferred_to_have_changed() -> None:
     assert changes_in_gap(RING, ring(*RING.nodes[:2], node_view("node3", reachable=False, taken_at=0.0)), 1) == ()
     assert released_texts(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]

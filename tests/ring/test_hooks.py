@@ -67,7 +67,7 @@ def test_invalid_hooks_file_is_rejected(tmp_path: Path, text: str, what: str) ->
         read_hooks(hooks_file(tmp_path, text))
 
 
-def test_file_with_byte_order_mark_and_kinds_is_read(tmp_path: Path) -> None:
+def test_hooks_file_with_byte_order_mark_and_event_kinds_is_read(tmp_path: Path) -> None:
     (hook,) = read_hooks(hooks_file(tmp_path, '\ufeff[[hook]]\ncommand = ["page"]\nkinds = ["node-lost"]\n'))
     assert hook.matches(LOST)
     assert not hook.matches(JOINED)
@@ -95,7 +95,7 @@ def test_world_writable_hooks_file_is_rejected(tmp_path: Path) -> None:
         read_hooks(path)
 
 
-async def test_close_events_are_batched_and_none_is_lost(tmp_path: Path) -> None:
+async def test_events_in_quick_succession_are_batched_and_none_is_lost(tmp_path: Path) -> None:
     written = tmp_path / "written"
     hook = Hook(command=("sh", "-c", f"cat >> {written}; echo >> {written}"), wait=0.3, interval=0.3)
     async with hooked([hook], "db", ignore_event) as add_event:

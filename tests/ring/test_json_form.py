@@ -57,12 +57,14 @@ def through_history(view: NodeView, tmp_path: Path) -> NodeView:
     return views_of(stored)[0]
 
 
-def test_every_field_survives_the_history(tmp_path: Path) -> None:
+def test_every_node_view_field_round_trips_through_history(tmp_path: Path) -> None:
     view = example(NodeView)
     assert through_history(view, tmp_path) == view
 
 
-def test_new_field_reaches_json_schema_and_history(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_new_node_view_field_appears_in_json_schema_and_history(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(store, "NodeView", ExtendedView)
     view = replace(example(ExtendedView), config_version=7)
     assert view.to_json()["config_version"] == 7
@@ -73,7 +75,7 @@ def test_new_field_reaches_json_schema_and_history(tmp_path: Path, monkeypatch: 
     }
 
 
-def test_served_schema_describes_exactly_the_printed_keys() -> None:
+def test_status_schema_describes_exactly_the_printed_keys() -> None:
     described = command_schema("status")["$defs"]["NodeView"]["properties"]
     printed = example(NodeView).to_json()
     assert list(described) == list(printed)
@@ -81,7 +83,7 @@ def test_served_schema_describes_exactly_the_printed_keys() -> None:
     assert all(key["description"] for key in described.values())
 
 
-def test_sample_of_a_release_gets_its_error_reason() -> None:
+def test_error_reason_is_derived_for_sample_stored_by_earlier_release() -> None:
     view = NodeView("node1", True, 5.0, error="corosync is not installed")
     sample = make_sample(Ring(False, False, 1, (), (view,)), ExpectedRing(("node1",)), 5.0)
     del sample.state["nodes"][0]["error_reason"]

@@ -28,7 +28,7 @@ def codes(ring: Ring) -> list[tuple[str, str | None]]:
     return [(finding.code, finding.node) for finding in ring.findings]
 
 
-def test_agreeing_nodes_are_healthy() -> None:
+def test_cluster_is_healthy_if_all_nodes_report_the_same_membership() -> None:
     ring = merged(*map(node_view, EXPECTED))
     assert ring.healthy
     assert ring.quorate
@@ -36,7 +36,7 @@ def test_agreeing_nodes_are_healthy() -> None:
     assert ring.findings == ()
 
 
-def test_missing_views_are_reported_as_unreachable() -> None:
+def test_nodes_without_a_view_are_reported_as_unreachable() -> None:
     ring = merged()
     assert not ring.healthy
     assert not ring.quorate
@@ -126,7 +126,7 @@ def test_hung_node_is_not_healthy() -> None:
     assert codes(ring) == [("daemon-hung", "node3")]
 
 
-def test_link_down_between_members_warns_about_reporting_end() -> None:
+def test_link_down_warning_is_attributed_to_the_node_that_reports_it() -> None:
     ring = merged(node_view("node1", down=("node2",)), node_view("node2"), node_view("node3"))
     [finding] = ring.findings
     assert (finding.severity, finding.code, finding.node) == (Severity.WARNING, "link-down", "node1")
@@ -183,7 +183,7 @@ def test_qdevice_without_vote_warns_with_vote_counts() -> None:
     assert merge_views(views, replace(WITH_DEVICE, needs_device=False)).healthy
 
 
-def test_qdevice_with_wrong_vote_count_reports_votes_differ() -> None:
+def test_qdevice_with_wrong_vote_count_is_reported_as_vote_mismatch() -> None:
     views = [device_view(name, 1) for name in EXPECTED]
     [finding] = merge_views(views, WITH_DEVICE).findings
     assert finding.code == "votes-differ"

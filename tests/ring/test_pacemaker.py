@@ -91,7 +91,7 @@ def test_stopped_resource_finding_mentions_missing_fence_device() -> None:
     assert "fence device" in finding.why
 
 
-def test_ending_maintenance_is_automatic_only_if_all_nodes_are_online() -> None:
+def test_remedy_ends_maintenance_mode_automatically_only_if_all_nodes_are_online() -> None:
     """An offline node would be fenced."""
     state = recorded_state("cluster-maintenance")
     (all_online,) = findings(state)
@@ -124,7 +124,7 @@ def test_renamed_member_finding_shows_both_names() -> None:
     assert "db3" in finding.what
 
 
-def test_standby_origin_has_author_and_time() -> None:
+def test_standby_state_shows_who_set_it_and_when() -> None:
     """The origin is the oldest configuration in the unbroken series that has the setting."""
     earlier = """cib.xml:1800000300
 cib-9.raw:1800000200
@@ -189,7 +189,7 @@ def test_invalid_crm_mon_output_parses_to_none(text: str) -> None:
     assert parse_status(text, time.time()) is None
 
 
-def test_missing_pacemaker_is_none_and_unused_pacemaker_is_info() -> None:
+def test_missing_pacemaker_parses_to_none_and_unused_pacemaker_is_informational() -> None:
     assert parse_pacemaker({"tools": OutputSection("", 0)}, NOW) is None
     state = parse_pacemaker({"tools": OutputSection("crm_mon", 0)}, NOW)
     assert state is not None

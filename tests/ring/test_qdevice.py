@@ -120,7 +120,7 @@ def test_missing_certificate_database_is_reported() -> None:
 
 @pytest.mark.parametrize("section", ["device-unit", "device-tool", "device-certificate"])
 @pytest.mark.parametrize("timed_out", [True, False])
-def test_missing_section_is_not_a_fault(section: str, timed_out: bool) -> None:
+def test_missing_tool_output_gives_no_finding(section: str, timed_out: bool) -> None:
     """The tool timed out, or the user is not allowed to run it."""
     sections = qdevice_sections("healthy", "node1")
     if timed_out:

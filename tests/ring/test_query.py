@@ -63,7 +63,7 @@ def changed(**texts: str) -> NodeView:
     return view_of(sections_317() | {name: OutputSection(text, 0) for name, text in texts.items()})
 
 
-def test_healthy_3_1_7_node_is_parsed() -> None:
+def test_healthy_corosync_3_1_7_node_is_parsed() -> None:
     found = changed()
     assert (found.corosync_version, found.running, found.hung, found.error) == ("3.1.7", True, False, "")
     assert (found.node_id, found.ring_id, found.quorate, found.members) == (1, "1.9", True, ("node1", "node2"))
@@ -124,7 +124,7 @@ def test_without_statistics_knet_links_come_from_cfgtool() -> None:
     assert changed(stats="").links == (LinkView(0, "node2", True), LinkView(1, "node2", True))
 
 
-def test_udpu_links_follow_the_membership() -> None:
+def test_udpu_link_state_is_derived_from_membership() -> None:
     text = recorded("3.1.7-cmapctl").replace("totem.transport (str) = knet", "totem.transport (str) = udpu")
     alone = recorded("3.1.7-quorumtool-s").replace("         2          1 n2\n", "")
     found = changed(cmap=text, stats="", quorumtool=alone)
@@ -171,7 +171,7 @@ def test_full_shared_memory_is_distinguished_from_a_stopped_daemon() -> None:
     assert found.running
 
 
-def test_access_denied_counts_as_running() -> None:
+def test_daemon_that_denies_access_counts_as_running() -> None:
     refusing = view_of({"cmap": OutputSection("Failed to initialize the cmap API. Error CS_ERR_ACCESS", 1)})
     assert refusing.running
     assert refusing.rejects_clients
@@ -183,7 +183,7 @@ def test_unparsable_output_is_kept_as_error() -> None:
     assert not found.running
 
 
-def test_majority_decides_without_quorum_provider() -> None:
+def test_quorum_is_decided_by_majority_if_there_is_no_quorum_provider() -> None:
     values = recorded("3.1.7-cmapctl").replace("quorum.provider (str) = corosync_votequorum\n", "")
     found = changed(cmap=values, quorumtool="")
     assert (found.flags, found.quorate) == (("NoProvider",), True)
@@ -222,7 +222,7 @@ def test_output_beyond_limit_is_reported(section: str, output: Callable[[int], s
 
 
 @given(st.dictionaries(st.sampled_from(["version", "cmap", "objects", "stats", "cfgtool", "quorumtool"]), st.text()))
-def test_any_output_produces_a_view(texts: dict[str, str]) -> None:
+def test_arbitrary_tool_output_produces_a_node_view(texts: dict[str, str]) -> None:
     found = view_of({name: OutputSection(text, 0) for name, text in texts.items()})
     assert found.reachable
     assert found.name == "node1"

@@ -21,7 +21,7 @@ NAMES = ("node1", "node2", "node3")
 
 
 @pytest.mark.parametrize("name", configurations())
-def test_need_follows_running_settings_and_conversion_satisfies_it(name: str) -> None:
+def test_required_conversion_is_detected_and_converted_conf_is_accepted(name: str) -> None:
     conf = configurations()[name]
     settings = summarize(conf, build("3.1.9")).cmap
     ring = merge_views([replace(node_view(node), settings=settings) for node in NAMES], ExpectedRing(NAMES))
@@ -33,7 +33,7 @@ def test_need_follows_running_settings_and_conversion_satisfies_it(name: str) ->
         assert refusals(ready, release) == []
 
 
-def test_old_release_needs_corosync_3_and_unknown_settings_give_none() -> None:
+def test_ring_need_is_corosync_3_for_old_release_and_none_for_unknown_settings() -> None:
     old = [replace(node_view(name), corosync_version="1.4.2") for name in NAMES]
     assert ring_need(merge_views(old, ExpectedRing(NAMES))) is Need.COROSYNC_3
     assert ring_need(merge_views([node_view(name) for name in NAMES], ExpectedRing(NAMES))) is None

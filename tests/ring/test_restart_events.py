@@ -119,7 +119,7 @@ def left_and_joined(cluster: Cluster, name: str) -> list[str]:
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_watched_restart_is_left_and_joined(size: int) -> None:
+def test_watch_reports_restart_as_leave_and_join(size: int) -> None:
     cluster = Cluster.of(size)
     for seed in range(120):
         rng = random.Random(seed)
@@ -146,7 +146,7 @@ def test_restart_without_membership_counters_is_not_a_split() -> None:
 
 
 @pytest.mark.parametrize("size", [3, 5])
-def test_partition_is_never_an_orderly_departure(size: int) -> None:
+def test_partition_is_never_reported_as_a_clean_stop(size: int) -> None:
     cluster = Cluster.of(size)
     for seed in range(40):
         rng = random.Random(seed)
@@ -196,7 +196,7 @@ def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[Lo
 
 
 @pytest.mark.parametrize("size", SIZES)
-def test_replayed_restart_is_left_and_joined(size: int) -> None:
+def test_journal_replay_reports_restart_as_leave_and_join(size: int) -> None:
     cluster = Cluster.of(size)
     healthy = cluster.healthy()
     for seed in range(150):

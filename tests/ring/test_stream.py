@@ -129,7 +129,7 @@ async def test_stream_reports_packet_loss_and_retransmits(quorum_pipe: Path, fet
         assert (report.stats[f"{LINK}.loss"], report.stats[RETRANSMITS]) == ("25", "5")
 
 
-async def test_logged_link_pause_and_token_events_are_pushed(
+async def test_stream_reports_logged_link_failures_pauses_and_token_events(
     quorum_pipe: Path, fetched: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     logged = """corosync_journal() {
@@ -185,7 +185,7 @@ async def test_repeated_daemon_exits_leak_no_processes(quorum_pipe: Path, fetche
     await wait_until_gone(f"{quorum_pipe}.cmap")
 
 
-async def test_node_without_statistics_is_fetched_on_each_sample(quorum_pipe: Path, fetched: list[str]) -> None:
+async def test_node_without_statistics_map_is_queried_for_each_sample(quorum_pipe: Path, fetched: list[str]) -> None:
     """corosync 2.x has no statistics map, whether or not a quorum device is installed."""
     write_tool(quorum_pipe, "corosync-qdevice", "exit 0")
     (quorum_pipe.parent / "stats").write_text("")
@@ -295,7 +295,7 @@ async def test_closing_watch_ends_its_tasks() -> None:
     assert len(asyncio.all_tasks()) == before
 
 
-async def test_poller_bug_propagates_from_watch() -> None:
+async def test_unexpected_exception_in_poller_propagates_from_watch() -> None:
     class Broken:
         async def shell(self, name: str) -> Shell:
             raise ZeroDivisionError

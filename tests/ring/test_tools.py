@@ -182,7 +182,7 @@ def test_cfgtool_links_before_3_0_4_are_parsed() -> None:
     )
 
 
-def test_healthy_2_4_node_is_parsed() -> None:
+def test_healthy_corosync_2_4_node_is_parsed() -> None:
     view = view_of_2_4()
     assert (view.corosync_version, view.ring_id, view.quorate, view.error) == ("2.4.6", "1/13", True, "")
     assert view.members == ("node1", "node2", "node3")
@@ -193,7 +193,7 @@ def test_healthy_2_4_node_is_parsed() -> None:
     }
 
 
-def test_faulty_ring_and_departed_node_are_disconnected_in_2_4() -> None:
+def test_faulty_ring_and_departed_node_are_disconnected_in_corosync_2_4() -> None:
     view = view_of_2_4("faulty-")
     assert view.members == ("node1", "node2")
     assert view.links == (
@@ -206,7 +206,7 @@ def test_faulty_ring_and_departed_node_are_disconnected_in_2_4() -> None:
     assert codes == [("not-expected", ""), ("link-down", "link 1 node1-node2")]
 
 
-def test_1_4_node_without_quorum_provider_uses_majority() -> None:
+def test_corosync_1_4_node_without_quorum_provider_uses_majority() -> None:
     report = report_of_1_4()
     assert report.node_id == 16928010
     view = make_view(report, {16928010: "node1", 33705226: "node2"})
@@ -216,20 +216,20 @@ def test_1_4_node_without_quorum_provider_uses_majority() -> None:
     assert view.links == (LinkView(0, "node2", connected=True),)
 
 
-def test_single_1_4_node_is_not_quorate_despite_quorumtool() -> None:
+def test_isolated_corosync_1_4_node_is_not_quorate_despite_quorumtool_output() -> None:
     report = report_of_1_4()
     text = recorded("1.4.10-objctl-a").replace("33705226.status=joined", "33705226.status=left")
     alone = parse_report("node1", {**report.sections, "objects": OutputSection(text, 0)}, 5.0)
     assert not make_view(alone, {}).quorate
 
 
-def test_unnamed_1_4_member_is_shown_by_address() -> None:
+def test_unnamed_corosync_1_4_member_is_shown_by_address() -> None:
     view = make_view(report_of_1_4(), {16928010: "node1"})
     assert view.members == ("node1", "10.77.2.2")
     assert view.links == (LinkView(0, "10.77.2.2", connected=True),)
 
 
-def test_1_4_node_ids_are_derived_from_addresses() -> None:
+def test_corosync_1_4_node_ids_are_derived_from_addresses() -> None:
     conf = b"totem {\n  version: 2\n  interface {\n    member {\n      memberaddr: 10.77.2.1\n    }\n  }\n}\n"
     nodes = [Node("node1", "10.77.2.1"), Node("node2", "10.77.2.2"), Node("node3", "db3.example")]
     assert names_from_conf(conf, nodes) == {16928010: "node1", 33705226: "node2"}
@@ -237,7 +237,7 @@ def test_1_4_node_ids_are_derived_from_addresses() -> None:
     assert names_from_conf(None, nodes) == {}
 
 
-def test_missing_nodeid_is_derived_from_address_as_in_2_x() -> None:
+def test_missing_nodeid_is_derived_from_address_as_in_corosync_2() -> None:
     conf = b"nodelist {\n  node {\n    ring0_addr: 10.77.2.1\n  }\n}\n"
     assert names_from_conf(conf, [Node("node1", "10.77.2.1")]) == {172818945: "node1"}
 
@@ -249,7 +249,7 @@ def test_unnamed_nodelist_entry_is_matched_by_address() -> None:
     assert names_from_conf(f"nodelist {{\n{entries}}}\n".encode(), nodes) == {1: "a", 2: "b"}
 
 
-def test_1_4_cluster_is_healthy_if_directory_has_newer_node_ids() -> None:
+def test_corosync_1_4_cluster_is_healthy_if_directory_lists_different_node_ids() -> None:
     first = report_of_1_4()
     status = OutputSection(recorded("1.4.10-cfgtool-s").replace("16928010", "33705226"), 0)
     second = parse_report("node2", {**first.sections, "cfgtool": status}, 5.0)
@@ -258,13 +258,13 @@ def test_1_4_cluster_is_healthy_if_directory_has_newer_node_ids() -> None:
     assert merge_views(views, ExpectedRing(("node1", "node2"))).findings == ()
 
 
-def test_1_4_votequorum_output_is_parsed() -> None:
+def test_corosync_1_4_votequorum_output_is_parsed() -> None:
     found = quorum_status(recorded("1.4.10-votequorum-quorumtool-s"))
     assert (found.quorate, found.ring_id, found.provider) == (True, "53", "corosync_votequorum")
     assert (found.votes, found.expected_votes, found.total_votes, found.quorum) == (1, 3, 3, 2)
 
 
-def test_stopped_1_4_node_is_reported_as_not_running() -> None:
+def test_stopped_corosync_1_4_node_is_reported_as_not_running() -> None:
     sections = {
         "version": OutputSection("Corosync Cluster Engine, version '1.4.10'", 0),
         "objects": OutputSection("Could not initialize objdb library. Error 6", 1),
@@ -275,7 +275,7 @@ def test_stopped_1_4_node_is_reported_as_not_running() -> None:
     assert (view.running, view.error_reason) == (False, ErrorReason.NOT_RUNNING)
 
 
-def test_signed_1_4_node_id_is_converted_to_unsigned() -> None:
+def test_signed_corosync_1_4_node_id_is_converted_to_unsigned() -> None:
     found = tools.parse_links("Printing ring status.\nLocal node ID -1879028470\nRING ID 0\n\tid\t= 10.77.0.144\n")
     assert found is not None
     assert found.node_id == 2415938826

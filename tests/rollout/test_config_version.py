@@ -37,7 +37,7 @@ def test_version_below_running_value_is_increased() -> None:
     assert result.to_json()["config_version"] == {"old": 50, "new": 119, "why": result.version_raise.why}
 
 
-def test_version_exceeds_value_in_unloaded_file() -> None:
+def test_new_version_exceeds_version_in_file_that_daemon_has_not_loaded() -> None:
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", conf(9), conf(4))}
     result = planned(conf(5, TOKEN), nodes)
     assert version_of(result) == 10
@@ -96,7 +96,7 @@ def test_missing_file_of_running_daemon_is_written_without_restart() -> None:
 
 
 @given(st.integers(0, HIGHEST - 1), st.lists(st.integers(0, HIGHEST - 1), min_size=6, max_size=6))
-def test_version_exceeds_all_values_in_use(own: int, held: list[int]) -> None:
+def test_new_version_exceeds_all_versions_on_the_nodes(own: int, held: list[int]) -> None:
     nodes = {
         name: on_node(name, conf(held[index], "# file\n"), conf(held[index + 3]) if index else None)
         for index, name in enumerate(NAMES)

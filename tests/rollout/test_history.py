@@ -77,7 +77,7 @@ def test_generations_are_numbered_and_private(directory: Directory) -> None:
         assert not generations.path(3).exists()
 
 
-def test_generations_of_a_lost_journal_can_be_restored(directory: Directory) -> None:
+def test_generations_can_be_restored_after_journal_is_lost(directory: Directory) -> None:
     keep(directory, b"one\n")
     (directory.state_dir / "state.db").unlink()
     with Journal(directory) as journal:
@@ -158,7 +158,7 @@ def test_describe_changes_compares_each_file_with_its_predecessor() -> None:
     assert describe_changes([]) == ()
 
 
-def test_generation_has_remark_only_for_stored_special_notes() -> None:
+def test_generation_has_remark_only_if_its_note_is_a_predefined_one() -> None:
     stored = ("as found on the nodes", "on the way to new values of links", "from before state.db was lost")
     assert tuple(GenerationNote) == stored
     assert all(Generation(1, "", 0.0, note).remark for note in stored)

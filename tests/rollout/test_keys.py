@@ -222,7 +222,7 @@ async def test_source_key_modified_after_planning_is_not_copied(machines: Machin
 
 
 @pytest.mark.parametrize(("before", "after"), [(0o600, 0o600), (0o640, 0o640), (0o644, 0o644), (0o666, 0o644)])
-async def test_rollout_never_widens_conf_mode(machines: Machines, before: int, after: int) -> None:
+async def test_rollout_never_widens_conf_permissions(machines: Machines, before: int, after: int) -> None:
     path = machines["node2"].etc / "corosync.conf"
     path.write_text("totem {\n}\n")
     path.chmod(before)

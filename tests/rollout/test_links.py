@@ -132,7 +132,7 @@ def reject_moved_link(machine: Machine) -> None:
     [("stage", False, False), ("commit", True, False), ("commit", True, True)],
     ids=["before the commit", "after the commit", "during the rollback"],
 )
-async def test_rollback_of_second_rollout_reports_removed_link(
+async def test_rollback_halfway_through_link_change_reports_that_link_is_removed(
     step: str, undo: bool, refused: bool, running: Machines
 ) -> None:
     """corotui is killed while the link is removed, and recovery rolls back the rollout that would add it again."""

@@ -112,7 +112,7 @@ def test_removal_of_unreachable_member_is_refused() -> None:
     assert "member remove node3 --dead" in plan.refusals[0].next_step
 
 
-def test_unreachable_listed_node_is_refused_only_if_in_running_nodelist() -> None:
+def test_unreachable_former_member_blocks_plan_only_if_in_running_nodelist() -> None:
     request = MemberRequest(former=(record("node3", MemberState.LISTED),))
     answers = {"node3": NodeUnreachableError("no route", node="node3", stage="connect")}
     assert codes(plan_members(ring_conf(2), request, answers)) == ["leaving-unreached"]
@@ -120,7 +120,7 @@ def test_unreachable_listed_node_is_refused_only_if_in_running_nodelist() -> Non
     assert codes(plan_members(ring_conf(2), never, joined=(1, 2))) == []
 
 
-def test_former_member_without_this_clusters_conf_counts_as_gone() -> None:
+def test_former_member_without_conf_of_this_cluster_counts_as_removed() -> None:
     removed = NodeSnapshot("node3", service=Service(active="inactive", enabled="disabled"))
     other = replace(snapshot("node3", CONF.replace(b"cluster_name: db", b"cluster_name: web")))
     for answer in (removed, other):
@@ -136,7 +136,7 @@ def test_former_member_still_in_nodelist_is_not_removed() -> None:
     assert not plan.members.gone
 
 
-def test_running_member_missing_from_both_files_is_refused() -> None:
+def test_running_member_missing_from_cluster_toml_and_nodelist_is_refused() -> None:
     assert codes(plan_members(ring_conf(2), MemberRequest())) == ["leaving-unknown"]
     assert codes(plan_members(ring_conf(2), MemberRequest(), joined=(1, 2))) == []
 
@@ -206,7 +206,7 @@ def test_removing_two_of_three_nodes_needs_override() -> None:
 @pytest.mark.parametrize(
     ("cast", "text", "refused"), [(1, "3 of 3 votes now, 2 of 3", []), (0, "2 of 3 votes now, 1 of 3", ["quorum-lost"])]
 )
-def test_removal_counts_device_only_while_it_votes(cast: int, text: str, refused: list[str]) -> None:
+def test_removal_counts_quorum_device_only_while_it_votes(cast: int, text: str, refused: list[str]) -> None:
     """If the qnetd host is down, the last node has no quorum until it loads the new configuration."""
     running = with_device(ring_conf(2))
     answers = {name: replace(snapshot(name, running, (1, 2)), device_votes=cast) for name in NAMES[:2]}
@@ -348,7 +348,7 @@ async def test_recover_finishes_or_rolls_back_interrupted_removal(undo: bool, fo
         assert (gone.root / "pacemaker").read_text() == "enabled\n"
 
 
-def test_registry_stores_members_and_pending_changes(directory: Directory) -> None:
+def test_member_registry_stores_members_and_pending_changes(directory: Directory) -> None:
     registry = MemberRegistry(directory)
     node = Node("node3", "10.0.0.3", Ssh("admin", 2222, sudo=True, jump="gate", key="/k"))
     assert node_from_json(node_to_json(node)) == node

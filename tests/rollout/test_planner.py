@@ -73,7 +73,7 @@ def running_map(data: bytes) -> dict[str, str]:
     return dict(summarize(data, DEFAULT_RELEASE).cmap)
 
 
-def test_unconfigured_nodes_get_key_conf_and_start() -> None:
+def test_unconfigured_nodes_get_key_and_conf_and_are_started() -> None:
     result = plan(CONF)
     assert [node.key_action for node in result.nodes] == [KeyAction.CREATE, KeyAction.COPY, KeyAction.COPY]
     assert {(node.conf_action, node.service_action, node.enable) for node in result.nodes} == {
@@ -84,7 +84,7 @@ def test_unconfigured_nodes_get_key_conf_and_start() -> None:
     assert result.report.steps[0].command.startswith("corosync-keygen")
 
 
-def test_without_crypto_there_is_no_key() -> None:
+def test_plan_has_no_key_if_encryption_is_disabled() -> None:
     assert {node.key_action for node in plan(conf(crypto=False)).nodes} == {KeyAction.NONE}
 
 
@@ -121,7 +121,7 @@ def test_missing_corosync_is_installed_in_first_step() -> None:
     assert result.report.steps[0].nodes == ("node2",)
 
 
-def test_key_of_running_nodes_wins_over_the_majority() -> None:
+def test_key_of_running_node_is_preferred_to_key_of_majority() -> None:
     snapshots = {
         "node1": snapshot("node1", CONF, key="a", running=True),
         "node2": snapshot("node2", key="b"),
@@ -146,7 +146,7 @@ def test_package_default_conf_is_replaced_without_refusal() -> None:
     assert result.order is StartOrder.TOGETHER
 
 
-def test_foreign_running_cluster_needs_override() -> None:
+def test_replacing_another_running_cluster_needs_override() -> None:
     result = plan(CONF, {"node2": snapshot("node2", conf("other", ("node2", "x")), running=True)})
     assert codes(result) == ["running-cluster", "quorum"]
     assert result.refusals[0].node == "node2"
@@ -154,14 +154,14 @@ def test_foreign_running_cluster_needs_override() -> None:
     assert not result.is_empty
 
 
-def test_previously_rolled_out_conf_is_not_foreign() -> None:
+def test_previously_rolled_out_conf_is_not_treated_as_another_cluster() -> None:
     old = conf("other", ("node2", "x"))
     assert not plan(
         CONF, {"node2": snapshot("node2", old, running=True)}, known_digests=(sha256_of(old),)
     ).failed_checks
 
 
-def test_conf_with_subset_of_nodes_is_not_foreign() -> None:
+def test_conf_with_subset_of_nodes_is_not_treated_as_another_cluster() -> None:
     two = conf(names=NAMES[:2])
     snapshots = {name: snapshot(name, two, key="k", running=True) for name in NAMES[:2]}
     result = plan(CONF, snapshots)
@@ -199,7 +199,7 @@ def test_mixed_point_releases_are_not_reloaded() -> None:
     assert result.order is StartOrder.ROLLING
 
 
-def test_node_with_another_key_is_restarted_alone() -> None:
+def test_only_the_node_with_a_different_key_is_restarted() -> None:
     result = plan(CONF, ring() | {"node2": snapshot("node2", CONF, key="other", running=True)})
     assert actions(result) == ["none", "restart", "none"]
     assert result.node("node2").key_action is KeyAction.COPY

@@ -112,7 +112,7 @@ async def test_recover_finishes_change_interrupted_after_publishing(
 
 
 @pytest.mark.parametrize("foreign", [b"", b"# by hand\n"])
-async def test_rollback_writes_file_on_stopped_node_unless_modified(
+async def test_rollback_writes_file_on_stopped_node_unless_file_was_modified(
     foreign: bytes, running: Machines, pve: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(proxmox, "COPY_LIMIT", 1.0)

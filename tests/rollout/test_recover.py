@@ -46,7 +46,7 @@ def crash_rollout(machines: Machines, step: str = "commit", state: str = "runnin
         ("test", "done", "node3"),
     ],
 )
-async def test_recover_cleans_up_run_interrupted_before_commit(
+async def test_recover_cleans_up_rollout_interrupted_before_commit(
     step: str, state: str, node: str, machines: Machines
 ) -> None:
     before = machines.files()
@@ -59,7 +59,7 @@ async def test_recover_cleans_up_run_interrupted_before_commit(
     assert (await machines.apply()).healthy
 
 
-async def test_next_rollout_deletes_staged_files_on_lost_node(machines: Machines) -> None:
+async def test_next_rollout_deletes_staged_files_on_node_that_was_unreachable(machines: Machines) -> None:
     """The first rollout ends without changing any node, so there is nothing to recover."""
     lost = machines["node2"]
     lost.lost_after = " sh stage "
@@ -84,7 +84,7 @@ async def test_next_rollout_deletes_staged_files_on_lost_node(machines: Machines
         ("ring", "running", None),
     ],
 )
-async def test_recover_finishes_run_interrupted_after_commit_began(
+async def test_recover_finishes_rollout_interrupted_after_commit_began(
     step: str, state: str, node: str | None, machines: Machines
 ) -> None:
     crash_rollout(machines, step, state, node)
@@ -140,7 +140,7 @@ async def test_recover_continues_stopped_rolling_restart(last: str, restarted: l
     assert restarts() == [1, 1, 1]
 
 
-async def test_recover_restarts_node_that_runs_previous_file_again(formed: Machines) -> None:
+async def test_recover_restarts_node_that_was_manually_started_with_previous_file(formed: Machines) -> None:
     """After the rollout fails on node3, the operator restarts node1 with the previous file."""
     formed["node3"].write("no-start")
     rolls = ROLLED.replace(b"config_version: 1", b"config_version: 2")
@@ -167,7 +167,7 @@ async def test_recover_does_not_restart_nodes_that_run_new_file(formed: Machines
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_recover_refuses_modified_files_and_forget_closes_run(
+async def test_recover_refuses_modified_files_and_forget_closes_rollout(
     undo: bool, machines: Machines, directory: Directory
 ) -> None:
     crash_rollout(machines, "commit", "done", None)
@@ -197,7 +197,7 @@ async def test_recover_refuses_modified_files_and_forget_closes_run(
     assert (await machines.apply(plan)).status is RolloutStatus.DONE
 
 
-async def test_forget_closes_run_with_unreachable_node(machines: Machines, directory: Directory) -> None:
+async def test_forget_closes_rollout_with_unreachable_node(machines: Machines, directory: Directory) -> None:
     crash_rollout(machines)
     shells = Shells({**machines, "node3": NodeUnreachableError("no route", node="node3", stage="connect")})
     with pytest.raises(NodeUnreachableError):
@@ -215,7 +215,7 @@ async def test_forget_closes_run_with_unreachable_node(machines: Machines, direc
     assert not (await plan_forget(shells, directory)).title
 
 
-async def test_forget_closes_run_if_connection_drops(machines: Machines, directory: Directory) -> None:
+async def test_forget_closes_rollout_if_connection_drops(machines: Machines, directory: Directory) -> None:
     crash_rollout(machines)
     machines["node3"].lost = True
     outcome = await forget(Shells(machines), directory)
@@ -224,7 +224,7 @@ async def test_forget_closes_run_if_connection_drops(machines: Machines, directo
     assert not machines.interrupted
 
 
-async def test_forget_closes_run_whose_generation_was_modified(machines: Machines, directory: Directory) -> None:
+async def test_forget_closes_rollout_whose_generation_was_modified(machines: Machines, directory: Directory) -> None:
     crash_rollout(machines)
     (directory.generations_dir / "0001.conf").write_bytes(b"edited\n")
     with pytest.raises(FileError, match=r"0001\.conf"):

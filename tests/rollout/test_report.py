@@ -57,7 +57,7 @@ def test_simultaneous_restart_predicts_outage() -> None:
     assert impact.restarted == NAMES
 
 
-def test_rolling_restart_counts_stopped_node_that_starts_first() -> None:
+def test_rolling_restart_counts_vote_of_stopped_node_that_is_started_first() -> None:
     nodes = everywhere() | {"node3": on_node("node3", CONF)}
     result = planned(ring_conf(version=2, after=RESTART), nodes)
     assert quorum(result) == ("kept", 2, 3)
@@ -77,7 +77,7 @@ def test_reload_that_raises_required_votes_loses_quorum() -> None:
     assert "quorum" in [refusal.code for refusal in result.refusals]
 
 
-def test_two_nodes_with_two_node_keep_quorum() -> None:
+def test_two_nodes_keep_quorum_with_two_node_option() -> None:
     nodes = everywhere(ring_conf(2), names=NAMES[:2])
     assert quorum(planned(ring_conf(2, version=2, after=RESTART), nodes)) == ("kept", 1, 2)
 
@@ -113,11 +113,11 @@ def test_plan_names_command_that_reverts_it(before: int, after: int, command: st
     assert re.findall(r"`corotui ([^`]*)`", result.report.revert) == [command]
 
 
-def test_votes_never_exceed_total_of_new_file() -> None:
+def test_predicted_votes_never_exceed_total_votes_of_new_conf() -> None:
     assert quorum(planned(ring_conf(2, version=2), everywhere())) == ("kept", 2, 2)
 
 
-def test_report_gives_apply_method_of_each_setting() -> None:
+def test_report_shows_how_each_setting_is_applied() -> None:
     result = planned(ring_conf(version=2, extra="    token: 5000\n    link_mode: rr\n", after=RESTART), everywhere())
     expected = {
         "totem.link_mode": "stop",

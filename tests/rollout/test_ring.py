@@ -68,7 +68,7 @@ def test_forecast_does_not_count_stopped_node() -> None:
     assert forecast_stop(ring_with([*views, off], left), ["node3"]).keeps_quorum
 
 
-def test_two_nodes_keep_quorum_only_with_two_node() -> None:
+def test_two_nodes_keep_quorum_only_with_two_node_option() -> None:
     names = ("a", "b")
     assert not forecast_stop(healthy(names), ["a"]).keeps_quorum
     assert forecast_stop(healthy(names, quorum=1, flags=("2Node", "Quorate", "WaitForAll")), ["a"]).keeps_quorum
@@ -117,7 +117,7 @@ def test_forecast_matches_votequorum_arithmetic(votes: list[int], device: int, s
         assert forecast.keeps_quorum == (left >= quorum)
 
 
-def test_healthy_cluster_has_no_rejoin_problem() -> None:
+def test_rejoin_check_finds_no_problem_in_healthy_cluster() -> None:
     assert find_rejoin_problem(healthy(), healthy(ring_id="1.d"), ["node2"]) == ""
 
 
@@ -133,7 +133,7 @@ def test_healthy_cluster_has_no_rejoin_problem() -> None:
     ],
 )
 @pytest.mark.parametrize("restarted", ["node2", "node3"])
-def test_rejoin_waits_for_problem_on_any_node(changes: dict[str, object], restarted: str) -> None:
+def test_rejoin_check_reports_membership_problem_on_any_node(changes: dict[str, object], restarted: str) -> None:
     now = ring_with([view("node1"), view("node2", **changes), view("node3")])
     problem = describe_membership_problem(now.nodes[1], NAMES)
     assert problem
@@ -141,12 +141,12 @@ def test_rejoin_waits_for_problem_on_any_node(changes: dict[str, object], restar
 
 
 @pytest.mark.parametrize("restarted", ["node2", "node3"])
-def test_rejoin_waits_until_all_votes_are_counted(restarted: str) -> None:
+def test_rejoin_check_waits_until_all_votes_are_counted(restarted: str) -> None:
     now = ring_with([view("node1"), view("node2", total_votes=2), view("node3")])
     assert re.findall(r"\d+", find_rejoin_problem(healthy(), now, [restarted])) == ["2", "3"]
 
 
-def test_rejoin_ignores_link_that_was_already_down() -> None:
+def test_rejoin_check_ignores_link_that_was_already_down() -> None:
     down = (LinkView(0, "node1", connected=True), LinkView(0, "node3", connected=False))
     before = ring_with([view("node1"), view("node2", links=down), view("node3")])
     assert find_rejoin_problem(before, before, ["node1"]) == ""
@@ -154,7 +154,7 @@ def test_rejoin_ignores_link_that_was_already_down() -> None:
     assert find_rejoin_problem(before, worse, ["node1"]).startswith("node1 ")
 
 
-def test_rejoin_ignores_node_that_was_already_unreachable() -> None:
+def test_rejoin_check_ignores_node_that_was_already_unreachable() -> None:
     before = ring_with([view("node1"), view("node2"), view("node3", reachable=False)], NAMES)
     assert find_rejoin_problem(before, before, ["node1"]) == ""
     assert find_rejoin_problem(before, before, ["node3"]).startswith("node3 ")

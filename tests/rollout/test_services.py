@@ -203,12 +203,12 @@ async def test_rollback_of_stop_starts_nodes_again(running: Machines) -> None:
     assert running["node3"].running
 
 
-async def test_unknown_name_is_a_usage_error(running: Machines) -> None:
+async def test_unknown_node_name_is_a_usage_error(running: Machines) -> None:
     with pytest.raises(UsageError, match="no node node9"):
         await plan(running, "restart", "node9")
 
 
-async def test_unreachable_node_is_ignored_unless_member_or_requested(running: Machines) -> None:
+async def test_unreachable_node_is_ignored_unless_it_is_a_member_or_was_selected(running: Machines) -> None:
     await run_command(running, "stop", "node3")
     known = {name: facts(name) for name in ("node1", "node2")}
     unreachable = NodeUnreachableError("no answer", node="node3", stage="connect")

@@ -127,7 +127,7 @@ async def test_file_that_changed_since_the_plan_is_not_overwritten(machines: Mac
     assert not machines.interrupted
 
 
-async def test_node_lost_in_the_commit_rolls_all_others_back(machines: Machines) -> None:
+async def test_losing_a_node_during_commit_rolls_back_all_other_nodes(machines: Machines) -> None:
     (machines["node1"].etc / "corosync.conf").write_text("totem {\n}\n")
     before = machines.files()
     machines["node3"].lost_at = "sh -s commit"
@@ -159,7 +159,7 @@ async def test_failed_first_start_is_rolled_back(machines: Machines) -> None:
     assert not any((machine.root / "enabled").exists() for machine in machines.values())
 
 
-async def test_key_only_change_leaves_no_test_file(formed: Machines) -> None:
+async def test_key_only_change_leaves_no_temporary_file(formed: Machines) -> None:
     key = formed["node3"].etc / "authkey"
     key.chmod(0o600)
     key.write_bytes(b"x" * 256)
@@ -219,7 +219,7 @@ async def test_rollout_succeeds_if_member_becomes_unreachable_after_commit(
     assert not formed.interrupted
 
 
-async def test_node_lost_before_its_start_leaves_the_run_open(machines: Machines) -> None:
+async def test_losing_a_node_before_it_starts_leaves_rollout_unfinished(machines: Machines) -> None:
     machines["node3"].lost_at = "systemctl"
     plan = await machines.plan(ring_limit=0.2)
     outcome = await machines.apply(plan)
@@ -318,7 +318,7 @@ async def test_rollout_is_refused_while_directory_is_locked(machines: Machines, 
 
 
 @pytest.mark.parametrize("keep", [False, True])
-async def test_rollout_is_rolled_back_if_cluster_does_not_form_unless_kept(
+async def test_rollout_that_forms_no_cluster_is_rolled_back_unless_keep_failed_is_set(
     keep: bool, machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = machines.files()

@@ -97,7 +97,9 @@ async def test_rollback_skips_node_whose_restart_would_lose_quorum(formed: Machi
     assert {running_conf(machine) for machine in formed.values()} == {CONF}
 
 
-async def test_rollback_ignores_node_whose_stop_was_refused(running: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rollback_does_not_restart_node_that_was_never_stopped(
+    running: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """node3 becomes unreachable after the commit. Its vote is then uncertain, so no other node may restart."""
     query = ring_query.query_ring
 
@@ -200,7 +202,7 @@ async def test_rollback_starts_daemon_that_exited_during_reload(formed: Machines
     assert formed.confs == {CONF}
 
 
-async def test_rollback_starts_unmanaged_member_through_service_manager(formed: Machines) -> None:
+async def test_rollback_uses_service_manager_to_start_manually_started_daemon(formed: Machines) -> None:
     """corotui cannot repeat a manual start, and a member under the service manager is better than a stopped one."""
     plan = await formed.plan(STOPPED)
     nodes = tuple(replace(node, replaces_unmanaged=node.name == "node1") for node in plan.nodes)
@@ -211,7 +213,7 @@ async def test_rollback_starts_unmanaged_member_through_service_manager(formed: 
     assert formed["node1"].running
 
 
-async def test_keep_failed_skips_rollback(formed: Machines) -> None:
+async def test_keep_failed_option_skips_rollback(formed: Machines) -> None:
     formed["node3"].write("refuses", "sched_rr")
     events: list[Event] = []
     plan = await formed.plan(ROLLED, options=PlanOptions(keep_failed=True))

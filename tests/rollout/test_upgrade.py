@@ -240,7 +240,7 @@ async def test_failed_preparation_changes_no_node(
     assert all(not commands(machine) for machine in running.values())
 
 
-async def test_node_that_fails_to_start_gets_previous_packages(
+async def test_previous_packages_are_restored_on_node_that_fails_to_start(
     running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     blocker = running["node1"].root / "no-start"

@@ -94,7 +94,7 @@ async def test_failed_upload_saves_log(tmp_path: Path) -> None:
     assert log.read_text() == "cat: write error: No space left on device\n"
 
 
-async def test_full_disk_replaces_misleading_step_error(tmp_path: Path) -> None:
+async def test_build_failure_on_full_disk_is_reported_as_full_disk(tmp_path: Path) -> None:
     df = "Filesystem 1024-blocks Used Available Capacity Mounted on\ntmpfs 317440 317440 {} 100% /home\n"
     output = "configure: error: C compiler cannot create executables"
     for free, full in ((0, True), (500_000, False)):
@@ -105,7 +105,7 @@ async def test_full_disk_replaces_misleading_step_error(tmp_path: Path) -> None:
         assert (output in failed.value.what) is not full
 
 
-async def test_lost_build_node_error_gains_state_and_next_step(tmp_path: Path) -> None:
+async def test_error_for_lost_build_node_states_what_changed_and_what_to_do(tmp_path: Path) -> None:
     lost = NodeUnreachableError("the connection was lost", node="a", stage="run")
     node = RuleShell("a", [("./configure", lost)])
     with pytest.raises(NodeUnreachableError) as dead:
@@ -195,7 +195,7 @@ async def test_ensure_build_user_fails_on_malformed_output(output: str) -> None:
         await build_user.ensure_build_user(RuleShell("a", [("useradd", (0, output))]))
 
 
-def test_package_store_ignores_job_with_modified_package(tmp_path: Path) -> None:
+def test_package_store_ignores_build_whose_package_was_modified(tmp_path: Path) -> None:
     store = PackageStore(tmp_path)
     package = Package("libqb", "corotui-libqb", "1", "k", "a.deb", SUM, len(DEB), "k")
     assert store.load("k") == ()

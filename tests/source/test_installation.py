@@ -283,7 +283,7 @@ async def test_remove_restores_previous_packages(directory: Directory) -> None:
     assert await remove(shells, node_facts, directory, lambda _: None) == ()
 
 
-async def test_remove_deletes_build_account_on_node_without_baseline(directory: Directory) -> None:
+async def test_remove_deletes_build_account_on_node_without_saved_package_list(directory: Directory) -> None:
     """There is no baseline if the build node already had the dependencies or if the build was cancelled."""
     shells = {name: RuleShell(name) for name in NAMES}
     shells["a"].rules.append(("userdel", (0, "removed\n")))
@@ -302,7 +302,7 @@ async def test_install_fails_without_changes_if_package_list_is_invalid(director
     assert not any(node.commands_with("setsid") for node in node_shells.values())
 
 
-async def test_unreadable_baseline_prevents_install_and_remove(directory: Directory) -> None:
+async def test_unreadable_saved_package_list_prevents_install_and_remove(directory: Directory) -> None:
     record = directory.state_dir / "source" / "before" / "b.json"
     baseline_store_of(directory).save(PackageBaseline("a", "deb", {"libc6": "2.36"}, ("corotui-libqb",), complete=True))
     record.write_text("{")
@@ -412,7 +412,7 @@ def test_restore_keeps_changes_made_between_two_installations(after: dict[str, s
     assert to_reinstall.keys() - {"pacemaker"} == {"libqb100"}
 
 
-def test_restore_without_recorded_result_touches_only_built_and_missing_packages() -> None:
+def test_restore_after_unfinished_install_touches_only_built_and_missing_packages() -> None:
     before = PackageBaseline("a", "deb", BEFORE, ("corotui-libqb",))
     to_remove, to_reinstall = before.compute_restore({**AFTER, "libc6": "2.37", "vim": "9"})
     assert to_remove == ("corotui-libqb",)
@@ -434,7 +434,9 @@ _packages = st.dictionaries(st.sampled_from("abcdef"), st.sampled_from("123"))
 
 
 @given(_packages.filter(bool), _packages)
-def test_immediate_restore_returns_original_packages(before: dict[str, str], after: dict[str, str]) -> None:
+def test_restore_directly_after_install_yields_original_package_list(
+    before: dict[str, str], after: dict[str, str]
+) -> None:
     to_remove, to_reinstall = PackageBaseline("n", "deb", before, (), after=after).compute_restore(after)
     now = {name: version for name, version in after.items() if name not in to_remove} | to_reinstall
     assert now == before

@@ -69,7 +69,9 @@ def test_apt_restore_uses_one_transaction(tmp_path: Path, known: bool, installed
     ("output", "code", "accepted"),
     [("Operation aborted.", 1, True), ("Error: nothing provides libx", 1, False), ("Nothing to do.", 0, True)],
 )
-def test_dnf_dry_run_result_depends_on_output(tmp_path: Path, output: str, code: int, accepted: bool) -> None:
+def test_dnf_dry_run_success_is_determined_from_dnf_output(
+    tmp_path: Path, output: str, code: int, accepted: bool
+) -> None:
     tool = tmp_path / "dnf"
     tool.write_text(f"#!/bin/sh\necho '{output}'\nexit {code}\n")
     tool.chmod(0o755)
@@ -110,7 +112,7 @@ def sh(line: str, *, fake_root: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(["sh", "-c", line], check=False, capture_output=True, text=True)
 
 
-def test_prefix_installs_and_removes_without_overwriting_other_files(tmp_path: Path) -> None:
+def test_prefix_method_installs_and_removes_without_overwriting_other_files(tmp_path: Path) -> None:
     root = tmp_path / "root"
     (root / "etc/ld.so.conf.d").mkdir(parents=True)
     (root / "usr/local/sbin").mkdir(parents=True)

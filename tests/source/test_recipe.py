@@ -63,7 +63,7 @@ def test_unpack_verifies_checksum_before_extracting() -> None:
     assert line.index("sha256sum -c") < line.index("tar -xf")
 
 
-def test_job_builds_against_staged_dependencies() -> None:
+def test_build_job_compiles_against_previously_built_dependencies() -> None:
     libqb, knet, corosync = jobs_for()
     assert "PKG_CONFIG_PATH" not in lines(libqb)["configure"]
     configure = lines(corosync)["configure"].replace("'", "")
@@ -74,7 +74,7 @@ def test_job_builds_against_staged_dependencies() -> None:
 
 
 @pytest.mark.parametrize("form", ["deb", "rpm", "prefix"])
-def test_make_skips_programs_that_are_not_installed(form: str) -> None:
+def test_make_does_not_build_noinst_programs(form: str) -> None:
     for job in jobs_for(form=form):
         line = lines(job)["make"]
         assert line.count("noinst_PROGRAMS=") == (1 if form == "rpm" else 2), line
@@ -87,7 +87,7 @@ def test_rpm_build_uses_upstream_make_rpm() -> None:
     assert "WITH_LIST=--with systemd --with xmlconf" in line
 
 
-def test_older_series_get_compatibility_flags() -> None:
+def test_older_release_series_get_compatibility_flags() -> None:
     line = lines(jobs_for("2.4.4")[1])["configure"]
     assert "-fcommon" in line
     assert "-fcommon" not in lines(jobs_for()[2])["configure"]

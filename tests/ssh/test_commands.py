@@ -192,7 +192,7 @@ async def test_sudo_reads_the_password_from_stdin_and_caches_nothing() -> None:
     assert wrap(run, sudo=True).startswith(f"env LC_ALL=C sudo -S -k -p {run.prompt.decode()} -- sh -c ")
 
 
-def test_kill_command_targets_groups_and_never_all_processes() -> None:
+def test_kill_command_targets_process_groups_and_never_all_processes() -> None:
     assert re.findall(r" (-?\d+)(?= )", kill_command((4711, 4700))) == ["-4711", "4711", "-4700", "4700"]
     assert kill_command((-1, 0, 1)) == "true"
 

@@ -37,7 +37,7 @@ async def test_failure_on_one_node_does_not_stop_the_others() -> None:
     assert results.failed
 
 
-async def test_unexpected_exception_is_raised_in_a_group() -> None:
+async def test_unexpected_exception_is_raised_in_an_exception_group() -> None:
     async def broken(node: str) -> str:
         raise ValueError(node)
 
@@ -46,7 +46,7 @@ async def test_unexpected_exception_is_raised_in_a_group() -> None:
     assert raised.group_contains(ValueError)
 
 
-def test_one_error_is_raised_directly_and_several_as_a_group() -> None:
+def test_one_error_is_raised_directly_and_several_as_an_exception_group() -> None:
     first = WorkError("one", node="a")
     second = WorkError("two", node="b")
     NodeResults({"a": 1}).raise_all()
@@ -124,7 +124,7 @@ async def test_run_to_safe_point_returns_the_result_or_raises_the_error() -> Non
         await run_to_safe_point(failing())
 
 
-async def test_error_after_cancellation_becomes_the_cause() -> None:
+async def test_error_after_cancellation_is_chained_to_cancelled_error() -> None:
     stop = StopRequest()
 
     async def work() -> None:
@@ -140,7 +140,7 @@ async def test_error_after_cancellation_becomes_the_cause() -> None:
 
 
 @pytest.mark.parametrize("by_stop", [True, False])
-async def test_stop_or_cancellation_waits_for_cleanup(by_stop: bool) -> None:
+async def test_cancel_on_stop_waits_for_cleanup_after_stop_request_or_cancellation(by_stop: bool) -> None:
     started = asyncio.Event()
     cleaned = asyncio.Event()
     stop = StopRequest()

@@ -64,7 +64,7 @@ def test_daemons_are_found_by_their_name(proc: Path, shell: tuple[str, ...]) -> 
     ],
     ids=str,
 )
-def test_process_with_only_the_right_name_is_not_a_daemon(proc: Path, process: Process) -> None:
+def test_process_that_merely_has_the_daemon_name_is_not_a_daemon(proc: Path, process: Process) -> None:
     fake_process(proc, 10, "corosync", **process)
     fake_process(proc, 11, "corosync")
     assert pids(proc) == ["11"]

@@ -137,7 +137,7 @@ async def test_timeout_error_reports_the_tool_that_timed_out() -> None:
     assert (await RemoteScript("limit 5 sh -c 'exit 7'").run(shell)).exit_code == 7
 
 
-async def test_limit_works_without_the_timeout_program(tmp_path: Path) -> None:
+async def test_time_limit_wrapper_runs_command_if_timeout_program_is_missing(tmp_path: Path) -> None:
     for name in ("sh", "grep", "cat"):
         (tmp_path / name).symlink_to(f"/usr/bin/{name}")
     shell = FakeShell(local_processes(environ={"PATH": str(tmp_path)}, inherit=False))

@@ -10,7 +10,7 @@ MARKER = b"corotui-0123456789abcdef"
 
 
 @pytest.mark.parametrize("output", [b"", b"line\n", b"c", b"corotui-0123 and corotui-", MARKER[:-1]])
-def test_output_and_exit_code_are_found_for_any_piece_size(output: bytes) -> None:
+def test_output_and_exit_code_are_parsed_for_any_chunk_size(output: bytes) -> None:
     stream = output + MARKER + b"124"
     for size in range(1, len(stream) + 1):
         marked = MarkedOutput(MARKER)
@@ -21,7 +21,7 @@ def test_output_and_exit_code_are_found_for_any_piece_size(output: bytes) -> Non
         assert (found, marked.exit_code) == (output, 124)
 
 
-def test_output_that_cannot_begin_the_marker_is_returned_immediately() -> None:
+def test_output_that_is_not_a_prefix_of_the_end_marker_is_returned_immediately() -> None:
     assert MarkedOutput(MARKER).feed(b"first\n") == b"first\n"
 
 

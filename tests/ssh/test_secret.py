@@ -91,7 +91,7 @@ def test_secret_is_wiped_when_its_last_reference_is_dropped() -> None:
     assert data == bytes(6)
 
 
-async def test_close_wipes_all_answers() -> None:
+async def test_closing_prompt_cache_wipes_all_passwords() -> None:
     operator = Operator(passwords=["a"], passphrases=["b"], sudo_passwords=["c", "new"])
     prompts = CachedPrompts(operator)
     answers = [

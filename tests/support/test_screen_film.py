@@ -11,7 +11,7 @@ from tests.support.screen_film import render_film
 README_FILM = Path(__file__).parents[2] / "screenshots/recording.svg"
 
 
-def test_film_stores_identical_lines_once() -> None:
+def test_screen_recording_stores_identical_lines_once() -> None:
     pictures = []
     for text in (b"title\r\na < b", b"title\r\nother"):
         screen = Screen(10, 3)
@@ -23,7 +23,7 @@ def test_film_stores_identical_lines_once() -> None:
     assert len(ET.fromstring(svg).findall(".//{*}use")) == 6
 
 
-def test_readme_film_is_small_and_well_formed() -> None:
+def test_readme_screen_recording_is_small_and_well_formed() -> None:
     data = README_FILM.read_bytes()
     assert len(data) < 500_000
     assert ET.fromstring(data).tag.endswith("svg")

@@ -54,7 +54,7 @@ def test_nodes_step_needs_attention_without_nodes() -> None:
     assert step_states(replace(workflow_state(), nodes=()))[Step.NODES] is StepState.NEEDS_ATTENTION
 
 
-def test_steps_are_todo_before_first_query() -> None:
+def test_steps_are_marked_todo_before_nodes_are_queried() -> None:
     found = step_states(workflow_state(live=False, known=False))
     assert {found[step] for step in (Step.NODES, Step.SOFTWARE, Step.RING)} == {StepState.TODO}
 
@@ -65,7 +65,7 @@ def test_facts_from_earlier_session_make_steps_stale() -> None:
     assert found[Step.SOFTWARE] is StepState.STALE
 
 
-def test_unreachable_node_fails_nodes_step() -> None:
+def test_nodes_step_is_marked_failed_if_a_node_is_unreachable() -> None:
     base = workflow_state()
     nodes = (replace(base.nodes[0], connection=Connection.FAILED), *base.nodes[1:])
     status = step_statuses(replace(base, nodes=nodes))[0]
@@ -102,7 +102,7 @@ def test_software_step_is_todo_without_corosync_and_shows_version_otherwise() ->
         ({"links": ()}, StepState.TODO),
     ],
 )
-def test_network_step_state_follows_links(changes: StateChanges, expected: StepState) -> None:
+def test_network_step_state_depends_on_links(changes: StateChanges, expected: StepState) -> None:
     assert step_states(replace(workflow_state(), **changes))[Step.NETWORK] is expected
 
 
@@ -122,7 +122,7 @@ RUNNING = Progress(ProgressKind.ROLLOUT, "Rollout", ("stage", "commit"), ("node1
         ({"progress": replace(RUNNING, kind=ProgressKind.FIX)}, StepState.TODO),
     ],
 )
-def test_rollout_step_state_follows_plan_and_progress(changes: StateChanges, expected: StepState) -> None:
+def test_rollout_step_state_depends_on_plan_and_progress(changes: StateChanges, expected: StepState) -> None:
     assert step_states(at(Step.ROLLOUT, **changes))[Step.ROLLOUT] is expected
 
 
@@ -131,7 +131,7 @@ def test_rollout_step_summary_shows_pending_plan() -> None:
 
 
 @pytest.mark.parametrize(("healthy", "expected"), [(True, StepState.DONE), (False, StepState.NEEDS_ATTENTION)])
-def test_ring_step_state_follows_health(healthy: bool, expected: StepState) -> None:
+def test_ring_step_state_depends_on_cluster_health(healthy: bool, expected: StepState) -> None:
     assert step_states(at(Step.RING, ring=Ring(healthy, healthy, 3, (), ())))[Step.RING] is expected
 
 
@@ -151,7 +151,7 @@ def kind(state: WorkflowState) -> tuple[ActionKind, bool]:
     return action.kind, not action.reason
 
 
-def test_nodes_action_connects_then_continues() -> None:
+def test_main_action_of_nodes_step_is_connect_until_connected_and_then_next() -> None:
     assert kind(workflow_state(live=False, known=False)) == (ActionKind.DISCOVER, True)
     assert main_action(workflow_state(live=False, known=False)).label == "Connect to 3 nodes"
     assert kind(workflow_state()) == (ActionKind.NEXT, True)
@@ -194,7 +194,7 @@ def test_missing_corosync_makes_install_the_main_action() -> None:
     assert kind(at(Step.SOFTWARE)) == (ActionKind.NEXT, True)
 
 
-def test_source_install_plan_lists_replaced_stopped_corosync() -> None:
+def test_source_install_plan_lists_nodes_whose_stopped_corosync_is_replaced() -> None:
     nodes = [
         replace(node, facts=facts(node.name, corosync=version, running=running))
         for node, version, running in zip(workflow_state().nodes, ("", "3.1.7", "3.1.7"), (0, 0, 1), strict=True)
@@ -207,13 +207,13 @@ def test_source_install_plan_lists_replaced_stopped_corosync() -> None:
     assert ("node2" in replacement, "node3" in replacement) == (True, False)
 
 
-def test_network_action_uses_recommended_links() -> None:
+def test_main_action_of_network_step_selects_recommended_links() -> None:
     assert main_action(at(Step.NETWORK)).label == "Use 10.77.0.0/24"
     assert kind(at(Step.NETWORK, links=(link(recommended=False),))) == (ActionKind.USE_LINKS, False)
     assert kind(at(Step.NETWORK, conf=b"x")) == (ActionKind.NEXT, True)
 
 
-def test_configuration_action_saves_proposal_then_continues() -> None:
+def test_main_action_of_configuration_step_is_save_until_saved_and_then_next() -> None:
     assert kind(at(Step.CONFIGURATION)) == (ActionKind.SAVE_CONF, False)
     assert kind(at(Step.CONFIGURATION, proposed_conf=b"x")) == (ActionKind.SAVE_CONF, True)
     assert kind(at(Step.CONFIGURATION, conf=b"x")) == (ActionKind.NEXT, True)
@@ -221,14 +221,14 @@ def test_configuration_action_saves_proposal_then_continues() -> None:
     assert kind(at(Step.CONFIGURATION, conf=b"x", findings_by_step=broken)) == (ActionKind.NEXT, False)
 
 
-def test_rollout_action_applies_plan_or_continues_if_empty() -> None:
+def test_main_action_of_rollout_step_is_apply_or_next_if_plan_is_empty() -> None:
     written = plan(summary=("corosync.conf is written on node1.",))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=written))
     assert (action.kind, action.reason) == (ActionKind.APPLY, "")
     assert kind(at(Step.ROLLOUT, conf=b"x", plan=plan(empty=True))) == (ActionKind.NEXT, True)
 
 
-def test_rollout_action_installs_missing_corosync_first() -> None:
+def test_main_action_of_rollout_step_installs_missing_corosync_first() -> None:
     """This applies to a node that is being added to a cluster."""
     bare = replace(workflow_state(corosync=""), step=Step.ROLLOUT, conf=b"x", plan=plan())
     action = main_action(bare)
@@ -243,7 +243,7 @@ def test_overridable_refusal_does_not_disable_rollout() -> None:
 
 
 @pytest.mark.parametrize("changes", [{"plan": None}, {"plan": plan(failed_checks=(Refusal("x", "no"),))}])
-def test_rollout_action_is_disabled_without_acceptable_plan(changes: StateChanges) -> None:
+def test_main_action_of_rollout_step_is_disabled_without_acceptable_plan(changes: StateChanges) -> None:
     assert kind(replace(at(Step.ROLLOUT, conf=b"x"), **changes)) == (ActionKind.APPLY, False)
 
 

@@ -50,7 +50,7 @@ async def test_change_whose_process_is_gone_is_interrupted(workflow: Workflow, d
     assert workflow.state.interrupted == "Restart"
 
 
-def test_open_change_stays_interrupted_during_unrelated_work(directory: Directory) -> None:
+def test_unfinished_change_is_reported_as_interrupted_while_another_command_runs(directory: Directory) -> None:
     with Journal(directory) as journal:
         journal.end(journal.begin("Restart", {}), RunState.OPEN)
     with directory.lock("fix"):

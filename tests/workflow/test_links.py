@@ -89,7 +89,7 @@ def shown(workflow: Workflow) -> dict[int, str]:
     return {number: str(link.network) for number, link in workflow.state.selected_links.items()}
 
 
-async def test_links_in_file_override_recommended_and_saved_links(tmp_path: Path) -> None:
+async def test_links_in_conf_override_recommended_and_saved_links(tmp_path: Path) -> None:
     workflow = await at_network(tmp_path)
     assert shown(workflow) == {0: "10.0.0.0/24"}
     assert main_action(workflow.state).kind is ActionKind.NEXT
@@ -176,7 +176,7 @@ async def test_impossible_link_change_is_refused_and_file_is_unchanged(tmp_path:
     assert (tmp_path / "db" / "corosync.conf").read_bytes() == conf
 
 
-def test_network_command_updates_the_file(tmp_path: Path, run: CommandLine) -> None:
+def test_network_command_writes_selected_links_to_conf(tmp_path: Path, run: CommandLine) -> None:
     directory = asyncio.run(at_network(tmp_path)).directory
     run("network", directory.path, "--use", "10.0.0.0/24")
     assert directory.read_conf() == TUNED

@@ -170,7 +170,7 @@ async def test_files_edited_after_proposal_are_not_overwritten(ring: Workflow, d
     assert directory.read_conf().endswith(b"# mine\n")
 
 
-async def test_node_removed_manually_from_both_files_is_stopped(
+async def test_node_removed_manually_from_cluster_toml_and_conf_is_stopped(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     ring.members.propose_removal("node3")
@@ -237,7 +237,7 @@ async def test_node_is_replaced_in_one_rollout(
     assert states(directory)["node3"] is (MemberState.DEAD if dead else MemberState.LEFT)
 
 
-async def test_addition_with_wrong_addresses_is_rejected(
+async def test_adding_node_with_wrong_addresses_is_rejected(
     ring: Workflow, directory: Directory, machines: Machines
 ) -> None:
     before = read_files(directory)

@@ -57,7 +57,7 @@ def test_pull_requires_source_if_files_differ(run: CommandLine, path: Path) -> N
         ((), (None, None, None), (), 1),
     ],
 )
-def test_pull_exit_code_for_unreachable_nodes_and_missing_files(
+def test_pull_exit_code_reflects_unreachable_nodes_and_missing_files(
     run: CommandLine, path: Path, arguments: tuple[str, ...], files: tuple[bytes, ...], down: tuple[str, ...], code: int
 ) -> None:
     set_node_files(*files, down=down)

@@ -167,7 +167,9 @@ AT = 1_797_717_000.0
 LEFT = "node1 corosync[7]:   [QUORUM] Members[2]: 1 2"
 
 
-async def test_past_diagnosis_maps_node_ids_to_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_diagnosis_of_past_incident_maps_node_ids_to_names(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def past_logs(shells: Shells, since: float, until: float) -> Mapping[str, tuple[str, ...]]:
         return {"node1": (f"{datetime.fromtimestamp(AT, UTC).isoformat()} {LEFT}",)}
 

@@ -127,7 +127,7 @@ async def test_unattended_rollout_does_not_replan_afterwards(workflow: Workflow,
 
 
 @pytest.mark.parametrize(("fails_first", "done"), [(False, "add"), (True, "remove")])
-async def test_recovery_removes_device_if_its_rollback_had_begun(
+async def test_recovery_removes_quorum_device_if_its_rollback_had_begun(
     fails_first: bool, done: str, workflow: Workflow, directory: Directory
 ) -> None:
     with Journal(directory, RunSubject.QUORUM_DEVICE) as journal:
@@ -199,7 +199,7 @@ async def test_restore_rolls_out_previous_generation(
     assert on_machines(machines) == {back}
 
 
-async def test_state_tracks_whether_earlier_file_exists(workflow: Workflow) -> None:
+async def test_state_tracks_whether_there_is_an_earlier_conf_to_restore(workflow: Workflow) -> None:
     assert workflow.state.no_earlier_conf
     await rolled_out(workflow)
     assert workflow.state.no_earlier_conf
@@ -298,7 +298,7 @@ async def test_doctor_diagnoses_failure_before_rollback(directory: Directory, ma
     assert not (machines["node2"].etc / "corosync.conf").exists()
 
 
-async def test_rollback_of_killed_restore_restores_directory_file(
+async def test_rolling_back_interrupted_restore_reverts_conf_in_directory(
     workflow: Workflow, first: bytes, directory: Directory, machines: dict[str, Machine]
 ) -> None:
     second = changed(first, 2)
@@ -353,7 +353,7 @@ async def test_source_install_locks_each_node_and_is_verified(
     assert step_states(workflow.state)[Step.SOFTWARE] is StepState.DONE
 
 
-async def test_requested_pacemaker_is_planned_and_not_an_error(workflow: Workflow) -> None:
+async def test_requested_pacemaker_is_planned_for_installation_if_missing(workflow: Workflow) -> None:
     workflow.edit.set_install(Install(pacemaker=True))
     assert (await planned_setup(workflow)).installs == {"Pacemaker": NAMES}
     workflow.go_to(Step.SOFTWARE)
@@ -410,7 +410,9 @@ async def test_locked_directory_error_is_shown_in_state(workflow: Workflow, dire
 
 
 @pytest.mark.usefixtures("configured")
-async def test_fix_runs_command_and_rollout_remedies(workflow: Workflow, machines: dict[str, Machine]) -> None:
+async def test_fix_runs_both_shell_command_remedies_and_rollout_remedies(
+    workflow: Workflow, machines: dict[str, Machine]
+) -> None:
     by_command = finding("host-firewall", "node2", commands=("echo fixed >> $ROOT/fixed",))
     by_rollout = replace(finding("conf-differs"), remedies=(Remedy("roll out", action=RollOut()),))
     await fixed(workflow, [by_rollout, by_command, by_rollout])
@@ -418,7 +420,7 @@ async def test_fix_runs_command_and_rollout_remedies(workflow: Workflow, machine
     assert workflow.state.outcome.healthy
 
 
-async def test_doctor_and_remedies_use_current_directory_file(
+async def test_doctor_and_remedies_use_current_conf_from_directory(
     workflow: Workflow, directory: Directory, machines: dict[str, Machine]
 ) -> None:
     """Another corotui process has rolled out a new file since this workflow was opened."""
@@ -481,7 +483,7 @@ def give_different_keys(machines: dict[str, Machine]) -> None:
         (machine.etc / "authkey").chmod(0o400)
 
 
-async def test_yes_does_not_authorize_replacing_keys(workflow: Workflow, machines: dict[str, Machine]) -> None:
+async def test_yes_flag_does_not_authorize_replacing_keys(workflow: Workflow, machines: dict[str, Machine]) -> None:
     give_different_keys(machines)
     with pytest.raises(RefusedError) as caught:
         await rolled_out(workflow)
@@ -490,7 +492,9 @@ async def test_yes_does_not_authorize_replacing_keys(workflow: Workflow, machine
     assert len(on_machines(machines, "authkey")) == 3
 
 
-async def test_chosen_key_is_distributed_and_choice_is_reset(workflow: Workflow, machines: dict[str, Machine]) -> None:
+async def test_chosen_key_is_distributed_and_choice_applies_to_one_rollout_only(
+    workflow: Workflow, machines: dict[str, Machine]
+) -> None:
     give_different_keys(machines)
     workflow.edit.set_plan_options(PlanOptions(KeyChoice("node2")))
     outcome = await rolled_out(workflow)
@@ -539,7 +543,7 @@ def source(version: str = "") -> Install:
         ({"a": "3.1.7", "b": ""}, source("2.4.6"), Version(2, 4, 6)),
     ],
 )
-def test_release_is_the_oldest_installed_or_planned_version(
+def test_target_release_is_the_oldest_installed_or_planned_version(
     versions: Mapping[str, str], install: Install, release: Version
 ) -> None:
     assert release_for(installed(**versions), install) == release

@@ -58,7 +58,7 @@ def test_undo_stack_drops_oldest_entries(directory: Directory, monkeypatch: pyte
     assert [store.pop_conf()[1] for _ in range(3)] == [b"3", b"2", None]
 
 
-def test_missing_undo_file_raises_once(directory: Directory) -> None:
+def test_missing_undo_file_raises_and_next_undo_succeeds(directory: Directory) -> None:
     store = SavedSession(directory)
     for conf in (b"1", b"2"):
         store.push_conf(conf)
@@ -115,7 +115,7 @@ def with_token(directory: Directory, token: int) -> bytes:
     return directory.read_conf().replace(b"totem {\n", b"totem {\n    token: %d\n" % token, 1)
 
 
-async def test_recover_leaves_files_while_directory_is_locked(ring: Workflow, directory: Directory) -> None:
+async def test_recover_changes_no_files_while_directory_is_locked(ring: Workflow, directory: Directory) -> None:
     """The lock holder may be rolling out the files that a killed process wrote."""
     old = directory.read_conf()
     new = with_token(directory, 5000)

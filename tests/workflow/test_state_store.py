@@ -24,7 +24,9 @@ def annotations_of(cls: type) -> dict[str, str]:
     ("changes", "target", "fixed"),
     [(StateChanges, WorkflowState, {"steps", "directory"}), (NodeChanges, NodeStatus, {"name"})],
 )
-def test_update_types_match_their_dataclass(changes: type, target: type, fixed: set[str]) -> None:
+def test_state_update_types_have_the_same_fields_as_their_dataclasses(
+    changes: type, target: type, fixed: set[str]
+) -> None:
     expected = {name: annotation for name, annotation in annotations_of(target).items() if name not in fixed}
     assert expected
     assert annotations_of(changes) == expected
@@ -33,7 +35,9 @@ def test_update_types_match_their_dataclass(changes: type, target: type, fixed: 
 @pytest.mark.parametrize(
     "error", [WorkError("failed"), RefusedError("refused"), NodeUnreachableError("down", node="node1", stage="run")]
 )
-async def test_operation_raises_every_failure_and_keeps_its_text(workflow: Workflow, error: CorotuiError) -> None:
+async def test_failed_operation_reraises_error_and_stores_its_message_in_state(
+    workflow: Workflow, error: CorotuiError
+) -> None:
     with pytest.raises(type(error)):
         async with workflow.busy("working"):
             raise error

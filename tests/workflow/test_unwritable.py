@@ -14,7 +14,7 @@ from tests.support.rollout.machines import Machine
 from tests.support.unwritable import set_writable
 
 
-async def test_directory_made_unwritable_in_the_commit_is_readable_and_recoverable(
+async def test_rollout_is_recoverable_if_directory_becomes_unwritable_during_commit(
     workflow: Workflow, directory: Directory, machines: dict[str, Machine]
 ) -> None:
     def forbid_writing(event: Event) -> None:

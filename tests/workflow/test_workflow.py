@@ -39,7 +39,7 @@ def test_load_opens_no_connections(directory: Directory) -> None:
     assert connections.made == 0
 
 
-async def test_step_links_and_facts_persist_across_sessions(directory: Directory) -> None:
+async def test_current_step_chosen_links_and_facts_persist_across_sessions(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
     workflow.edit.choose_links([link().network])
@@ -54,7 +54,7 @@ async def test_step_links_and_facts_persist_across_sessions(directory: Directory
     assert step_states(again)[Step.NETWORK] is StepState.DONE
 
 
-def test_step_changes_even_if_disk_is_full(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_moving_to_another_step_works_even_if_disk_is_full(workflow: Workflow, monkeypatch: pytest.MonkeyPatch) -> None:
     events: list[Event] = []
     workflow.subscribe(lambda state: None, events.append)
 
@@ -88,7 +88,7 @@ async def test_unreachable_node_is_recorded_without_raising(directory: Directory
     assert workflow.state.busy == ""
 
 
-def test_conf_is_saved_and_undone(directory: Directory) -> None:
+def test_saving_conf_can_be_undone(directory: Directory) -> None:
     workflow = opened(directory)
     assert workflow.edit.undo_conf() is False
     workflow.edit.save_conf(b"one\n")
@@ -172,7 +172,7 @@ async def test_installation_shows_progress_for_each_node(directory: Directory) -
     assert set(shown.cells["install"]) == set(NAMES)
 
 
-async def test_replaced_node_keeps_position_and_loses_facts(directory: Directory) -> None:
+async def test_replaced_node_keeps_its_position_and_its_facts_are_discarded(directory: Directory) -> None:
     workflow = opened(directory)
     await workflow.nodes.discover()
     workflow.edit.replace_node("node2", Node("node2", "10.77.0.9"))
@@ -196,7 +196,7 @@ async def test_subscriber_receives_immutable_states_until_unsubscribed(workflow:
     assert states[-1].busy == ""
 
 
-async def test_concurrent_operation_is_refused_and_close_waits(directory: Directory) -> None:
+async def test_concurrent_operation_is_refused_and_close_waits_for_running_operation(directory: Directory) -> None:
     entered = asyncio.Event()
     release = asyncio.Event()
 

@@ -45,7 +45,7 @@ def test_interrupted_change_has_last_step_and_host(
         assert found.node(Ssh("other")).ssh == ADDING.ssh
 
 
-def test_only_newest_change_can_be_interrupted(directory: Directory) -> None:
+def test_only_newest_change_is_reported_as_interrupted(directory: Directory) -> None:
     begin(directory)
     begin(directory, DeviceChange("remove", "arbiter"), RunState.DONE)
     assert interrupted_change(directory) is None
@@ -85,7 +85,7 @@ def test_interrupted_change_records_failed_rollback(directory: Directory) -> Non
     assert unfinished_sentence(found) != unfinished_sentence(replace(found, undo_began=False))
 
 
-def test_nested_rollout_is_separate_from_device_change(directory: Directory) -> None:
+def test_rollout_inside_device_change_is_journaled_separately(directory: Directory) -> None:
     """The rollout starts and ends while the device change is open, and neither run affects the other."""
     begin(directory)
     assert interrupted_rollout(directory) == ""

@@ -69,13 +69,13 @@ def cluster_facts() -> dict[str, NodeFacts]:
 
 
 @pytest.mark.parametrize(("count", "algorithm"), [(2, Algorithm.FFSPLIT), (3, Algorithm.LMS), (4, Algorithm.FFSPLIT)])
-def test_algorithm_follows_the_number_of_nodes(count: int, algorithm: Algorithm) -> None:
+def test_algorithm_depends_on_the_number_of_nodes(count: int, algorithm: Algorithm) -> None:
     chosen, reason = choose_algorithm(count)
     assert chosen is algorithm
     assert reason.startswith(f"{count} nodes ")
 
 
-def test_ffsplit_has_one_vote_and_lms_one_fewer_than_nodes() -> None:
+def test_device_has_one_vote_with_ffsplit_and_node_count_minus_one_with_lms() -> None:
     even = with_device(conf(4), "arbiter", Algorithm.FFSPLIT).data
     assert b"# kept" in even
     document = parse(even)
@@ -174,7 +174,7 @@ def test_unsuitable_qnetd_host_is_refused() -> None:
         raise_if_host_refused(host(tls="Unsupported"), cluster_facts(), "db")
 
 
-def test_shared_address_does_not_identify_host_as_node() -> None:
+def test_qnetd_host_is_not_mistaken_for_a_node_with_the_same_docker_or_nat_address() -> None:
     """Docker gives every machine 172.17.0.1, and VirtualBox gives every machine 10.0.2.15."""
     docker = interface("docker0", "172.17.0.1/16", kind="bridge")
     nat = interface("eth1", "10.0.2.15/24")

@@ -140,7 +140,7 @@ async def test_close_interrupts_commands_without_reporting_a_lost_connection(
         assert "lost" not in factory.states()
 
 
-async def test_cancelled_start_leaks_no_session_and_runs_nothing(shell: Shell, tmp_path: Path) -> None:
+async def test_command_cancelled_while_starting_leaks_no_session_and_does_not_run(shell: Shell, tmp_path: Path) -> None:
     """sshd allows ten sessions. Each round cancels slightly later, first before and then after the command is sent."""
     for turns in range(2, 18):
         task = asyncio.create_task(shell.run(f"sleep 0.3; touch {tmp_path}/ran"))
@@ -154,7 +154,9 @@ async def test_cancelled_start_leaks_no_session_and_runs_nothing(shell: Shell, t
     assert not (tmp_path / "ran").exists()
 
 
-async def test_slow_kill_continues_in_the_background(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_killing_a_command_continues_in_background_if_it_takes_too_long(
+    shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("corotui.ssh.commands._KILL_WAIT", 0.001)
     word = f"72{secrets.randbelow(10**6):06}"
     async with shell.stream(f"sleep {word}"):

@@ -173,7 +173,7 @@ async def test_host_key_prompts_appear_one_at_a_time(factory: ConnectionFactory,
     assert sorted(question[-1] for question in operator.asked) == sorted([sshd.fingerprint(), fresh.fingerprint()])
 
 
-async def test_alias_stored_with_a_port_by_older_versions_is_recognized(
+async def test_host_key_alias_stored_with_a_port_by_older_versions_is_recognized(
     factory: ConnectionFactory, sshd: Sshd, other_key: str
 ) -> None:
     factory.config.write_text("HostKeyAlias ring-a\n")
@@ -185,7 +185,7 @@ async def test_alias_stored_with_a_port_by_older_versions_is_recognized(
     assert f"ssh-keygen -R '[ring-a]:{sshd.port}'" in caught.value.next_step
 
 
-async def test_alias_is_stored_in_the_same_form_as_by_ssh(factory: ConnectionFactory, sshd: Sshd) -> None:
+async def test_host_key_alias_is_stored_in_the_same_form_as_by_ssh(factory: ConnectionFactory, sshd: Sshd) -> None:
     factory.config.write_text("HostKeyAlias Ring-A\n")
     await factory.assert_connects(sshd.node(), NonInteractive(accept_new_host_keys=True))
     assert factory.known_hosts.read_text().startswith("ring-a ssh-ed25519 ")

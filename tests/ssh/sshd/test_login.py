@@ -67,7 +67,7 @@ async def test_unchanged_nodes_keep_their_connections(factory: ConnectionFactory
 
 
 @pytest.mark.parametrize("is_cancelled", [False, True])
-async def test_reassigned_name_connects_to_the_new_machine_during_a_pending_attempt(
+async def test_editing_node_address_while_connecting_connects_to_the_new_address(
     factory: ConnectionFactory, sshd: Sshd, is_cancelled: bool
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -123,7 +123,7 @@ async def test_login_fails_after_three_wrong_passphrases(factory: ConnectionFact
     assert len(operator.asked) == 3
 
 
-async def test_one_passphrase_prompt_serves_all_nodes(factory: ConnectionFactory, sshd: Sshd, locked: Path) -> None:
+async def test_passphrase_is_prompted_once_for_all_nodes(factory: ConnectionFactory, sshd: Sshd, locked: Path) -> None:
     operator = Operator(passphrases=["open sesame"])
     nodes = [sshd.node(name, key=str(locked)) for name in "abc"]
     opened = await factory.connections(*nodes, ask=operator).open()
@@ -353,7 +353,7 @@ async def test_jump_host_without_forwarding_suggests_allow_tcp_forwarding(
 
 
 @pytest.mark.parametrize("number", [errno.ENETUNREACH, errno.EADDRNOTAVAIL])
-async def test_locally_unusable_address_does_not_hide_the_error_of_another_address(
+async def test_local_error_on_one_address_does_not_hide_refusal_from_another_address(
     factory: ConnectionFactory, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
     """The resolver puts IPv6 addresses last on a machine without IPv6."""

@@ -86,7 +86,9 @@ async def test_nothing_is_forwarded_to_a_jump_host(
         assert not REQUESTS.search(log.replace("rtype keepalive@openssh.com", ""))
 
 
-async def test_real_ssh_forwards_with_the_same_configuration(permissive: Sshd, factory: ConnectionFactory) -> None:
+async def test_openssh_client_does_forward_with_the_same_configuration(
+    permissive: Sshd, factory: ConnectionFactory
+) -> None:
     """Control case: the tests above would also pass with a configuration that forwards nothing."""
     import asyncio
 

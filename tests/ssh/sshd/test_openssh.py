@@ -188,7 +188,7 @@ async def test_jump_host_loop_is_rejected(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "socket"), [(None, "/agent"), ("none", ""), ("SSH_AUTH_SOCK", "/agent"), ("$OWN", "/own"), ("/x", "/x")]
 )
-async def test_agent_socket_follows_identity_agent(
+async def test_agent_socket_is_taken_from_identity_agent_option(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str | None, socket: str
 ) -> None:
     monkeypatch.setenv("SSH_AUTH_SOCK", "/agent")

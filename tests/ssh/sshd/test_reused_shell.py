@@ -68,7 +68,7 @@ async def test_concurrent_commands_get_their_own_output(shell: Shell) -> None:
     assert [result.text for result in results] == [f"{number}\n" for number in range(20)]
 
 
-async def test_input_is_in_no_process_list(shell: Shell) -> None:
+async def test_command_input_does_not_appear_in_process_list(shell: Shell) -> None:
     secret = secrets.token_hex(8)
     seconds = f"81{secrets.randbelow(10**6):06}"
     task = asyncio.create_task(run(shell, f"sleep {seconds}", stdin=secret.encode()))
@@ -89,13 +89,13 @@ async def test_timeout_kills_command_and_replaces_shell(shell: Shell) -> None:
     assert await shell_pid(shell) != pid
 
 
-async def test_flood_is_stopped_and_does_not_reach_next_command(shell: Shell) -> None:
+async def test_excessive_output_is_stopped_and_does_not_reach_next_command(shell: Shell) -> None:
     with pytest.raises(OutputLimitError):
         await run(shell, "yes", timeout=120)
     assert (await run(shell, "echo next")).text == "next\n"
 
 
-async def test_idle_shell_ends(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_idle_shell_is_closed(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ssh.remote.IDLE_SECONDS", 0.1)
     await wait_for_exit(await shell_pid(shell))
     assert (await run(shell, "true")).ok
@@ -132,7 +132,7 @@ async def test_closed_connection_raises_in_running_command(factory: ConnectionFa
         await task
 
 
-async def test_idle_shell_gives_way_if_sshd_allows_one_session(factory: ConnectionFactory, tmp_path: Path) -> None:
+async def test_idle_shell_frees_its_session_if_sshd_allows_only_one(factory: ConnectionFactory, tmp_path: Path) -> None:
     server = Sshd(tmp_path / "own", "MaxSessions 1\n")
     factory.know(server.known())
     with running_sshd(server):
