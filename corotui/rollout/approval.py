@@ -21,11 +21,14 @@ from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import NO_OVERRIDES, Overrides, Refusal, impact_refusals
 
 Fingerprint = Mapping[str, object]
-"""Everything that a plan depends on and does. The keys name the parts for operators: "corosync.conf", "node1"."""
+"""A summary of a plan's inputs and actions, which is compared to detect that the plan is out of date.
+
+The keys are the names that an operator sees for the changed parts, such as "corosync.conf" or "node1".
+"""
 
 
 class ChangePlan(Protocol):
-    """What the gate needs to know about a plan."""
+    """The attributes that a plan needs in order to be approved."""
 
     @property
     def impact(self) -> Impact:
@@ -33,11 +36,11 @@ class ChangePlan(Protocol):
 
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
-        """Refusals that do not follow from the impact, such as an invalid configuration."""
+        """The refusals from checks other than the impact check, such as for an invalid configuration."""
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Equal for two plans if and only if approving one also approves the other."""
+        """A summary of the plan's inputs and actions. Two plans with equal fingerprints need only one approval."""
 
 
 P = TypeVar("P", bound=ChangePlan)
@@ -58,7 +61,7 @@ class Approved(Generic[P]):
         raise_refusals(self.plan, self.overrides)
 
     def part(self, plan: Q) -> Approved[Q]:
-        """Return the approval of a plan that was shown as part of the approved plan."""
+        """Extend this approval, with its overrides, to a plan that was shown as part of the approved plan."""
         return Approved(plan, self.overrides, self.prompted)
 
 
@@ -83,7 +86,7 @@ def required_flags(plan: ChangePlan) -> tuple[str, ...]:
 
 
 def gate_json(plan: ChangePlan) -> dict[str, object]:
-    """Return the JSON keys that every kind of plan has."""
+    """Return the JSON keys that are common to all kinds of plans."""
     return {
         "impact": encode(plan.impact),
         "refusals": [refusal.to_json() for refusal in refusals_of(plan)],
@@ -104,9 +107,9 @@ def raise_refusals(plan: ChangePlan, overrides: Overrides) -> None:
 
 
 async def verify(approved: Approved[P], plan_again: Callable[[], Awaitable[P]]) -> None:
-    """Raise PlanChangedError if the plan would be different now. Call this while holding the locks.
+    """Raise PlanChangedError if planning again gives a different plan. Call this while holding the locks.
 
-    A plan that was approved without a prompt is only moments old and is not made again.
+    The check is skipped for a plan that was approved without a prompt, because that plan is only moments old.
     """
     if not approved.prompted:
         return
@@ -116,7 +119,10 @@ async def verify(approved: Approved[P], plan_again: Callable[[], Awaitable[P]]) 
 
 
 def raise_if_changed(approved: Fingerprint, current: Fingerprint, *, changed: str = NOTHING_CHANGED) -> None:
-    """Raise PlanChangedError if the fingerprints differ. `changed` says what corotui has changed so far."""
+    """Raise PlanChangedError if the current fingerprint differs from the approved one.
+
+    `changed` is the sentence in the error that reports what corotui has modified so far.
+    """
     parts = [part for part in {**approved, **current} if approved.get(part) != current.get(part)]
     if parts:
         raise _plan_changed(parts, changed)

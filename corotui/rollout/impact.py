@@ -47,7 +47,7 @@ class QuorumEffect(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class VoteCount:
-    """Votes at one moment of a change."""
+    """The present, total and required votes at one point during a change."""
 
     present: int
     total: int
@@ -100,13 +100,16 @@ class Rollback(StrEnum):
     AUTOMATIC = "automatic"
     """All nodes return to their previous state."""
     FAILED_NODE = "failed-node"
-    """The failed node gets its previous packages again. Nodes that were upgraded before it stay upgraded."""
+    """The previous packages are reinstalled on the failed node. Nodes that were already upgraded stay upgraded."""
     NONE = "none"
 
 
 @dataclass(frozen=True, slots=True)
 class Impact:
-    """Everything that an operator accepts by approving a plan. Required `--allow-*` flags follow from this alone."""
+    """The consequences of a plan that an operator accepts by approving it.
+
+    The required `--allow-*` flags are derived from the impact alone.
+    """
 
     quorum: QuorumImpact = QuorumImpact()
     started: tuple[str, ...] = ()
@@ -121,7 +124,7 @@ class Impact:
     """Nodes that a watchdog may reset as a consequence of the change."""
     resources: tuple[ResourceImpact, ...] = ()
     duration: Duration | None = None
-    """How long the restarts of corosync take together, or None if no member restarts or there is no estimate."""
+    """The total time for all corosync restarts, or None if no member restarts or there is no estimate."""
     rollback: Rollback = Rollback.NONE
 
 

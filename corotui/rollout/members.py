@@ -76,7 +76,7 @@ class MemberRequest:
 
 
 NO_MEMBER_REQUEST = MemberRequest()
-"""The request for a plan that configures every node."""
+"""The default request, with no former, dead or skipped nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +133,7 @@ def changes_from_json(saved: Mapping[str, Any]) -> MemberChanges:  # Any: JSON f
 
 
 NO_MEMBER_CHANGES = MemberChanges()
-"""No node is removed or skipped."""
+"""The `MemberChanges` of a rollout that removes and skips no nodes."""
 
 
 def node_to_json(node: Node) -> dict[str, object]:
@@ -156,7 +156,8 @@ class MemberRegistry:
     """The member records of a cluster directory.
 
     Each call reopens state.db, because other processes also write to it. StateDatabase stores dictionary parameters as
-    JSON text. Observations from planning are written lazily: if they are lost, the next plan repeats them.
+    JSON text. Records that are made during planning are not flushed to disk immediately. If they are lost, the next
+    plan records them again.
     """
 
     def __init__(self, directory: Directory) -> None:

@@ -255,7 +255,7 @@ class VersionRaise:
     new: int
     """The value that is rolled out."""
     why: str
-    """A clause that gives the highest value in use and its location."""
+    """The reason for the increase, as a clause that states the highest config_version in use and where it was found."""
 
     @property
     def sentence(self) -> str:
@@ -329,7 +329,7 @@ class Plan:
     """The nodes that are removed or skipped."""
     order: StartOrder = StartOrder.TOGETHER
     keeps_quorum: bool = False
-    """True if the plan promises to keep quorum while nodes stop. A stop that would break the promise is refused."""
+    """True if the plan predicts that quorum is kept while nodes stop. A stop that would lose quorum is then refused."""
     may_lose_quorum: bool = False
     """True if the plan announces a loss of quorum. Otherwise no stop may cause one, even if the cluster regained quorum
     only after the plan was made."""
@@ -371,7 +371,7 @@ class Plan:
     report: PlanReport = field(default_factory=PlanReport)
     warnings: tuple[str, ...] = ()
     failed_checks: tuple[Refusal, ...] = ()
-    """Refusals that do not follow from the impact."""
+    """The refusals from checks other than the impact check, such as for an invalid configuration."""
     impact: Impact = NO_IMPACT
     request: Request = ConfRequest()
     """What was requested. Together with `options`, this is enough to make the plan again."""
@@ -386,7 +386,7 @@ class Plan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Everything that the plan depends on and does."""
+        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
         nodes = {f"the state of {node.name}": node for node in self.nodes}
         return {**self.member_fingerprint, **nodes, "the impact": self.impact}
 

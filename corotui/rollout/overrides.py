@@ -1,4 +1,4 @@
-"""Reasons to refuse a plan, the flags that override them, and the one rule that derives both from an impact."""
+"""Reasons to refuse a plan, the flags that override them, and the refusals that a plan's impact causes."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Refusal:
     """The affected node, or None for the whole cluster."""
     next_step: str = ""
     override: Override | None = None
-    """The override that lets the plan run anyway, or None if the refusal is final."""
+    """The override that lets the plan run anyway, or None if the refusal cannot be overridden."""
 
     @property
     def sentence(self) -> str:
@@ -68,7 +68,7 @@ class Refusal:
 
     @property
     def flag(self) -> str:
-        """The command-line flag that overrides this refusal, or "" if the refusal is final."""
+        """The command-line flag that overrides this refusal, or "" if it cannot be overridden."""
         if self.override is None:
             return ""
         if self.override is Override.FINDING:
@@ -91,11 +91,11 @@ class Overrides:
 
     checks: frozenset[Override] = frozenset()
     findings: frozenset[str] = frozenset()
-    """Codes of overridden findings. Each finding has to be named."""
+    """The codes of the findings that are overridden. Each code has to be listed explicitly."""
 
     @classmethod
     def of(cls, refusals: Iterable[Refusal]) -> Overrides:
-        """Return the overrides of an operator who was shown these refusals and accepted them."""
+        """Return the overrides that are needed to accept these refusals."""
         checks = set()
         findings = set()
         for refusal in refusals:
@@ -119,7 +119,7 @@ NO_OVERRIDES = Overrides()
 
 
 def impact_refusals(impact: Impact) -> Iterator[Refusal]:
-    """Yield the refusals that follow from an impact, whichever command causes it."""
+    """Yield the refusals for a plan with this impact, such as a loss of quorum. They apply to every command."""
     if impact.reset:
         yield Refusal(
             "proxmox",

@@ -24,14 +24,14 @@ _BUILT_IS_KEPT = "Completed builds are kept and will be reused."
 
 @dataclass
 class Builds(Operations):
-    """Build packages from release archives, and installs or removes them."""
+    """Builds packages from release archives, and installs or removes them."""
 
     directory: Directory
     shells: NodeShells
     nodes: Nodes
 
     async def plan(self, options: BuildOptions) -> BuildPlan:
-        """Return the plan of what to build on which node, without changing anything."""
+        """Return a plan that lists the packages to build and the nodes to build them on. Changes nothing."""
         async with self.store.busy("planning the build"):
             shells, facts = await self._all_nodes()
             releases = select_releases(
@@ -55,7 +55,10 @@ class Builds(Operations):
                 await self.install_on(self.state.node_names, options)
 
     async def install_on(self, names: Sequence[str], options: BuildOptions | None = None) -> None:
-        """Build and install within another operation that holds the locks. Options default to those in cluster.toml."""
+        """Build and install the packages as part of another operation, which already holds the locks.
+
+        The options default to those in cluster.toml.
+        """
         facts = {name: self.state.facts[name] for name in names}
         shells = await self.shells.open()
         work = install(self.state.cluster, shells, facts, self.directory, self.store.report, options=options)
@@ -77,9 +80,9 @@ class Builds(Operations):
     async def _run_until_stop(
         self, title: str, work: Coroutine[object, object, T], *, stopped: str = _BUILT_IS_KEPT
     ) -> T:
-        """Run work that cleans up on cancellation, and show its progress. A stop request cancels the work.
+        """Run `work` and show its progress. A stop request cancels it, so it must clean up on cancellation.
 
-        Raises WorkError if the work was stopped. `stopped` describes the state that it leaves behind.
+        Raises WorkError if the work was stopped. `stopped` describes the state of the nodes in that error.
         """
         error = WorkError(f"{title} was stopped.", changed=stopped)
         with self.store.progress(ProgressKind.INSTALL, title):

@@ -1,4 +1,4 @@
-"""Operations outside the open cluster: an overview of all clusters, and adoption of a running cluster."""
+"""Operations that need no loaded cluster: listing all clusters, and adopting a running cluster."""
 
 from __future__ import annotations
 
@@ -124,7 +124,10 @@ async def survey(
 
 
 async def _query_overview(path: Path, prompter: Prompter, *, on_disk: bool) -> ClusterOverview:
-    """Return the overview of one cluster. It stores any error, so that other clusters are still shown."""
+    """Return the overview of one cluster.
+
+    An error is stored in the overview, so that other clusters are still shown.
+    """
     name = path.name
     try:
         workflow = Workflow(Directory.open(path), prompter=prompter)
@@ -242,5 +245,8 @@ def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, 
 
 
 def _usable_name(*names: str) -> str:
-    """Return the first name that is valid in cluster.toml. corosync allows more, such as names with spaces."""
+    """Return the first of the names that is valid in cluster.toml.
+
+    corosync accepts names that cluster.toml does not, such as names with spaces.
+    """
     return next((name for name in names if not name_fault(name)), "cluster")

@@ -32,7 +32,7 @@ from corotui.workflow.state import WorkflowState
 _VERIFY_LIMIT = 30.0  # seconds
 _VERIFY_INTERVAL = 2.0  # seconds between two diagnoses after a fix
 _BRIEF_TIMEOUT = 15.0
-"""Seconds for which a failed change waits for the diagnosis before it is rolled back."""
+"""The timeout for diagnosing a failed change before it is rolled back, in seconds."""
 _MAX_CHANGES = 50
 """The maximum number of rollouts, and of configurations, in a report."""
 _MAX_EVENTS = 500

@@ -24,7 +24,7 @@ def read_files(directory: Directory) -> Files:
 
 
 def replace_files(directory: Directory, files: Files) -> None:
-    """Write both files before a rollout, and keep a backup of the previous files until `settle`.
+    """Write cluster.toml and corosync.conf before a rollout, and back up the previous files until `settle` runs.
 
     Does nothing while a rollout is unfinished, because no other rollout can start then.
     """
@@ -71,7 +71,10 @@ def settle(directory: Directory) -> str:
 
 
 def _write(directory: Directory, files: Files) -> None:
-    """Write both files, corosync.conf first: a plan would refuse a new node that is listed only in cluster.toml."""
+    """Write corosync.conf and then cluster.toml.
+
+    The order matters, because a plan would refuse a new node that is listed only in cluster.toml.
+    """
     directory.put_conf(files[1])
     write_atomic(directory.cluster_toml, files[0])
 

@@ -78,7 +78,7 @@ class Edit(Operations):
         self.local.evaluate()
 
     def set_plan_options(self, options: PlanOptions) -> None:
-        """Keep the options for the next plan. Raises UsageError if the key source is not a node of the cluster."""
+        """Store the options for the next plan. Raises UsageError if the key source is not a node of the cluster."""
         if options.key.source:
             self.local.node(options.key.source)
         if options != self.state.plan_options:

@@ -79,7 +79,7 @@ def collect_findings(
 
 
 def with_refusals(plan: Plan, facts: Mapping[str, NodeFacts], install: Install, *, is_complete: bool) -> Plan:
-    """Return the plan with a refusal for each code of error that `check` finds and that no earlier step can fix.
+    """Return the plan with a refusal for each kind of configuration or network error that `corotui check` finds.
 
     Addresses that a node lacks are left to the planner, because a reload may not need them.
     """
@@ -100,7 +100,7 @@ def with_refusals(plan: Plan, facts: Mapping[str, NodeFacts], install: Install, 
 def conf_findings(
     conf: bytes | None, facts: Mapping[str, NodeFacts], install: Install, latency_ms: float | None = None
 ) -> tuple[Finding, ...]:
-    """Return the findings for corosync.conf in line order, for the release that the nodes have or will get."""
+    """Return the findings for corosync.conf in line order, checked against the installed or planned release."""
     if conf is None:
         return ()
     release = release_for(facts, install)

@@ -23,7 +23,7 @@ from corotui.workflow.state import WorkflowState
 
 
 class FixKind(Enum):
-    """What a FixPlan was made for."""
+    """The purpose of a FixPlan."""
 
     FINDINGS = auto()
     """Fix findings that the operator selected."""
@@ -40,7 +40,7 @@ class FixPlan:
     findings: tuple[Finding, ...] = ()
     """The findings that will be fixed."""
     remedy_impact: Impact = NO_IMPACT
-    """The impact of the remedies alone."""
+    """The impact of the remedies, excluding the rollout that follows them."""
     installs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The nodes that will get a package, by package."""
     proposed_conf: bytes | None = None
@@ -66,7 +66,7 @@ class FixPlan:
 
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
-        """Refusals that do not follow from the impact."""
+        """The refusals from checks other than the impact check, such as for an invalid configuration."""
         return () if self.rollout is None else self.rollout.failed_checks
 
     @property
@@ -100,7 +100,7 @@ class FixPlan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Everything that the plan depends on and does."""
+        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
         return {
             **self.observed,
             **(self.rollout.fingerprint if self.rollout else {}),

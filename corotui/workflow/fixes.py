@@ -1,4 +1,4 @@
-"""Plans and runs everything that may precede a rollout: remedies of findings and installation of missing packages."""
+"""Plans and runs the preparations for a rollout: fixing findings and installing missing packages."""
 
 from __future__ import annotations
 
@@ -194,7 +194,10 @@ class Fixes(Operations):
             )
 
     def _save_proposed_conf(self, shown: Plan) -> Plan:
-        """Write a corosync.conf for the installed release, and return `shown` with that file as the expected one."""
+        """Generate and save a corosync.conf for the installed release.
+
+        Returns the plan `shown` with updated checksums, so that the new file does not make the plan out of date.
+        """
         raise_if_directory_changed(self.directory, shown.directory_files, changed=_PREPARED)
         self.edit.save_conf(self.edit.propose_conf())
         return replace(shown, directory_files=directory_digests(self.directory))

@@ -39,7 +39,7 @@ def links_of_conf(
 
 
 def _network_of(ends: Sequence[Endpoint]) -> IpNetwork:
-    """Return the widest network of the nodes' addresses, extended until it contains all the addresses."""
+    """Return a network that contains all the addresses, by widening the largest of their subnets if necessary."""
     networks = [ip_network((end.address, end.prefix), strict=False) for end in ends if end.prefix is not None]
     widest = min(networks, key=lambda network: network.prefixlen, default=ip_network(ends[0].address))
     return widened(widest, [end.address for end in ends])
@@ -65,9 +65,10 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
 
 
 def validate_link_input(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
-    """Validate the operator's input for an additional link: a network ("10.0.0.0/24") or an address in a known one.
+    """Validate the operator's input for an additional link, and return its network and a message about it.
 
-    Return the network and a message about it. Raises UsageError if it cannot be used as a link.
+    The input is a network, such as "10.0.0.0/24", or an address in a known network. Raises UsageError if it cannot be
+    used as a link.
     """
     network = _typed_network(state.known_links, text)
     if network is None:

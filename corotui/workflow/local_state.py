@@ -49,7 +49,7 @@ class LocalState:
         self._store.update(cluster=cluster, conf=conf, nodes=nodes, plan=plan)
 
     def refresh(self, **changes: Unpack[StateChanges]) -> None:
-        """Apply `changes`, read the files again, and evaluate the result."""
+        """Apply `changes` to the state, reload cluster.toml and corosync.conf, and recompute links and findings."""
         self._store.update(**changes)
         self.reload_files()
         self.evaluate()
@@ -64,7 +64,7 @@ class LocalState:
             self.evaluate()
 
     def read_journal(self) -> JournalStatus:
-        """Return from the journal whether a rollout was interrupted, and whether a generation can be restored."""
+        """Return the journal's status: whether a rollout was interrupted, and whether a generation can be restored."""
         # Imported here because the console's first screen does not need the journal.
         from corotui.rollout.history.generations import describe_no_earlier_conf
         from corotui.rollout.history.journal import describe_lost_journal, interrupted_rollout
@@ -76,10 +76,10 @@ class LocalState:
         }
 
     def evaluate(self) -> None:
-        """Derive links and findings again.
+        """Recompute the links and findings.
 
-        Under an event loop this happens in the background. Until it ends, the state keeps the earlier links and
-        findings, and the next operation waits.
+        If an event loop is running, this happens in the background. Until it finishes, the state keeps the previous
+        links and findings, and the next operation waits.
         """
         self._store.update(proposed_conf=None)
         try:
@@ -90,7 +90,10 @@ class LocalState:
             self._store.start_preparation(self.evaluate_in_thread)
 
     async def evaluate_in_thread(self) -> None:
-        """Derive links and findings without blocking the event loop: one node's firewall can have 1,600 rules."""
+        """Recompute the links and findings in a thread.
+
+        This would otherwise block the event loop, because one node's firewall can have 1,600 rules to check.
+        """
         while True:
             before = self._store.state
             changes = await asyncio.to_thread(self._derive, before)

@@ -64,10 +64,10 @@ class Members(Operations):
         self.local.refresh(without=tuple(dict.fromkeys(names)), plan=None)
 
     def propose_removal(self, name: str, *, dead: bool = False) -> None:
-        """Propose both files without a node. `dead` marks it as permanently down. Raises UsageError if it is unknown.
+        """Propose removing a node from cluster.toml and corosync.conf. Raises UsageError if the node is unknown.
 
-        A dead node is added to a pending removal of other dead nodes. They must be removed in one rollout, because none
-        of them could take part in the removal of the others.
+        `dead` marks the node as permanently down. A dead node is added to a pending removal of other dead nodes. They
+        must be removed in one rollout, because none of them could take part in the removal of the others.
         """
         edit = self.state.member_edit
         has_only_dead = edit is not None and all(record.state is MemberState.DEAD for record in edit.removed)
@@ -101,7 +101,10 @@ class Members(Operations):
             yield MemberRecord(node, nodeid, state, time.time())
 
     def propose_rename(self, name: str, new_name: str) -> None:
-        """Propose both files with a renamed node. Raises UsageError if `name` is unknown or `new_name` is in use."""
+        """Propose renaming a node in cluster.toml and corosync.conf.
+
+        Raises UsageError if `name` is unknown or `new_name` is in use.
+        """
         node = self.local.node(name)
         edit = self._empty_edit(f"Renaming of {name} to {new_name}")
         cluster = self.directory.read_cluster().with_replaced(name, replace(node, name=new_name))
@@ -115,7 +118,7 @@ class Members(Operations):
     async def propose_addition(
         self, node: Node, addresses: Sequence[str] = (), *, replaced: str = "", dead: bool = False
     ) -> None:
-        """Propose both files with an additional node. Connects to the node to read its addresses.
+        """Propose adding a node to cluster.toml and corosync.conf. Connects to the node to read its addresses.
 
         `addresses` has one address per link, link 0 first; by default they are selected by the links' networks.
         `replaced` is the node to replace, and `dead` marks that node as permanently down. Raises UsageError if the node
@@ -153,7 +156,7 @@ class Members(Operations):
                 raise
 
     async def propose_links(self, link: str, *, remove: bool) -> None:
-        """Propose corosync.conf with a link added, or removed if `remove` is set.
+        """Propose adding a link to corosync.conf, or removing it if `remove` is set.
 
         `link` is a network, or a link number in corosync.conf. Raises UsageError if it cannot be added or removed.
         """
@@ -197,7 +200,7 @@ class Members(Operations):
         return tuple(addresses)
 
     def _empty_edit(self, title: str) -> MemberEdit:
-        """Return an edit that changes neither file."""
+        """Return a `MemberEdit` that leaves cluster.toml and corosync.conf unchanged."""
         before = read_files(self.directory)
         return MemberEdit(title, *before, before)
 
@@ -231,7 +234,7 @@ class Members(Operations):
         return MemberRequest(former, dead, self.state.without, registry.pending_changes())
 
     async def record(self, plan: Plan, *, is_done: bool = False) -> None:
-        """Record what a plan revealed: which nodes are members, which have left, and which are up to date again.
+        """Update the member records from a plan: which nodes are members, have left, or are up to date again.
 
         `is_done` is True if the plan was executed.
         """

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class ActionKind(StrEnum):
-    """What an action does. `run_action` runs the actions that need no approved plan."""
+    """The kind of action that the Enter key starts. `run_action` runs the kinds that need no approved plan."""
 
     NONE = "none"
     DISCOVER = "discover"  # connect to all nodes, gather their facts, then go to the next step

@@ -26,7 +26,7 @@ _ERROR_CACHE_TIME = 10.0
 
 
 class NodeShells:
-    """Open shells on the nodes of the cluster, and records in the state which nodes are connected."""
+    """Opens shells on the nodes of the cluster, and records in the state which nodes are connected."""
 
     def __init__(self, store: StateStore, directory: Directory, prompter: Prompter) -> None:
         self._store = store
@@ -129,7 +129,7 @@ class NodeShells:
             await connections.close()
 
     def _report_host(self, event: Event) -> None:
-        """Report an event of a host outside the cluster, except its connection state, because it is not a node."""
+        """Forward an event from a host outside the cluster. Connection events are dropped, because it is not a node."""
         if not isinstance(event, NodeState):
             self._store.report(event)
 

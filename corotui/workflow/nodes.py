@@ -34,7 +34,7 @@ from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import ProgressKind, WorkflowState
 
 _SHORT_TIMEOUT = 2.0
-"""Seconds that a probe waits for a slow node if a hung tool has already delayed the gathering of facts."""
+"""The probe's timeout for a slow node, in seconds, if a command has already hung while facts were gathered."""
 
 
 _MAX_FACTS_AGE = 30.0
@@ -73,7 +73,7 @@ class Nodes(Operations):
         await self.shells.connections()  # once, not for each node
 
         async def gather(name: str) -> NodeFacts:
-            """Publish each node's facts immediately, so that a hung node does not delay the other nodes."""
+            """Gather one node's facts and store them immediately, so that a hung node does not delay the others."""
             shells = await self.shells.open([name])
             results = await gather_all(shells, names=to_resolve)
             if shells.ok:

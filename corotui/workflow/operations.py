@@ -13,7 +13,7 @@ from corotui.workflow.state_store import StateStore
 
 @dataclass
 class Operations:
-    """A group of operations. A subclass declares the other parts that it uses as fields."""
+    """A group of related workflow operations. A subclass declares its dependencies as dataclass fields."""
 
     store: StateStore
 
@@ -24,7 +24,7 @@ class Operations:
 
     @property
     def release(self) -> Version:
-        """The corosync release that the nodes have or will get."""
+        """The corosync release that is installed on the nodes, or that will be installed."""
         return release_for(self.state.facts, self.state.cluster.install)
 
     @property

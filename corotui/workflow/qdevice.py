@@ -75,7 +75,7 @@ class _Snapshot:
     ring: Ring
     """The current membership and quorum."""
     reports: Sequence[QdeviceReport]
-    """The device report of each node."""
+    """The quorum device status that each node reports."""
     directory_files: Mapping[str, str]
     """The digests of the directory's files."""
 
@@ -124,7 +124,7 @@ class Qdevice(Operations):
             return outcome
 
     async def _lock_and_verify(self, approved: Approved[QdevicePlan], locks: AsyncExitStack) -> None:
-        """Take the locks, which `locks` then holds, and check that the plan is still current."""
+        """Acquire the locks, add them to the exit stack `locks`, and check that the plan is still up to date."""
         await locks.enter_async_context(self.shells.locked("qdevice"))
         if approved.plan.rollout is not None:
             raise_if_directory_changed(self.directory, approved.plan.rollout.directory_files)
@@ -179,7 +179,10 @@ class Qdevice(Operations):
         return _done(f"Removed the quorum device from all {len(plan.nodes)} nodes.", ring)
 
     async def _start_again(self, run: JournaledRun) -> None:
-        """Restart the device after a failed removal. A new failure is only reported, so the first error is raised."""
+        """Start corosync-qdevice again after a failed removal.
+
+        A failure to start it is only reported, so that it does not hide the original error.
+        """
         try:
             async with self.shells.locked("qdevice"):
                 await execute.start_device(run)
@@ -256,7 +259,10 @@ class Qdevice(Operations):
 
     @asynccontextmanager
     async def _journaled(self, change: DeviceChange) -> AsyncIterator[JournaledRun]:
-        """Journal a change while the block runs. If the block fails without recording an end, it needs `recover`."""
+        """Record a quorum device change in the journal while the block runs.
+
+        If the block fails before it records the end of the change, the change is left unfinished for `recover`.
+        """
         shells = await self.shells.open()
         shells.raise_all()
         with Journal(self.directory, RunSubject.QUORUM_DEVICE) as journal:
@@ -323,7 +329,7 @@ class Qdevice(Operations):
     def _plan(
         self, action: str, host: str, snapshot: _Snapshot, new: DeviceConf
     ) -> tuple[QdevicePlan, QuorumConfig, QuorumConfig]:
-        """Return the parts of the plan that adding and removing share, and the quorum settings before and after."""
+        """Return a basic plan for adding or removing the device, and the old and new quorum settings."""
         names = self.state.node_names
         before = quorum_of(snapshot.running_conf, self.release, len(names))
         after = quorum_of(new.data, self.release, len(names))
@@ -359,7 +365,10 @@ class Qdevice(Operations):
 
 
 def _finding_overrides(plan: Plan) -> Overrides:
-    """Override the findings of a rollout. Only the device changes, so the findings existed before."""
+    """Return overrides for all `corotui check` findings in the plan.
+
+    Only the quorum device changes, so those findings existed before.
+    """
     return Overrides(findings=all_overrides(plan).findings)
 
 

@@ -105,9 +105,10 @@ class WatchedRing(Operations):
 
     @asynccontextmanager
     async def _filling(self, expected: ExpectedRing) -> AsyncIterator[Callable[[float], None]]:
-        """Reconstruct the events before the start of the watch from the nodes' journals.
+        """Reconstruct the cluster events from before monitoring started, using the nodes' systemd journals.
 
-        Yields a function that does the same for a later gap, given any time before the end of that gap.
+        Yields a function that does the same for a later gap in monitoring. Its argument is any time before the end of
+        that gap.
         """
         tasks: list[asyncio.Task[None]] = []
 
@@ -200,7 +201,7 @@ def voting_view(ring: Ring) -> NodeView | None:
 
 
 def describe_votes(ring: Ring) -> list[str]:
-    """Return a one-line summary of the votes as a list, which is empty if no member reports them."""
+    """Return a list with one line that summarizes the votes, or an empty list if no member reports votes."""
     view = voting_view(ring)
     return [] if view is None else [f"{view.total_votes} of {view.expected_votes} votes, {view.quorum} needed"]
 

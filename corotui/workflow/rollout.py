@@ -77,7 +77,7 @@ class Rollout(Operations):
             return plan
 
     async def plan(self) -> Plan:
-        """Like `refresh_plan`, but a plan with changes also replaces the display of a rollout that has succeeded."""
+        """Call `refresh_plan`. If the new plan has changes, also clear the progress of the last successful rollout."""
         plan = await self.refresh_plan()
         progress = self.state.rollout_progress
         if progress is not None and not progress.running and not progress.error and not plan.is_empty:
@@ -111,10 +111,10 @@ class Rollout(Operations):
         return await self.plan_request(plan.request, plan.options)
 
     async def plan_remainder(self, approved: Approved[Plan], *, changed: str) -> Approved[Plan]:
-        """Plan an approved rollout again after the steps that precede it, such as an installation.
+        """Plan an approved rollout again after its preparations have run, such as an installation.
 
-        Those steps change nodes that are not in the cluster yet. Any other difference from what the operator saw raises
-        PlanChangedError, in which `changed` says what has been done so far.
+        The preparations may change nodes that are not in the cluster yet. Any other difference from the approved plan
+        raises PlanChangedError. `changed` is the sentence in that error that reports what has been done so far.
         """
         shown = approved.plan
         raise_if_directory_changed(self.directory, shown.directory_files, changed=changed)
@@ -190,8 +190,8 @@ class Rollout(Operations):
     ) -> Outcome:
         """Run an approved plan. Raises PlanChangedError if the plan is out of date.
 
-        `refresh` queries facts and plan again afterwards; a command that exits next does not need that. `stop` replaces
-        the stop request of the operation.
+        If `refresh` is True, the facts and the plan are refreshed afterwards, which is unnecessary if the program is
+        about to exit. `stop`, if given, is used instead of the operation's own stop request.
         """
         plan = approved.plan
         async with self.store.busy("rolling out"):
@@ -221,7 +221,10 @@ class Rollout(Operations):
             )
 
     async def _roll_out(self, approved: Approved[Plan], shells: Shells, stop: StopRequest) -> Outcome:
-        """Roll out a file. The directory gets the new files first, and its previous files back if the nodes do not."""
+        """Write the new files to the cluster directory, then roll out corosync.conf to the nodes.
+
+        If the nodes do not end up with the new file, the directory's previous files are restored.
+        """
         plan = approved.plan
         edit = self.state.member_edit
         replaced: list[bytes | None] = []
@@ -257,7 +260,10 @@ class Rollout(Operations):
             self.local.refresh_if_changed()
 
     async def track(self, title: str, work: Awaitable[Outcome], plan: Plan | None = None) -> Outcome:
-        """Await work on the nodes, and show its progress and outcome. `plan` is None if only the journal has it."""
+        """Await an operation on the nodes, and show its progress and outcome.
+
+        `plan` is None if the plan exists only in the journal.
+        """
         store = self.store
         error = ""
         leaving = () if plan is None else plan.members.leaving_names
@@ -286,7 +292,7 @@ class Rollout(Operations):
             store.update(progress=progress and progress.ended(error), error=error, **self.local.read_journal())
 
     async def refresh_after(self, outcome: Outcome) -> None:
-        """Gather facts and make the plan again, unless nothing was done."""
+        """Refresh the facts and the plan after a rollout, unless the rollout had nothing to change."""
         if outcome.status is RolloutStatus.NOTHING:
             return
         error = self.state.error
@@ -300,7 +306,7 @@ class Rollout(Operations):
 
 
 def _failure_text(outcome: Outcome) -> str:
-    """Return why a change failed or was interrupted, or "" if it was not."""
+    """Return the error message for a failed or interrupted change, or "" for any other outcome."""
     was_rolled_back = outcome.status is RolloutStatus.UNDONE and bool(outcome.problems)
     if outcome.status not in (RolloutStatus.FAILED, RolloutStatus.INTERRUPTED) and not was_rolled_back:
         return ""

@@ -41,7 +41,7 @@ def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
 
 
 def other_installations(state: WorkflowState) -> Iterator[str]:
-    """Yield a sentence for everything that an installation does in addition to installing a missing corosync."""
+    """Yield a sentence for each planned installation other than that of corosync on nodes that lack it."""
     if replaced := [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]:
         yield f"Replace corosync with the same build on {', '.join(replaced)}, where it is not running."
     if nodes := state.packages_to_install.get("Pacemaker"):
@@ -49,7 +49,7 @@ def other_installations(state: WorkflowState) -> Iterator[str]:
 
 
 def raise_unfixable_errors(state: WorkflowState, *, changed: str = NOTHING_CHANGED) -> None:
-    """Raise RefusedError for prerequisites that corotui cannot fix, or for a corosync that it cannot install."""
+    """Raise RefusedError if corotui cannot fix a prerequisite error or cannot install a missing corosync."""
     errors = [
         finding
         for finding in (*prerequisite_errors(state), *state.packages_missing)

@@ -110,7 +110,7 @@ class ProgressCell:
     """The duration in seconds; None until the step ends."""
 
     def after(self, event: StepChanged) -> ProgressCell:
-        """Return the cell updated with the event."""
+        """Return a copy of the cell with the event applied."""
         if event.state is ProgressState.SKIPPED:
             return ProgressCell(event.state, event.detail)
         since = event.at if self.since is None or self.state in _ENDED else self.since
@@ -145,10 +145,10 @@ class Progress:
     operator: str = ""
     """The user@host that runs the other corotui process; empty for work of this process."""
     result: RunState | None = None
-    """The journal state in which the other corotui process left its work; otherwise None."""
+    """The final state that another corotui process recorded for its run; None if it is running or is this process."""
 
     def after(self, event: StepChanged) -> Progress:
-        """Return the progress updated with the event. A new step is appended to the table."""
+        """Return a copy of the progress with the event applied. A new step is appended to the table."""
         node = event.node or ""
         row = self.cells.get(event.step, {})
         cells = {**self.cells, event.step: {**row, node: row.get(node, ProgressCell()).after(event)}}
@@ -237,9 +237,9 @@ class WorkflowState:
     interrupted: str = ""
     """The title of an interrupted rollout that needs recovery; empty if there is none."""
     lost_journal: str = ""
-    """Why it is unknown whether a rollout was interrupted; empty if it is known."""
+    """A warning if the journal was lost, so that an interrupted rollout cannot be detected; otherwise empty."""
     no_earlier_conf: str = ""
-    """Why no earlier corosync.conf can be restored; empty if a restore is possible."""
+    """The reason why no earlier corosync.conf can be restored; empty if a restore is possible."""
     member_edit: MemberEdit | None = None
     """The proposed membership change, if any. `cluster` and `conf` then already include the change."""
     without: tuple[str, ...] = ()

@@ -28,7 +28,7 @@ from corotui.workflow.step_status import step_statuses
 
 StateListener = Callable[[WorkflowState], None]
 _current: ContextVar[object] = ContextVar("_current", default=None)
-"""The StateStore whose operation the current code belongs to; None outside an operation."""
+"""The StateStore that is running the current operation; None outside an operation."""
 
 
 class StateStore:
@@ -193,15 +193,18 @@ class StateStore:
         return self.stop_request.requested
 
     def stop(self) -> None:
-        """Request that the running operation stop at its next safe point."""
+        """Request that the running operation stop as soon as it can do so safely."""
         self.stop_request.request()
 
     def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
-        """Run `prepare` in the background, unless a preparation is running. The next operation waits for it."""
+        """Run `prepare` as a background task, unless such a task is already running.
+
+        The next operation waits for it.
+        """
         if self._preparation is None or self._preparation.done():
             self._preparation = asyncio.create_task(prepare())
 
     async def evaluated(self) -> None:
-        """Wait until links and findings reflect the operator's last choice."""
+        """Wait until the background recomputation of links and findings has finished."""
         if self._preparation is not None:
             await asyncio.shield(self._preparation)

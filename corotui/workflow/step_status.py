@@ -112,7 +112,7 @@ def _is_applied(state: WorkflowState) -> bool:
 
 
 def _ring(state: WorkflowState) -> StateAndSummary:
-    """Return the state without a summary, because the console's header already shows one."""
+    """Return the state of the Ring step. The summary is empty, because the console's header already shows one."""
     if state.ring is None:
         return StepState.TODO, ""
     return StepState.DONE if state.ring.healthy else StepState.NEEDS_ATTENTION, ""

@@ -81,7 +81,7 @@ class Workflow(StateStore):
 
     @cached_property
     def builds(self) -> Builds:
-        """Build corosync from release archives."""
+        """Builds corosync from release archives."""
         from corotui.workflow.builds import Builds
 
         return Builds(self, self.directory, self.shells, self.nodes)
@@ -119,7 +119,7 @@ class Workflow(StateStore):
 
     @cached_property
     def qdevice(self) -> Qdevice:
-        """Add and removes the quorum device."""
+        """Adds and removes the quorum device."""
         from corotui.workflow.qdevice import Qdevice
 
         return Qdevice(self, self.directory, self.shells, self.local, self.rollout)
@@ -136,7 +136,10 @@ class Workflow(StateStore):
         return await self.doctor.examine_briefly(conf, shells)
 
     def load(self, *, evaluate: bool = True) -> None:
-        """Read the directory and the saved state, offline. `evaluate` also derives links and findings."""
+        """Load the cluster directory and the saved session without connecting to any node.
+
+        If `evaluate` is True, links and findings are also computed.
+        """
         cluster = self.directory.read_cluster()
         conf = self.directory.read_conf()
         step, links, facts = self.saved.load()

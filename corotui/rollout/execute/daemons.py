@@ -108,7 +108,7 @@ async def _move_files(run: RolloutRun, script: RemoteScript, key_mode: str, node
 
 
 def _node_plan(node: LeavingNode, action: ServiceAction, *, enable: bool, is_rollback: bool = False) -> NodePlan:
-    """Return the plan that `service.change` needs for a removed node."""
+    """Return a NodePlan for a node that is being removed, so that `service.change` can stop or start it."""
     return NodePlan(
         node.name,
         service_action=action,
@@ -150,10 +150,10 @@ def problems_by_node(current: Ring, expected: Sequence[str]) -> dict[str, str]:
 
 
 def find_rejoin_problem(before: Ring, current: Ring, restarted: Sequence[str]) -> str:
-    """Return the reason why the cluster has not yet returned to its state `before` a restart, or "" if it has.
+    """Return the reason why the cluster has not yet recovered from a restart, or "" if it has.
 
-    All previous members and all restarted nodes must see each other in one membership. A member that was already
-    unreachable before the restart is ignored.
+    `before` is the cluster state before the restart. All previous members and all restarted nodes must see each other
+    in one membership. A member that was already unreachable before the restart is ignored.
     """
     expected = tuple(dict.fromkeys((*before.members, *restarted)))
     views = {view.name: view for view in current.nodes}
@@ -198,10 +198,10 @@ async def _poll_until(
 
 
 async def wait_until_rejoined(run: RolloutRun, before: Ring, nodes: Sequence[str]) -> Ring:
-    """Wait until every node reports that `nodes` have rejoined the cluster as it was `before`, and return its state.
+    """Wait until every node reports that `nodes` have rejoined the cluster, and return the cluster state.
 
-    A stop request does not end the wait, because a half-restarted node is not a safe point. Raises WorkError after the
-    plan's timeout.
+    `before` is the cluster state before the restart. A stop request does not end the wait, because it is not safe to
+    stop while a node is restarting. Raises WorkError after the plan's timeout.
     """
     limit = run.plan.ring_limit
     deadline = time.monotonic() + limit
@@ -228,10 +228,10 @@ async def wait_for_ring(
     *,
     is_part: bool = False,
 ) -> Ring:
-    """Wait until the cluster is healthy, `limit` seconds have passed or a stop is requested, and return its state.
+    """Wait until the cluster is healthy, and return its state.
 
-    Set `is_part` if the other nodes are known to be down. It is then enough that these nodes see each other and have
-    quorum.
+    The wait also ends after `limit` seconds or on a stop request. Set `is_part` if some nodes are known to be down. It
+    is then enough that the nodes in `expected` see each other and have quorum.
     """
     deadline = time.monotonic() + limit
     reported: dict[str, str] = {}
@@ -262,13 +262,13 @@ async def wait_for_ring(
 
 
 def is_complete_without_unreachable(current: Ring, expected: Sequence[str]) -> bool:
-    """True if some nodes cannot be queried, but all other nodes see a complete cluster that includes them."""
+    """True if some nodes cannot be queried, but the reachable nodes report all expected nodes as members."""
     problems = [describe_membership_problem(view, expected) for view in current.nodes if view.reachable]
     return 0 < len(problems) < len(current.nodes) and not any(problems)
 
 
 async def confirm_ring(run: RolloutRun, expected: ExpectedRing, *, is_part: bool = False) -> Ring:
-    """Run `wait_for_ring` as a journaled step."""
+    """Wait until the cluster is healthy, and record the wait as a step in the journal."""
     limit = run.plan.ring_limit
     run.report_step(RING, ProgressState.RUNNING, limit=limit)
     current = await wait_for_ring(expected, run.shells, run.report, run.stop, limit, is_part=is_part)
@@ -328,7 +328,7 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
 
 
 async def _change_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    """Start, restart or stop these nodes simultaneously, provided that the plan's quorum forecast still holds.
+    """Start, restart or stop these nodes simultaneously, unless that would cause an unplanned loss of quorum.
 
     A simultaneous start forms the cluster fastest: a median of 2.8 s, compared with 3.2 to 3.5 s for staggered starts
     (three nodes, corosync 3.1.7, 1 s token). Larger clusters have not been measured.
@@ -340,7 +340,7 @@ async def _change_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRe
 
 
 async def _one_at_a_time(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIterator[tuple[NodePlan, Ring]]:
-    """Yield each node together with the cluster state at that moment.
+    """Yield the nodes in restart order, each with a freshly queried cluster state.
 
     Nodes outside the membership come first, because no other node can stop until they have rejoined.
     """
@@ -353,10 +353,10 @@ async def _one_at_a_time(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIte
 
 
 async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, shell: Shell) -> str:
-    """Restart one member, and wait until it has rejoined the cluster as it was `before`.
+    """Restart one member, and wait until it has rejoined the cluster. `before` is the previous cluster state.
 
-    Raises WorkError if the node does not rejoin. An upgraded node is first rolled back to its previous packages, unless
-    quorum depends on it, which means that it has rejoined and another node has failed.
+    Raises WorkError if the node does not rejoin. An upgraded node is first rolled back to its previous packages. That
+    rollback is skipped if quorum depends on the node, which means that it has rejoined and another node has failed.
     """
     try:
         done = await service.change(node, shell)
@@ -377,7 +377,7 @@ async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, she
 
 
 async def _still_finished(run: RolloutRun, nodes: Sequence[NodePlan]) -> frozenset[str]:
-    """Return the nodes that an interrupted attempt completed and that are running the new configuration.
+    """Return the nodes that already run the new configuration because an interrupted attempt started them.
 
     They are not stopped again, because they may have formed a cluster.
     """
@@ -388,12 +388,12 @@ async def _still_finished(run: RolloutRun, nodes: Sequence[NodePlan]) -> frozens
 
 
 def changing_nodes(run: RolloutRun) -> list[NodePlan]:
-    """Return the nodes whose service changes."""
+    """Return the nodes on which the plan starts, stops, reloads or enables corosync."""
     return [node for node in run.plan.nodes if node.service_action is not ServiceAction.NONE or node.enable]
 
 
 def unfinished_nodes(run: RolloutRun) -> list[str]:
-    """Return the nodes whose service still has to change."""
+    """Return the nodes on which the planned action for the corosync service has not completed yet."""
     finished = run.finished_nodes(START)
     return [node.name for node in changing_nodes(run) if node.name not in finished]
 
@@ -525,9 +525,10 @@ async def _restore_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> 
 async def _restore_and_rejoin(
     run: RolloutRun, current: Ring, node: NodePlan, shell: Shell, *, joined: Ring | None = None
 ) -> str:
-    """Roll back one member, and wait until it has rejoined the cluster as in `joined`, which defaults to `current`.
+    """Roll back the daemon on one member, and wait until it has rejoined the cluster.
 
-    Raises an error if the node has to stop while quorum depends on it, or if it does not rejoin.
+    `joined` is the cluster state to wait for, and defaults to `current`. Raises an error if the node has to stop while
+    quorum depends on it, or if it does not rejoin.
     """
     if node.service_action is not ServiceAction.RESTART:
         return await service.change(node, shell)

@@ -23,7 +23,7 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 _AGAIN = "corotui tests again"
-"""The stderr line that separates the output of the first test from that of the second."""
+"""The marker on stderr that separates the output of a failed `corosync -t` from the output of its retry."""
 
 _PREPARE_LINES = """\
 of_conf=${1%/*} of_key=
@@ -161,9 +161,9 @@ _TEST_LIMIT = 60
 
 
 async def stage(run: RolloutRun) -> NodeResults[str]:
-    """Stage the key and the configuration on the nodes that get them. No file in use is changed.
+    """Upload the key and the configuration as temporary files to the nodes that need them.
 
-    The same command tests the configuration. `run_config_test` reports the result.
+    No file in use is changed. The same command tests the configuration. `run_config_test` reports the result.
     """
     plan = run.plan
     secret = b""
@@ -206,7 +206,7 @@ async def stage(run: RolloutRun) -> NodeResults[str]:
 
 
 def _tested_nodes(run: RolloutRun) -> list[NodePlan]:
-    """Return the nodes that get a file or start corosync."""
+    """Return the nodes that have to test the configuration, because they receive a file or start corosync."""
     changed = run.changed_nodes
     return [node for node in run.plan.nodes if node in changed or node.service_action in STARTS]
 
@@ -274,7 +274,7 @@ async def commit(run: RolloutRun) -> NodeResults[str]:
 
 
 def _arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
-    """Return the arguments of COMMIT and ROLL_BACK for a node."""
+    """Return the arguments of the COMMIT and ROLL_BACK scripts for a node."""
     targets = (part for file in run.plan.changed_files(node) for part in (file.path, file.before, file.after))
     return (run.file_id, run.lock.token, *targets)
 

@@ -29,7 +29,7 @@ from corotui.ssh.fanout import Shells, on_each
 
 @dataclass(frozen=True, slots=True)
 class ForgetPlan:
-    """The state in which closing an interrupted rollout leaves the nodes."""
+    """The state that the nodes are left in if an interrupted rollout is closed without recovery."""
 
     title: str
     """The title of the rollout."""
@@ -42,7 +42,7 @@ class ForgetPlan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Everything that the plan depends on."""
+        """A summary of the plan's inputs, which is compared to detect that the plan is out of date."""
         return {"the journal": self.run_id, **{f"the state of {node}": what for node, what in self.left}}
 
     @property

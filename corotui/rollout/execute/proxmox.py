@@ -24,7 +24,7 @@ from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
 
 COPY_LIMIT = 20.0
-"""The timeout for every node to have its copy, in seconds. Delivery takes under 1 s, but a busy node is slower."""
+"""The timeout for pmxcfs to copy corosync.conf to all nodes, in seconds. It normally takes less than 1 s."""
 _PAUSE = 0.3  # seconds between polls
 _EXIT_READ_ONLY = 6
 _EXIT_LOCKED = 7
@@ -73,7 +73,7 @@ If the file already has the sha256 AFTER, the script does nothing, because SOURC
 
 
 async def publish(run: RolloutRun) -> NodeResults[str]:
-    """Replace the file, wait until every node has its copy, and delete the staged files."""
+    """Replace /etc/pve/corosync.conf, wait until every node has its copy, and delete the staged files."""
     publisher = run.plan.node(run.plan.publisher)
     before = publisher.conf_sha256_before
     after = run.plan.conf_sha256
@@ -129,7 +129,10 @@ async def publish_previous(run: RolloutRun) -> NodeResults[str]:
 
 
 async def _publish_anywhere(run: RolloutRun, restored: bytes, digest: str) -> None:
-    """Publish the file on the first node that accepts it, starting with the publisher. Raises the last error."""
+    """Replace /etc/pve/corosync.conf on the first node where that succeeds, trying `plan.publisher` first.
+
+    If it fails on all nodes, the last error is raised.
+    """
     for name in dict.fromkeys((run.plan.publisher, *run.plan.names)):
         try:
             shell = await run.shell(name)
@@ -174,7 +177,7 @@ async def _publish(run: RolloutRun, shell: Shell, before: str, after: str, *, ke
 
 
 async def _wait_for_copy(run: RolloutRun, node: NodePlan, shell: Shell, digest: str) -> None:
-    """Wait until pmxcfs has written the file on a node. Raises WorkError on timeout."""
+    """Wait until pmxcfs has copied corosync.conf to a node. Raises WorkError on timeout."""
     async for _ in attempts(COPY_LIMIT, _PAUSE):
         if await read_sum(shell, CONF_PATH) == digest:
             await file_scripts.UNSTAGE.run(shell, run.file_id, CONF_PATH, timeout=15)

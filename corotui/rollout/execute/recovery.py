@@ -162,7 +162,7 @@ async def recover(
 
 
 _LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState.UNDONE: "links_back"}
-"""For each final state of a run, the plan key that lists the links that are still removed."""
+"""Maps the final state of a run to the key in its stored plan that lists the links missing from the cluster."""
 
 
 async def _raise_if_modified(run: RolloutRun, *, is_rollback: bool) -> None:

@@ -81,9 +81,9 @@ done
 
 
 async def with_resources(run: RolloutRun, work: Awaitable[Outcome]) -> Outcome:
-    """Await the work, then end maintenance mode regardless of the result.
+    """Await `work`, then end Pacemaker's maintenance mode, whether or not `work` succeeded.
 
-    If the work raises before its end is recorded, the run stays open for `recover`.
+    If `work` raises an error before the end of the run is recorded, the run stays unfinished for `recover`.
     """
     try:
         with run.journal.left_open_on_error(run.run_id):

@@ -38,10 +38,10 @@ T = TypeVar("T")
 N = TypeVar("N", NodePlan, LeavingNode)
 
 _LOG_MARGIN = 0.5
-"""Extra seconds of log to read before a daemon's start, to allow for the delay until the node runs the query."""
+"""Seconds added to the period of log that is read, to allow for the delay until the node runs the query."""
 
 NodeOperation = Callable[[NodePlan, Shell], Awaitable[str]]
-"""The work of a step on one node. Returns a detail to display, or ""."""
+"""A function that performs a step on one node. It returns a detail to display, or ""."""
 Diagnose = Callable[[Shells], Awaitable[Sequence[Finding]]]
 """Runs the doctor and returns its findings, most likely cause first."""
 
@@ -71,7 +71,7 @@ class JournaledRun:
             self.report(StepChanged(step=step, state=state, node=name, detail=detail, limit=limit))
 
     def _on_step(self, step: str, state: ProgressState) -> None:
-        """Hook that is called before a step is journaled."""
+        """Hook that is called before a step is written to the journal."""
 
     async def on_nodes(
         self, step: str, nodes: Collection[str], operation: Callable[[str], Awaitable[str]], limit: float | None = None
@@ -102,7 +102,7 @@ class RolloutRun(JournaledRun):
     lock: ClusterLock
     """The node locks that this run holds."""
     stop: StopRequest = field(default_factory=StopRequest)
-    """Checked at every safe point."""
+    """The operator's request to stop. It is checked whenever the rollout can safely be interrupted."""
     generation: int = 0
     """The generation number of the configuration."""
     new_generation: bool = False
@@ -122,7 +122,10 @@ class RolloutRun(JournaledRun):
     tests: dict[str, str | RefusedError] = field(default_factory=dict)
     """The result of `corosync -t` on each node: a remark, or the error if corosync rejected the file."""
     has_outdated_pings: bool = False
-    """True if a reload left a daemon with ping timers for the previous token timeout. A second reload fixes them."""
+    """True if a reload left a daemon with knet ping timers that are based on the previous token timeout.
+
+    A second reload corrects the timers.
+    """
     start_began: float = 0.0
     """The time.monotonic() value of the first start, restart or reload, or 0 before that."""
 
@@ -165,9 +168,9 @@ class RolloutRun(JournaledRun):
         return is_in_maintenance(self.journal.entries(self.run_id))
 
     def end(self, state: RunState) -> None:
-        """End the run, and delete its generation if it was rolled back.
+        """Record the end of the run in the journal, and delete its generation if the run was rolled back.
 
-        While maintenance mode is still set, the run stays open in the journal so that `recover` finds it.
+        While Pacemaker is still in maintenance mode, the run stays unfinished so that `recover` finds it.
         """
         self.ends_as = state
         self.journal.end(self.run_id, RunState.OPEN if self.is_detached else state)
@@ -180,7 +183,7 @@ class RolloutRun(JournaledRun):
 
     @property
     def seconds_since_start(self) -> float:
-        """The time since the first start or reload, plus a margin for reading logs."""
+        """The seconds since this run first started or reloaded a daemon, plus a margin for reading logs."""
         now = time.monotonic()
         return now - (self.start_began or now) + _LOG_MARGIN
 
@@ -189,7 +192,7 @@ class RolloutRun(JournaledRun):
         self.report(Note(text=text, node=node))
 
     def _on_step(self, step: str, state: ProgressState) -> None:
-        """Publish the step in the node locks, and record when the first daemon changes."""
+        """Write the current step to the node locks, and record the time of the first start, restart or reload."""
         self.lock.show_step(step)
         if step == START and state is ProgressState.RUNNING:
             self.start_began = self.start_began or time.monotonic()
@@ -237,7 +240,7 @@ class RolloutRun(JournaledRun):
 
 
 def is_in_maintenance(entries: Iterable[JournalEntry]) -> bool:
-    """True if the run with these entries has set Pacemaker's maintenance mode and has not ended it."""
+    """True if these journal entries show that a run set Pacemaker's maintenance mode and has not ended it."""
     states = [entry.state for entry in entries if entry.step == RESOURCES]
     return bool(states) and states[-1] is not ProgressState.DONE
 

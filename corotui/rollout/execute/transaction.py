@@ -74,15 +74,16 @@ from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.lock import lock_nodes
 
 RECOVER = "Run `corotui recover` to try again, or `corotui recover --undo` to roll back."
-"""The advice for a rollout that is left open."""
+"""The advice that is shown when a rollout ends unfinished and needs recovery."""
 RUN_DOCTOR = "Run `corotui doctor` to find the cause."
 RUN_STATUS = "Run `corotui status` to check the cluster."
 
 
 async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcome:
-    """End a run in which a daemon failed to start, stop or reload. It is rolled back, or left open with `--keep`.
+    """Handle a daemon's failure to start, stop or reload, and return the outcome of the rollout.
 
-    A run that writes no files is not rolled back: completed nodes stay as they are.
+    The change is rolled back, or left unfinished if `--keep` was given. A run that writes no files is not rolled back:
+    completed nodes stay as they are.
     """
     errors = results.errors
     change = run.plan.service_change
@@ -114,7 +115,7 @@ async def end_failed_start(run: RolloutRun, results: NodeResults[str]) -> Outcom
 
 
 async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
-    """Wait for the cluster to form, and end the run according to its state.
+    """Wait for the cluster to form, then record the rollout as successful or handle its failure.
 
     `lost` has the errors of nodes whose connection failed during the start step.
     """
@@ -175,13 +176,16 @@ async def _with_diagnosis(run: RolloutRun, failed: Outcome) -> Outcome:
 
 
 def _restore_advice(run: RolloutRun) -> str:
-    """Suggest `restore` only if this rollout replaced a member's file. Otherwise it would revert an earlier change."""
+    """Return the advice to run `corotui restore`, or "" if this rollout replaced no member's corosync.conf.
+
+    In that case `restore` would revert an earlier change.
+    """
     is_replaced = any(node.was_in_ring and node.gets_conf for node in run.plan.nodes)
     return " Run `corotui restore` to revert to the previous configuration." if is_replaced else ""
 
 
 async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
-    """End a run whose cluster is healthy."""
+    """Record the rollout as successful, delete the key backups, and delete removed nodes from Pacemaker."""
     count = len(run.plan.nodes)
     await remove_previous_keys(run)
     await remove_from_pacemaker(run)
@@ -193,7 +197,7 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
 async def _outage_overrun(run: RolloutRun) -> str:
     """Return a sentence with the length of the quorum outage if it was longer than planned, otherwise "".
 
-    One restarted node gives the time for all, because they stop together and regain quorum together.
+    The log of one restarted node is enough, because all nodes stop together and regain quorum together.
     """
     planned = run.plan.impact.quorum.outage
     restarted = run.plan.impact.restarted
@@ -206,9 +210,9 @@ async def _outage_overrun(run: RolloutRun) -> str:
 
 
 async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[str]) -> Outcome:
-    """End a run in which some nodes have become unreachable.
+    """Return the outcome of a rollout during which some nodes became unreachable.
 
-    The run is done if the other nodes see a complete cluster and no unreachable node still has to start.
+    The rollout is successful if the other nodes see a complete cluster and no unreachable node still has to start.
     """
     names = run.plan.names
     unreachable: dict[str, str] = {view.name: view.error for view in ring.nodes if not view.reachable}
@@ -294,7 +298,7 @@ ALL_RESTORED = "All nodes were restored to their previous state."
 
 
 async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> None:
-    """Delete staged files and saved packages, end the run, and raise the errors in `failures`, if any."""
+    """Delete staged files and saved packages, record the end of the run, and raise any errors in `failures`."""
     await unstage(run)
     await delete_saved_packages(run, run.plan.names)
     run.end(RunState.UNDONE)
@@ -304,7 +308,10 @@ async def roll_back_staging(run: RolloutRun, failures: NodeResults[str]) -> None
 
 
 async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:
-    """Roll back all nodes. If that fails on any node, return the errors and leave the run open for `recover`."""
+    """Roll back the files and daemons on all nodes, and restore the nodes that were removed.
+
+    If that fails on any node, return the errors and leave the run unfinished for `recover`.
+    """
     run.report_step(UNDO, ProgressState.RUNNING)
     files = await restore_files(run)
     daemons = await restore_daemons(run, without=files.errors)
@@ -345,7 +352,7 @@ async def _failure_logs(run: RolloutRun, names: Iterable[str]) -> dict[str, tupl
 
 
 async def end_service_change(run: RolloutRun, change: ServiceChange) -> Outcome:
-    """End a start, stop, restart or upgrade: wait until every member reports the planned cluster state."""
+    """Wait until every member reports the planned state after a start, stop, restart or upgrade."""
     present = change.present
     is_complete = len(present) == len(run.plan.nodes)
     problems: dict[str, str] = {}
@@ -429,7 +436,7 @@ async def apply(
             registry = MemberRegistry(directory)
 
             async def roll_out(part: Plan, part_title: str) -> Outcome:
-                """Run one rollout: the whole plan, or one half of a link change."""
+                """Run one rollout. That is the whole plan, except in a link change, which consists of two rollouts."""
                 # A plan with a title, such as a restart, has no new file, and the running file may already be stored.
                 kept = generations.digests().get(part.conf_sha256) if part.title else None
                 note = GenerationNote.LINKS_OUT if part.link_move else part_title
@@ -479,14 +486,17 @@ def raise_if_not_installed(plan: Plan) -> None:
 
 
 def _with_revert(outcome: Outcome, plan: Plan) -> Outcome:
-    """Add the command that reverts the change, if it replaced a configuration."""
+    """Return the outcome with the command that reverts the change, if the change replaced a configuration."""
     if outcome.status is not RolloutStatus.DONE or plan.current_conf is None or plan.current_conf == plan.conf:
         return outcome
     return replace(outcome, revert=revert_sentence(plan.conf, plan.current_conf))
 
 
 async def _confirm_unchanged(plan: Plan, shells: Shells, report: EventSink, stop: StopRequest) -> Outcome:
-    """Wait for the cluster although nothing changes, because its daemons may have started only moments ago."""
+    """Return the outcome of a plan that changes nothing, after checking that the cluster is healthy.
+
+    The check waits for the cluster to form, because its daemons may have started only moments ago.
+    """
     ring = await wait_for_ring(plan.expected_ring, shells, report, stop, plan.ring_limit)
     nothing = Outcome(RolloutStatus.NOTHING, "Nothing to change.", ring=ring)
     if ring.healthy:
@@ -500,9 +510,9 @@ async def _confirm_unchanged(plan: Plan, shells: Shells, report: EventSink, stop
 
 
 async def run_transaction(run: RolloutRun) -> Outcome:
-    """Run all steps: stage, test, commit, start and ring.
+    """Stage, test and commit the files, start the daemons, and wait for the cluster to form.
 
-    Raises the error that ended the run if no change remains. Every other result is returned as an Outcome.
+    A failure that leaves the nodes unchanged is raised. Every other result is returned as an Outcome.
     """
     for step in (stage, run_config_test, prepare_packages, check_unchanged, start_maintenance):
         results = await step(run)
@@ -513,7 +523,7 @@ async def run_transaction(run: RolloutRun) -> Outcome:
 
 
 async def run_from_commit(run: RolloutRun) -> Outcome:
-    """Run the commit, leave, start and ring steps.
+    """Commit the staged files, stop removed nodes, start the daemons, and wait for the cluster to form.
 
     Each step is idempotent, so this also finishes a run that was interrupted after its commit began.
     """
@@ -568,7 +578,7 @@ async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> Non
 
 
 RollOut = Callable[[Plan, str], Awaitable[Outcome]]
-"""Rolls out a plan under a title. Raises the errors of `run_transaction`."""
+"""A function that rolls out a plan, given the plan and its title. It raises the errors of `run_transaction`."""
 
 
 async def move_links(
@@ -579,10 +589,10 @@ async def move_links(
     journal: Journal,
     registry: MemberRegistry,
 ) -> Outcome:
-    """Remove the links, then add them again with their new settings.
+    """Change link settings in two rollouts: the first removes the links, and the second adds them again.
 
-    If the second rollout fails, the first is reverted, unless the second stays open for `recover`. Raises the errors of
-    `roll_out`, updated with the resulting state.
+    If the second rollout fails, the first is reverted, unless the second is left unfinished for `recover`. Raises the
+    errors of `roll_out`, updated with the resulting state.
     """
     between = sha256_of(move.conf)
     # The second rollout enables services at boot. It expects the files that the first rollout writes.
@@ -595,7 +605,7 @@ async def move_links(
     (first_run,) = journal.runs(1)
 
     def remove_generations(*outcomes: Outcome) -> None:
-        """Delete the generations of intermediate files."""
+        """Delete the configurations that these intermediate rollouts added to the history."""
         for outcome in outcomes:
             if outcome.generation is not None:
                 generations.remove(outcome.generation)
@@ -636,7 +646,7 @@ async def move_links(
 
 
 def with_links_out(outcome: Outcome, links: Sequence[int]) -> Outcome:
-    """Add to the outcome that these links are still removed, because the second rollout did not add them."""
+    """Return the outcome with a note that these links were removed and have not been added again."""
     is_one = len(links) == 1
     subject = format_links(links).capitalize()
     return replace(

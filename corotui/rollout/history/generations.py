@@ -22,14 +22,17 @@ from corotui.ssh.file_scripts import sha256_of
 
 
 class GenerationNote(StrEnum):
-    """The notes with a special meaning. The values are stored in state.db and printed as JSON, so they never change."""
+    """The values of `Generation.note` that have a special meaning.
+
+    They are stored in state.db and printed as JSON, so they must never change.
+    """
 
     AS_FOUND = "as found on the nodes"
     """The configuration was running on the nodes, and was not rolled out from this directory."""
     LINKS_OUT = "on the way to new values of links"
-    """The configuration omits links that the next generation adds again."""
+    """The intermediate configuration of a link change. It omits links that the next generation adds again."""
     RECORD_LOST = "from before state.db was lost"
-    """The file exists, but its record in state.db was lost."""
+    """The generation's file exists, but its record in state.db was lost."""
 
 
 _REMARKS: dict[str, str] = {
@@ -62,7 +65,7 @@ class Generation:
 
 
 class GenerationStore:
-    """The generations of a cluster directory."""
+    """The numbered history of the corosync.conf files that were rolled out from a cluster directory."""
 
     def __init__(self, directory: Directory, journal: Journal) -> None:
         self._folder = directory.generations_dir

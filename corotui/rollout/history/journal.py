@@ -22,10 +22,10 @@ from corotui.rollout.model import Outcome, RolloutStatus
 
 
 class RunSubject(StrEnum):
-    """What a run changes. The rollouts within a quorum device change are recorded as separate runs."""
+    """The kind of change that a run makes. Each rollout within a quorum device change is a separate run."""
 
     ROLLOUT = "rollout"
-    """Files and daemons of the nodes."""
+    """The run changes files or daemons on the nodes."""
     QUORUM_DEVICE = "quorum device"
 
 
@@ -99,7 +99,7 @@ _SELECT_RUN = "SELECT id, title, began, ended, state, pid, plan FROM run"
 
 
 class Journal:
-    """The runs of one subject in the journal of a directory. Use it as a context manager."""
+    """Reads and writes the journal records of one kind of change. Use it as a context manager."""
 
     def __init__(self, directory: Directory, subject: RunSubject = RunSubject.ROLLOUT) -> None:
         self.database: StateDatabase = directory.open_database()
@@ -128,7 +128,7 @@ class Journal:
         return cursor.lastrowid
 
     def resume(self, run_id: int) -> None:
-        """Record that this process continues a run."""
+        """Record that this process has resumed an interrupted run."""
         self._has_open_run = True
         self._update(run_id, state=RunState.RUNNING, pid=os.getpid(), ended=None)
 
@@ -220,7 +220,10 @@ class Journal:
 
 
 def _point_to_recover(failure: BaseException) -> None:
-    """Add to each write error in `failure` that the change is still open, so repeating the command would be refused."""
+    """Update each local write error in `failure` to advise running `corotui recover`.
+
+    The change is unfinished, so repeating the original command would be refused.
+    """
     for error in known_errors(failure):
         if isinstance(error, LocalWriteError):
             error.changed = "The change is still open, and some nodes may already have been changed."
@@ -253,7 +256,7 @@ STAGE, TEST, COMMIT, START, RING = STEPS = ("stage", "test", "commit", "start", 
 LEAVE = "leave"
 """The step between commit and start that stops removed nodes."""
 RESOURCES = "resources"
-"""The step that lasts while Pacemaker is in maintenance mode."""
+"""The step that spans the time during which Pacemaker is in maintenance mode."""
 UNDO = "undo"
 """The step that rolls back files and daemons after a failure, or for `recover --undo`."""
 

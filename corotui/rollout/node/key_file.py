@@ -27,7 +27,7 @@ _OTHER_PROGRAMS = (
     "/usr",
     "/var/lib/pcsd",
 )
-"""Locations where a new file could become a key or a setting of another program."""
+"""Directories in which another program might read a new file as its own key or configuration."""
 _FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
 
 
@@ -58,10 +58,10 @@ class KeyFile:
 
 
 def key_problem(path: str, file: KeyFile | None, *, in_use: bool, open_directory: str = "") -> str:
-    """Return why `path` may not be a safe authkey, as a phrase that follows the path, or "" if it is safe.
+    """Return the reason why `path` may not be safe to use as the authkey, or "" if it is safe.
 
-    `file` is None if the path does not exist. `in_use` means that the running daemon reads its key from this path.
-    `open_directory` is the result of `parse_open_directory`.
+    The reason is a phrase that follows the path in a message. `file` is None if the path does not exist. `in_use` is
+    True if the running daemon reads its key from this path. `open_directory` is the result of `parse_open_directory`.
     """
     if file is not None and (problem := _attribute_problem(file)):
         return problem

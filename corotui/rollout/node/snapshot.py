@@ -103,8 +103,10 @@ class NodeSnapshot:
     """When the daemon started, in Unix seconds; None if no daemon runs, or if the time is unknown."""
     pacemaker: PacemakerState = field(default_factory=PacemakerState)
     cmap: Mapping[str, str] = field(default_factory=dict)
-    """The running daemon's cmap. For 1.4, its object database, in which sections with the same name overwrite each
-    other."""
+    """The running daemon's cmap.
+
+    For corosync 1.4 this is the object database, in which sections with the same name overwrite each other.
+    """
     device_votes: int = 0
     """The quorum device votes that the daemon currently counts."""
     missing_directories: tuple[str, ...] = ()

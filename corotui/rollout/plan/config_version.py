@@ -51,7 +51,10 @@ def with_raised_version(inputs: PlanInputs, rollouts: int = 1) -> tuple[PlanInpu
 
 
 def _versions_in_use(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
-    """Yield the config_version of each daemon and file, with a phrase for its location. Skips the file to roll out."""
+    """Yield the config_version of each running daemon and existing file, with a phrase for where it was found.
+
+    The file to roll out is skipped.
+    """
     for name in inputs.in_ring:
         yield (
             parse_int(inputs.snapshots[name].cmap.get(_CONFIG_VERSION)) or 0,
@@ -63,7 +66,7 @@ def _versions_in_use(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
 
 
 def conf_without_links(conf: bytes, links: Collection[int]) -> bytes:
-    """Return the intermediate file that precedes `conf`: without these links, and with config_version one lower.
+    """Return `conf` without these links and with config_version one lower, as the first step of a link change.
 
     Raises UsageError if the file cannot be edited.
     """

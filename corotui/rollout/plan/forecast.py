@@ -51,7 +51,7 @@ def stop_groups(names: Sequence[str], order: StartOrder) -> list[Sequence[str]]:
 
 
 def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: Rollback) -> Plan:
-    """Return the plan with its impact, and with the quorum guarantees that the executor enforces."""
+    """Return the plan with its impact and its quorum forecast, which is checked again before each node stops."""
     restarted = tuple(node.name for node in plan.nodes if node.rejoins)
     stopped = tuple(node.name for node in plan.nodes if node.service_action is ServiceAction.STOP)
     started = tuple(node.name for node in plan.nodes if node.service_action in STARTS and not node.rejoins)
@@ -100,7 +100,10 @@ def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> tuple[str, 
 def resource_impacts(
     states: Mapping[str, PacemakerState], stopping: Collection[str], order: StartOrder, *, is_unmanaged: bool = False
 ) -> tuple[ResourceImpact, ...]:
-    """Return what happens to resources when Pacemaker stops on these nodes. `is_unmanaged`: in maintenance mode."""
+    """Return the effect on the resources of each node in `stopping` when Pacemaker stops there.
+
+    `is_unmanaged` is True if Pacemaker is in maintenance mode.
+    """
     running = {name: state for name, state in states.items() if state.running}
     stops_everywhere = order is StartOrder.TOGETHER and running.keys() <= set(stopping)
     impacts = []
@@ -156,8 +159,8 @@ def _with_votes(forecast: StopForecast, added: int) -> StopForecast:
 def is_quorate_now(inputs: PlanInputs) -> bool:
     """True if the running cluster has quorum.
 
-    The daemons decide if they were queried: last_man_standing, a tie breaker and expected votes that were set by hand
-    do not show in the file.
+    The state that the daemons report takes precedence, because corosync.conf does not show the effect of
+    last_man_standing, a tie breaker or expected votes that were set manually.
     """
     if inputs.ring is not None:
         return inputs.ring.quorate
@@ -166,9 +169,9 @@ def is_quorate_now(inputs: PlanInputs) -> bool:
 
 
 def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again: bool) -> bool:
-    """True if these nodes have quorum under the new file.
+    """True if these nodes have quorum under the new corosync.conf.
 
-    `forms_again` means that no quorate member stays up, so wait_for_all applies (votequorum(5)).
+    `forms_again` is True if no quorate member stays up, in which case wait_for_all applies (votequorum(5)).
     """
     votes = votes_in_file(inputs, present)
     if votes is None or not present:

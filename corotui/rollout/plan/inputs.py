@@ -112,7 +112,7 @@ class PlanInputs:
     renews_key: bool = False
     """True if all nodes get a new key, regardless of their current keys."""
     given_sha256: str = ""
-    """The sha256 of the directory's file if config_version was increased in `conf`, otherwise ""."""
+    """The sha256 of corosync.conf before corotui increased its config_version, or "" if it was not increased."""
 
     @cached_property
     def names(self) -> tuple[str, ...]:
@@ -379,7 +379,10 @@ def _required_restart(inputs: PlanInputs, node: str, moved_links: Sequence[int] 
 def _service_action(
     inputs: PlanInputs, node: str, required: Mapping[str, RequiredRestart], strictest: RequiredRestart
 ) -> ServiceAction:
-    """Return the action for one node. `required` covers only the members of the largest partition."""
+    """Return the action for one node's daemon.
+
+    `required` has entries only for the members of the largest partition.
+    """
     snapshot = inputs.snapshots[node]
     if node in required:
         if required[node] is RequiredRestart.NONE:

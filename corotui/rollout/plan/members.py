@@ -110,7 +110,7 @@ class MemberPlanner:
 
     @cached_property
     def _stopping(self) -> tuple[str, ...]:
-        """The running nodes to remove, by their labels in the running nodelist."""
+        """The nodelist labels of the running nodes that will be stopped and removed."""
         running = {node.name for node in self.changes.leaving if node.was_running}
         entries = [self._entry(record) for record in self._former if record.node.name in running]
         return tuple(entry.label for entry in entries if entry)
@@ -127,7 +127,7 @@ class MemberPlanner:
 
     @cached_property
     def _former(self) -> tuple[MemberRecord, ...]:
-        """The former members that are also missing from the new file."""
+        """The nodes that were deleted from cluster.toml and are not in the new corosync.conf either."""
         names = self.inputs.target_summary.node_names
         return tuple(
             record
@@ -154,14 +154,14 @@ class MemberPlanner:
         }
 
     def _entry(self, record: MemberRecord) -> ConfNode | None:
-        """Return a node's entry in the running nodelist, or None unless the new file removes that entry."""
+        """Return a node's entry in the running nodelist if the new corosync.conf removes that entry, otherwise None."""
         found = (
             node for node in self._removed.values() if record.nodeid == node.nodeid or record.node.name == node.label
         )
         return next(found, None)
 
     def _leaving(self, record: MemberRecord) -> LeavingNode | None:
-        """Return the removal of a former member, or None if it is unreachable or no longer belongs to this cluster."""
+        """Return the plan for removing a former member, or None if it is unreachable or no longer in this cluster."""
         snapshot = self.former.ok.get(record.node.name)
         entry = self._entry(record)
         if snapshot is None:
@@ -251,7 +251,10 @@ class MemberPlanner:
                 )
 
     def _quorum_impact(self, rollout: QuorumImpact) -> QuorumImpact:
-        """Return the effect on quorum of removing the nodes and then running a rollout with the effect `rollout`."""
+        """Return the combined effect on quorum of removing the nodes and of the rollout that follows.
+
+        `rollout` is the effect of the rollout alone.
+        """
         now = self._votes
         left = self._remaining
         if now is None or left is None or not (self.changes.leaving or self.changes.dead):
@@ -385,7 +388,7 @@ def describe_pending_changes(pending: Sequence[PendingChange]) -> str:
 
 
 def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
-    """Add the removed and skipped nodes to a successful outcome."""
+    """Return a successful outcome with a report of the nodes that were removed or skipped."""
     if outcome.status is not RolloutStatus.DONE:
         return outcome
     members = plan.members

@@ -131,13 +131,16 @@ def make_plan(given: PlanInputs) -> Plan:
 
 
 _MIN_RING_LIMIT = 30.0
-"""Seconds. A slow machine needs this long to start the daemon, regardless of the totem timeouts."""
+"""The minimum timeout for the cluster to form, in seconds.
+
+A slow machine needs this long to start the daemon, regardless of the totem timeouts.
+"""
 
 
 def build_plan(
     inputs: PlanInputs, actions: ServiceActions, *, writes_conf: bool = False, writes_key: bool = False
 ) -> Plan:
-    """Return the part that all plans share: what happens on each node. Pure.
+    """Return a basic plan with the actions for each node, which the specific planners then extend. Pure.
 
     `writes_conf` and `writes_key` select whether the nodes get the file and the key of `inputs` or keep their own.
     """

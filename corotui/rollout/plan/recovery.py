@@ -21,7 +21,7 @@ class RecoveryAction(StrEnum):
     NONE = "none"
     """No change was interrupted."""
     CLEAN_UP = "clean-up"
-    """The change did not reach its commit, so only staged files have to be removed."""
+    """The change was interrupted before any file was replaced, so only staged files have to be removed."""
     FINISH = "finish"
     ROLL_BACK = "roll-back"
 
@@ -48,12 +48,12 @@ class RecoveryPlan:
     inherited: Overrides = NO_OVERRIDES
     """The overrides that were approved with the interrupted change. They also cover its recovery."""
     observed: Fingerprint = field(default_factory=dict)
-    """The state of the directory and of the nodes when the plan was made."""
+    """The state of the cluster directory and of the nodes when the plan was made."""
     failed_checks: tuple[Refusal, ...] = ()
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Everything that the plan depends on and does."""
+        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
         return {**self.observed, "the journal": (self.run_id, self.action), "the impact": self.impact}
 
     @property
@@ -88,7 +88,7 @@ def finishing_impact(
 def rollback_impact(
     plan: Plan, touched: Collection[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], *, is_unmanaged: bool
 ) -> Impact:
-    """Return the impact of rolling back the services of the `touched` nodes."""
+    """Return the impact of rolling back corosync on the nodes in `touched`."""
     # A reload is reverted by another reload, which stops nothing.
     nodes = [
         plan.rollback_plan(node)
@@ -109,16 +109,17 @@ def rollback_impact(
 
 
 def plan_rollback(plan: Plan) -> Rollback:
-    """Return the rollback of a plan that was read from the journal."""
+    """Return the kind of rollback that applies to a plan that was read from the journal."""
     if any(node.packages is not None for node in plan.nodes):
         return Rollback.FAILED_NODE
     return Rollback.AUTOMATIC if plan.service_change is None else Rollback.NONE
 
 
 def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: RecoveryAction) -> Overrides:
-    """Return the overrides that the approval of the interrupted change extends to its recovery.
+    """Return the overrides that were approved with the interrupted change. They also apply to its recovery.
 
-    `recorded` is the list in the journal. Earlier releases did not record one, so it is derived from their plan.
+    `recorded` is the list of overrides in the journal. Earlier corotui releases did not record that list, so it is then
+    derived from the stored plan.
     """
     checks = {check for check in Override if check.value in (recorded or ())}
     if recorded is None and not plan.guards_quorum:

@@ -57,9 +57,9 @@ def _refuse_mixed_versions(inputs: PlanInputs) -> Iterator[Refusal]:
 
 
 def refuse_unready(build: str) -> Refusal:
-    """Return the refusal for a cluster without encryption or knet.
+    """Return the refusal for a cluster that lacks encryption or knet although the corosync build requires both.
 
-    `build` describes the corosync that requires both.
+    `build` is the name of that build in the message.
     """
     return Refusal(
         "not-ready",
@@ -75,8 +75,10 @@ def format_nodes_by_value(names: Mapping[str, Sequence[str]]) -> str:
 
 
 ELSEWHERE = "address-elsewhere"
-"""The `conf check` code for an address that its node does not have. `find_absent_addresses` handles this case instead,
-because it knows whether the daemon will bind the address."""
+"""The `conf check` code for an address that is configured for a node but not present on it.
+
+`find_absent_addresses` handles this case instead, because it knows whether the daemon will bind the address.
+"""
 
 
 def _refuse_conf_errors(inputs: PlanInputs) -> Iterator[Refusal]:

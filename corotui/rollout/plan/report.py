@@ -43,7 +43,7 @@ _NO_RISK = "none"
 _PUBLISH = f"mv {PVE_CONF}.new {PVE_CONF}"
 _RESTART = "Restart corosync"
 _CLUSTER_WIDE = frozenset({RELOAD, MAINTENANCE_ON, _PUBLISH})
-"""Commands that run on one node but affect the whole cluster. Their sentences omit the node."""
+"""Commands that run on one node but affect the whole cluster. The plan describes them without a node name."""
 
 
 def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
@@ -67,7 +67,7 @@ def _nodes_with(plan: Plan, *actions: StrEnum) -> tuple[str, ...]:
 
 
 def quorum_risk(quorum: QuorumImpact) -> str:
-    """Return the risk of a step that affects running members."""
+    """Return the text that describes the risk to quorum of a step that affects running members."""
     return f"quorum {describe_quorum(quorum)}"
 
 
@@ -190,7 +190,7 @@ _MAX_SENTENCE = 2000  # characters; a misbehaving node can report 20,000 setting
 
 
 def describe_settings(changes: Sequence[SettingChange]) -> Iterator[str]:
-    """Yield one sentence for each of the first eight changed settings, and one more for all others."""
+    """Yield a sentence for each changed setting. Changes after the eighth are combined into one sentence."""
     for change in changes[:8]:
         yield excerpt(change.sentence, 200)
     if rest := [change.sentence for change in changes[8:]]:

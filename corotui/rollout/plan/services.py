@@ -136,7 +136,7 @@ def _choose_order(ring: Ring, affected: Sequence[str], request: ServiceRequest) 
 
 
 def _notes(action: ServiceAction, affected: Sequence[str], order: StartOrder) -> Iterator[str]:
-    """Yield what an operator may not expect from a stop or a rolling restart."""
+    """Yield the notes that the plan shows for a stop or a rolling restart."""
     if action is ServiceAction.STOP and affected:
         yield "corosync will start again at the next boot if its service is enabled."
     if order is StartOrder.ROLLING and len(affected) > 1:
@@ -212,5 +212,8 @@ def _refuse_crypto_mismatch(inputs: PlanInputs, affected: Sequence[str]) -> Iter
 
 
 def _is_other_address(change: SettingChange) -> bool:
-    """True if both values are IP addresses. A host name might resolve to the address that is already in use."""
+    """True if the old and new values of a setting are both IP addresses.
+
+    A host name might resolve to the address that is already in use.
+    """
     return parse_address(change.old or "") is not None and parse_address(change.new or "") is not None

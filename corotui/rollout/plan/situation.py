@@ -83,9 +83,9 @@ def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str
 def refuse_stopped(
     inputs: PlanInputs, names: Sequence[str], change: str, *, next_step: str = "Run `corotui start` first."
 ) -> Iterator[Refusal]:
-    """Refuse a change that only a running cluster can verify, if corosync is stopped on any of these nodes.
+    """Refuse a change if corosync is stopped on any of these nodes, because the change could not be verified there.
 
-    `change` is a noun phrase, such as "the new key".
+    `change` names the change in the message, such as "the new key".
     """
     if stopped := [name for name in names if not inputs.snapshots[name].running]:
         yield Refusal(

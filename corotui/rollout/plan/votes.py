@@ -42,7 +42,7 @@ class Votes:
 
     @property
     def count(self) -> VoteCount:
-        """The votes as an impact reports them."""
+        """The present, total and required votes as a `VoteCount`."""
         return VoteCount(self.present, self.total, self.needed)
 
     def __str__(self) -> str:

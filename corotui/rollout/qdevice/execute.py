@@ -276,7 +276,10 @@ async def prepare_host(shell: Shell, host: QnetdHost) -> str:
 
 
 VOTE_LIMIT = 40.0
-"""The timeout for all nodes to count the vote, in seconds. A node retries a failed connection after 8 s."""
+"""The timeout for all nodes to count the quorum device's vote, in seconds.
+
+A node retries a failed connection to qnetd after 8 s.
+"""
 _PAUSE = 1.0
 _LIMIT = 60.0  # seconds for systemctl
 

@@ -114,18 +114,21 @@ class QdevicePlan:
 
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
-        """The refusals of the rollout, except for findings: only the device changes, so these existed before."""
+        """The refusals of the rollout, except those for `corotui check` findings.
+
+        Only the quorum device changes, so those findings existed before.
+        """
         checks = () if self.rollout is None else self.rollout.failed_checks
         return tuple(refusal for refusal in checks if refusal.override is not Override.FINDING)
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """Everything that the plan depends on and does."""
+        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
         rollout = {} if self.rollout is None else self.rollout.fingerprint
         return {**rollout, "the quorum device": (self.host, self.algorithm, self.steps, self.is_done, self.replaces)}
 
     def to_json(self) -> dict[str, object]:
-        """The plan as a JSON object, without the file."""
+        """Return the plan as a JSON object, without the contents of corosync.conf."""
         keys = ("action", "cluster_name", "host", "algorithm", "reason", "nodes", "quorum", "notes")
         return {
             **{key: getattr(self, key) for key in keys},
@@ -261,9 +264,9 @@ class Algorithm(StrEnum):
     """The qnetd voting algorithms (corosync-qdevice(8), MODEL NET ALGORITHMS)."""
 
     FFSPLIT = "ffsplit"
-    """One vote, given to the larger partition, or to the half that the tie breaker selects."""
+    """The device has one vote. It goes to the larger partition, or to the half that the tie breaker selects."""
     LMS = "lms"
-    """One vote fewer than the number of nodes, so that the last node that can reach qnetd keeps quorum."""
+    """The device has one vote fewer than there are nodes, so the last node that can reach qnetd keeps quorum."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,7 +275,7 @@ class DeviceConf:
 
     data: bytes
     notes: tuple[str, ...] = ()
-    """One sentence for each additional change in the file."""
+    """One sentence for each change in the file other than the quorum device itself."""
 
 
 def choose_algorithm(node_count: int) -> tuple[Algorithm, str]:
@@ -354,7 +357,10 @@ def only_device_differs(conf: bytes, other: bytes) -> bool:
 
 
 def quorum_of(conf: bytes, release: Version, node_count: int) -> QuorumConfig:
-    """Return the vote counts of a file. Raises RefusedError without votequorum, which a quorum device requires."""
+    """Return the quorum settings of a corosync.conf. Raises RefusedError if the file does not use votequorum.
+
+    A quorum device requires votequorum.
+    """
     quorum = compute_quorum(parse(conf).cmap(release), release, node_count)
     if quorum is None or release.major < 2:
         raise RefusedError(
