@@ -18,6 +18,7 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.impact import NO_IMPACT
 from corotui.rollout.model import Outcome, Plan, RolloutStatus
+from corotui.rollout.node.service import RELOAD
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
@@ -178,7 +179,7 @@ class Fixes(Operations):
     def _changed_nodes(self, plan: FixPlan) -> list[str]:
         if plan.kind is FixKind.SETUP:
             return list(self.state.node_names)
-        names = list(map(self._node_of, plan.remedies))
+        names = self._affected_nodes(plan.remedies)
         if plan.installs:
             names += (*self.state.nodes_to_install, *plan.installs.get("Pacemaker", ()))
         return list(dict.fromkeys(names))
@@ -205,9 +206,15 @@ class Fixes(Operations):
     def _node_of(self, remedy: Remedy) -> str:
         return remedy.node or self.state.node_names[0]
 
+    def _affected_nodes(self, remedies: Sequence[Remedy]) -> list[str]:
+        """Return the nodes that the remedies change. A reload makes every member load its own corosync.conf."""
+        if any(RELOAD in remedy.commands for remedy in remedies):
+            return list(self.state.node_names)
+        return [self._node_of(remedy) for remedy in remedies]
+
     def _involved_nodes(self, remedies: Sequence[Remedy]) -> list[str]:
         """Return the nodes that the remedies change or copy a file from."""
-        names = [self._node_of(remedy) for remedy in remedies]
+        names = self._affected_nodes(remedies)
         copies = [remedy.action for remedy in remedies if isinstance(remedy.action, CopyAuthkey | CopyConf)]
         names += [copy.source for copy in copies if copy.source]
         return list(dict.fromkeys(names))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 import pytest
@@ -11,6 +11,7 @@ from corotui.cluster.finding import Finding, Remedy, RollOut, Severity
 from corotui.console import changes
 from corotui.console.background import BackgroundTasks
 from corotui.console.gate import plan_and_confirm
+from corotui.doctor.remedies import reload_remedy
 from corotui.rollout.impact import QuorumEffect
 from corotui.rollout.model import KeyRotationRequest, ServiceRequest
 from corotui.workflow.workflow import Workflow
@@ -90,6 +91,7 @@ ACTIONS = {
     "stop": partial(request, ServiceRequest("stop", ("node3",))),
     "rotate key": partial(request, KeyRotationRequest()),
     "fix by command": partial(fix, Remedy("restart", "node2", ("systemctl restart corosync",), starts_corosync=True)),
+    "fix by reload": partial(fix, replace(reload_remedy("reload", "node1"), verify="")),
     "fix by rollout": partial(fix, Remedy("roll out", action=RollOut())),
     "recover": recover,
 }
