@@ -29,7 +29,7 @@ from tests.support.terminal import Terminal
 FOLDER = Path(__file__).parent.parent / "screenshots"
 NAME = "recording"
 SIZE = (80, 24)
-PATIENCE = 300.0  # seconds to wait for a screen
+TIMEOUT = 300.0  # seconds to wait for a screen
 PAUSE = 0.6  # seconds without output after which the screen counts as stable
 SHOWN = {True: 2.2, False: 0.8}  # seconds per picture, by whether it waits for a key
 STAND_IN = "mirror.example"
@@ -45,7 +45,7 @@ class Recorder:
 
     def until(self, condition: Callable[[str], bool]) -> None:
         """Read until the screen text meets a condition and the output has paused."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while time.monotonic() < end:
             if select.select([self.console.master], [], [], PAUSE + 0.1)[0]:
                 data = os.read(self.console.master, 65536)
