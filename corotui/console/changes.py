@@ -142,6 +142,13 @@ async def plan_install(console: Session, title: str) -> PlanDialog[FixPlan] | No
     return PlanDialog(title, plan, execute, lines, commands=plan.commands)
 
 
+def _reloads(findings: Sequence[Finding]) -> bool:
+    # Imported here because the console's first screen does not need the node scripts.
+    from corotui.rollout.node.service import RELOAD
+
+    return any(RELOAD in remedy.commands for finding in findings for remedy in finding.chosen_remedies)
+
+
 async def fix(
     console: Session,
     findings: Sequence[Finding],
@@ -155,7 +162,8 @@ async def fix(
     """
     workflow = console.workflow
     wanted = {(finding.code, finding.node) for finding in findings}
-    is_first_plan = True
+    # A reload loads whatever file each node has now, so it must not rely on a diagnosis that may be old.
+    is_up_to_date = not _reloads(findings)
 
     async def execute(approved: Approved[FixPlan]) -> None:
         outcome = await workflow.fixes.execute(approved)
@@ -163,9 +171,9 @@ async def fix(
             await on_fixed(approved.plan.findings)
 
     async def prepare() -> PlanDialog[FixPlan] | None:
-        nonlocal is_first_plan
-        current = findings if is_first_plan else await check_again()
-        is_first_plan = False
+        nonlocal is_up_to_date
+        current = findings if is_up_to_date else await check_again()
+        is_up_to_date = False
         chosen = [finding for finding in current if (finding.code, finding.node) in wanted and finding.chosen_remedies]
         if not chosen:
             return None

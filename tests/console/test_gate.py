@@ -138,3 +138,15 @@ async def test_outdated_plan_is_replaced_and_runs_after_a_second_confirmation(
     assert second is QuorumEffect.INTERRUPTED
     await console.agree()
     assert [commands(machine) for machine in running.values()] == [["restart corosync"]] * 3
+
+
+async def test_fix_that_reloads_is_planned_from_a_new_diagnosis(console: Operator) -> None:
+    async def check_again() -> list[Finding]:
+        return [Finding(Severity.WARNING, "conf-differs", "x", node="node2")]
+
+    async def on_fixed(_: object) -> None:
+        return None
+
+    shown = Finding(Severity.ERROR, "votes-differ", "x", remedies=(reload_remedy("reload", "node1"),))
+    await changes.fix(console, [shown], check_again=check_again, on_fixed=on_fixed)
+    assert console.dialogs == []

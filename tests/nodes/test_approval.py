@@ -81,6 +81,8 @@ COMMANDS = {
     "apply DIR": edited,
     "restore DIR": unchanged,
     "member remove DIR node1": unchanged,
+    "member add DIR extra=QNETD --accept-new-host-keys": unchanged,
+    "member rename DIR node1 first": unchanged,
     "link remove DIR 1": unchanged,
     "restart DIR": unchanged,
     "stop DIR node1": unchanged,
@@ -117,8 +119,7 @@ def test_command_runs_nothing_if_conf_changes_during_confirmation_prompt(
     nodes: PracticeCluster, db: Path, tmp_path: Path, command: str
 ) -> None:
     conf = db / "corosync.conf"
-    places = {"DIR": str(db), "QNETD": nodes.qnetd.host}
-    words = [places.get(word, word) for word in command.split()]
+    words = [word.replace("QNETD", nodes.qnetd.host).replace("DIR", str(db)) for word in command.split()]
     disturbances = {
         "file": lambda: conf.write_text(conf.read_text() + EDIT),
         "node": lambda: inside(nodes, "node3", f"cat >>{CONF}", stdin=EDIT),
