@@ -118,7 +118,7 @@ def name_fault(name: str) -> str:
     """Validate a node or cluster name, which will be written to corosync.conf."""
     if _NAME.fullmatch(name):
         return ""
-    return "is not a valid name; use letters, digits, '.', '_' and '-', and start with a letter or digit"
+    return "is not a valid name; use letters, digits, '.', '_' and '-', and do not start with '.' or '-'"
 
 
 def name_from_host(host: str) -> str:

@@ -153,7 +153,7 @@ def required_components(version: str) -> tuple[str, ...]:
         return _NEEDS[_major(version)]
     except KeyError:
         raise UsageError(
-            f"Cannot build corosync {version!r}. The supported series are 1.4, 2.4 and 3.1.",
+            f"Cannot build corosync {version!r}. The supported major versions are 1, 2 and 3.",
             next_step="Run `corotui build --list` to see the available versions.",
         ) from None
 

@@ -295,5 +295,5 @@ def test_security_page_lists_files_left_on_nodes() -> None:
 
 def test_glossary_page_matches_glossary() -> None:
     text = (CHECKOUT / "corotui/guide/glossary.md").read_text(encoding="utf-8")
-    rows = re.findall(r"^\| (.+) \| (.+) \|$", text, re.MULTILINE)
+    _header, *rows = re.findall(r"^\| (.+) \| (.+) \|$", text, re.MULTILINE)
     assert dict(rows) == load_glossary()

@@ -135,7 +135,7 @@ def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -
         return tuple(chosen)
     codes = ", ".join(dict.fromkeys(finding.code for finding in findings))
     where = f" on {node}" if node else ""
-    current = f"The current findings are: {codes}." if codes else "The doctor found no problems."
+    current = f"The current findings are: {codes}." if codes else "No problems were found."
     raise UsageError(f"There is no finding {code}{where}. {current}")
 
 

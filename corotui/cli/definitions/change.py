@@ -486,8 +486,7 @@ On a terminal, the command shows its plan and prompts for confirmation. Without 
 Pacemaker resources, requires confirmation or the matching flag.
 
 Use --forget if the change can be neither finished nor rolled back, for example because a node is permanently down. It
-shows the state of each node, prompts for confirmation and closes the change in the journal. Only the staged files on
-reachable nodes are removed.""",
+shows the state of each node, prompts for confirmation and closes the change in the journal. No node is changed.""",
     examples={
         "corotui recover db --dry-run": "Show what recovery would do",
         "corotui recover db --undo": "Roll back the interrupted change",

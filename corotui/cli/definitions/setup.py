@@ -121,7 +121,8 @@ def build(parser: Parser) -> None:
     parser.add_argument(
         "--corosync",
         metavar="VERSION",
-        help="release to build (default: from --archive, then from cluster.toml, then the newest release)",
+        help="release to build (default: from --archive, then from cluster.toml, then the newest release with a "
+        "known checksum)",
     )
     parser.add_argument(
         "--node", metavar="NODE", help="build node (default: from cluster.toml, or the first node of each platform)"
