@@ -277,7 +277,7 @@ class MemberPlanner:
                 "absent-quorum",
                 f"Without {format_list(self.changes.absent)}, the remaining nodes have {after} votes, but quorum "
                 f"requires {after.needed}.",
-                next_step="Bring more nodes online first. If they are permanently dead, run `corotui member remove "
+                next_step="Bring more nodes online first. If the missing nodes will not return, run `corotui member remove "
                 f"{' '.join(self.changes.absent)} --dead`.",
             )
 
