@@ -47,7 +47,7 @@ def test_adopt_connects_to_all_nodes_on_the_network_of_the_given_host() -> None:
     assert [node.host for node in nodes] == ["10.78.0.1", "10.78.0.2"]
 
 
-def test_adopt_identifies_contacted_node_by_address_on_loopback() -> None:
+def test_adopt_identifies_the_contacted_node_by_an_address_on_its_loopback_interface() -> None:
     node_facts = replace(
         facts("node1", conf=conf_of(3)), hostname="web", fqdn="web", interfaces=(interface("lo", "10.77.0.2/32"),)
     )
@@ -65,7 +65,7 @@ def test_adopt_replaces_invalid_cluster_name(cluster: str, directory: str, name:
     assert (found, conf) == (name, text)
 
 
-def test_adopt_derives_invalid_node_names_from_node_id() -> None:
+def test_adopt_replaces_an_invalid_node_name_with_one_based_on_the_node_id() -> None:
     nodes = (
         "name: n1\nnodeid: 1\nring0_addr: fd00::1",
         "nodeid: 5\nring0_addr: fd00::2",
@@ -90,7 +90,9 @@ def test_adopt_derives_invalid_node_names_from_node_id() -> None:
         (facts("node1"), CONF_PATH),
     ],
 )
-def test_adopt_rejects_missing_truncated_or_nodeless_conf(node_facts: NodeFacts, pattern: str) -> None:
+def test_adopt_rejects_a_corosync_conf_that_is_missing_truncated_or_lists_no_nodes(
+    node_facts: NodeFacts, pattern: str
+) -> None:
     with pytest.raises(WorkError, match=pattern) as refused:
         _adopted(CONTACT, node_facts, fallback_name="x")
     assert refused.value.node == "contact"
@@ -135,7 +137,9 @@ def test_adopt_accepts_directory_and_host_in_either_order(
     assert [path.parent.name for path in tmp_path.glob("*/cluster.toml")] == ["db"]
 
 
-async def test_adopt_resolves_key_against_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_adopt_resolves_the_ssh_key_path_relative_to_the_working_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     use_node(monkeypatch, facts("node1", conf=conf_of(2)))
     monkeypatch.chdir(tmp_path)
     await adopt(Path("db"), Node("node1", "10.77.0.1", Ssh(key="keys/id")), NonInteractive())
@@ -173,5 +177,5 @@ def test_parse_node_rejects_invalid_destinations(text: str) -> None:
 
 
 @given(st.text(max_size=40))
-def test_parse_node_raises_only_usage_error(text: str) -> None:
+def test_parse_node_raises_no_exception_other_than_usage_error(text: str) -> None:
     assert_never_raises(parse_node, text, allowed=UsageError)

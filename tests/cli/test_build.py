@@ -26,13 +26,13 @@ def test_build_archive_requires_sha256(run: CommandLine) -> None:
 
 
 @pytest.mark.parametrize(("given", "built"), [([], "3.1.99"), (["--corosync", "3.1.8"], "3.1.8")])
-def test_archive_option_overrides_cluster_version(given: list[str], built: str) -> None:
+def test_archive_option_overrides_the_corosync_version_in_cluster_toml(given: list[str], built: str) -> None:
     line = ["--archive", "/srv/corosync-3.1.99.tar.gz", "--sha256", "ab" * 32, *given]
     cluster = Cluster("db", install=Install(InstallMethod.SOURCE, "3.1.7"))
     assert build_options(COMMANDS["build"].parser().parse_args(line), cluster).version == built
 
 
-def test_platform_lines_omit_empty_values() -> None:
+def test_description_of_a_build_platform_omits_empty_values() -> None:
     platform = {"form": "deb", "build": ["corosync 3.1.7"], "served": {"libqb": ["libqb-dev"]}, "could_serve": {}}
     values = [line[25:] for line in platform_lines(platform)]
     assert values == ["deb", "corosync 3.1.7", "libqb (libqb-dev)"]

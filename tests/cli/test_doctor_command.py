@@ -130,7 +130,7 @@ def cluster(tmp_path: Path) -> Cluster:
     return made
 
 
-def test_fix_runs_only_first_remedy(cluster: Cluster) -> None:
+def test_fix_option_runs_only_the_first_remedy_of_a_finding(cluster: Cluster) -> None:
     remedies = (Remedy("first", "node1", ("one",)), Remedy("second", "node1", ("two",)))
     cluster.findings.append(Finding(Severity.ERROR, "host-firewall", "x", node="node1", remedies=remedies))
     assert main(["doctor", str(cluster.path), "--fix", "host-firewall", "--yes"]) == 0
@@ -178,7 +178,7 @@ def recorded(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("name", ["report.html", "report.json"])
-def test_report_is_written_privately_and_diagnosed_offline(
+def test_report_file_has_private_permissions_and_can_be_diagnosed_offline(
     name: str, recorded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     nodes = recorded_nodes()

@@ -55,7 +55,7 @@ def test_explain_describes_glossary_terms_options_and_finding_codes(text: str, m
 @pytest.mark.parametrize(
     "text", ["what is this", "quorum: something odd", "totem: cannot parse", "interface: eth1", "token: was lost"]
 )
-def test_unknown_text_fails_and_suggests_doctor(text: str, run: CommandLine) -> None:
+def test_explain_fails_for_unknown_text_and_suggests_the_doctor_command(text: str, run: CommandLine) -> None:
     assert run("explain", text, code=1).out == ""
     assert "corotui doctor" in run.err
 

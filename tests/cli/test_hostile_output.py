@@ -38,7 +38,9 @@ def assert_escaped(capsys: pytest.CaptureFixture[str], *, times: int = 1) -> Non
     assert text.count(r"\x1b]0;owned\x07") >= times
 
 
-def test_results_and_messages_are_escaped(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_control_characters_in_results_and_messages_are_escaped(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     out = Output(json=False)
     monkeypatch.setattr("sys.stdout.isatty", lambda: True, raising=False)
     monkeypatch.setenv("NO_COLOR", "1")
@@ -59,7 +61,7 @@ def test_json_preserves_control_characters(capsys: pytest.CaptureFixture[str]) -
     assert json.loads(text.splitlines()[1])[HOSTILE] == [HOSTILE]
 
 
-async def test_logs_prompts_and_status_line_are_escaped(
+async def test_control_characters_in_logs_prompts_and_the_status_line_are_escaped(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     out = Output(json=False)
@@ -81,7 +83,7 @@ async def test_logs_prompts_and_status_line_are_escaped(
     assert_escaped(capsys, times=4)
 
 
-def test_usage_errors_and_internal_errors_are_escaped(capsys, monkeypatch, tmp_path) -> None:
+def test_control_characters_in_usage_errors_and_internal_errors_are_escaped(capsys, monkeypatch, tmp_path) -> None:
     async def fail(args: argparse.Namespace, out: Output) -> int:
         raise ValueError(HOSTILE)
 

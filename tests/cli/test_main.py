@@ -98,7 +98,7 @@ def test_invalid_cluster_toml_reports_file_line_and_key(tmp_path: Path, run: Com
         (KeyboardInterrupt(), 130),
     ],
 )
-def test_errors_become_exit_codes(
+def test_each_error_type_is_mapped_to_its_exit_code(
     error: BaseException, code: int, monkeypatch: pytest.MonkeyPatch, run: CommandLine, tmp_path: Path
 ) -> None:
     async def new(*_: object) -> int:

@@ -85,7 +85,9 @@ def test_dry_run_prints_plan_and_changes_nothing(
 
 
 @pytest.mark.parametrize(("words", "snapshots"), [(["--yes"], 1), ([], 2)])
-def test_apply_queries_nodes_again_only_after_prompt(words, snapshots, applied, machines, run, monkeypatch):
+def test_apply_queries_the_nodes_again_only_if_it_prompted_for_confirmation(
+    words, snapshots, applied, machines, run, monkeypatch
+):
     async def agree(*_, **__):
         return None
 
@@ -119,7 +121,7 @@ def test_link_add_and_remove_update_conf(directory: Directory, run: CommandLine)
     assert directory.read_conf() == before
 
 
-def test_removal_is_reported_if_key_rotation_is_refused(
+def test_completed_node_removal_is_reported_even_if_authkey_rotation_is_refused(
     applied: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def refuse(*_: object) -> None:
@@ -135,7 +137,7 @@ def test_removal_is_reported_if_key_rotation_is_refused(
 
 
 @pytest.mark.parametrize("moment", ["removal", "key planning"])
-def test_signal_during_removal_skips_key_rotation(
+def test_signal_during_node_removal_skips_the_authkey_rotation(
     moment: str, applied: Directory, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     async def interrupt_removal(*arguments: Any) -> Outcome:
@@ -180,7 +182,7 @@ def test_invalid_member_change_leaves_files_unchanged(
     assert (directory.read_conf(), directory.cluster_toml.read_bytes()) == (conf, toml)
 
 
-def test_member_add_resolves_key_against_working_directory(
+def test_member_add_resolves_the_ssh_key_path_relative_to_the_working_directory(
     directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     keys: list[str | None] = []
@@ -196,7 +198,7 @@ def test_member_add_resolves_key_against_working_directory(
 
 
 @pytest.mark.parametrize("words", [["key", "rotate", "--yes"], ["restart", "--together"]])
-def test_refusal_is_printed_once(
+def test_refused_command_mentions_the_required_allow_flag_only_once(
     words: list[str], directory: Directory, running: dict[str, Machine], run: CommandLine
 ) -> None:
     run(*words, "-C", directory.path, code=4)

@@ -177,7 +177,7 @@ def test_network_use_option_saves_the_selected_links(run_network: RunNetwork) ->
     assert json.loads(run_network("--use", "recommended", "--json").out)["used"] == ["10.9.0.0/24", "10.0.0.0/24"]
 
 
-def test_network_use_accepts_unlisted_network(run_network: RunNetwork) -> None:
+def test_network_use_option_accepts_a_network_that_was_not_proposed(run_network: RunNetwork) -> None:
     zones = build_nodes(2, "eth0 10.0.{n}.9/24 gw=10.0.{n}.1")
     assert json.loads(run_network("--use", "10.0.0.0/16", "--json", facts=zones).out)["used"] == ["10.0.0.0/16"]
     document = json.loads(run_network("--json", facts=zones).out)  # saved, although no node is in this subnet

@@ -43,12 +43,12 @@ def test_finding_lines_include_evidence_and_fixes() -> None:
     ]
 
 
-def test_finding_is_prefixed_with_node_missing_from_text() -> None:
+def test_finding_is_prefixed_with_the_node_name_if_its_text_does_not_mention_the_node() -> None:
     (line,) = finding_lines(Finding(Severity.WARNING, "clock", "The clock is off.", node="a", place="ntp"), "!")
     assert line == "! a ntp: The clock is off.  [clock]"
 
 
-def test_unprivileged_command_has_dollar_prompt() -> None:
+def test_command_that_does_not_need_root_is_shown_with_a_dollar_prompt() -> None:
     finding = Finding(Severity.INFO, "x", "x", remedies=(Remedy("show the user", "a", ("id",), privileged=False),))
     assert list(finding_lines(finding, "·"))[-1] == "      a $ id"
 

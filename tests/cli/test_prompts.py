@@ -99,7 +99,7 @@ async def test_confirm_flushes_plan_before_prompt(monkeypatch: pytest.MonkeyPatc
     await confirm(out, "Do this?", yes=False, refusal="Not applied.")
 
 
-async def test_cancelled_sudo_password_skips_reuse_prompt(
+async def test_user_who_cancels_the_sudo_prompt_is_not_asked_to_reuse_the_password(
     prompter: TerminalPrompter, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     answer(monkeypatch, None)
@@ -193,7 +193,7 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize(("typed", "answer"), [("", "''"), ("yes", "'yes'")])
-def test_message_during_prompt_discards_partial_answer(typed: str, answer: str) -> None:
+def test_message_printed_during_a_prompt_discards_the_partly_typed_answer(typed: str, answer: str) -> None:
     with terminal(program=("-c", MESSAGE_DURING_PROMPT_PROGRAM)) as session:
         session.wait_for("Sure?")
         session.press("y")

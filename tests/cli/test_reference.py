@@ -123,7 +123,7 @@ def cluster(tmp_path: Path) -> str:
     return str(created.path)
 
 
-def test_first_word_completes_to_command_or_directory() -> None:
+def test_completion_of_the_first_argument_offers_commands_and_directories() -> None:
     assert words("") == [*COMMANDS, ":directory"]
     assert words("re") == ["restore", "restart", "ready", "recover", "report", ":directory"]
 

@@ -106,7 +106,7 @@ def test_empty_plan_is_reported_in_text_and_json(capsys: pytest.CaptureFixture[s
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-async def test_signal_requests_stop_without_terminating(number: signal.Signals) -> None:
+async def test_signal_requests_a_graceful_stop_instead_of_terminating_the_process(number: signal.Signals) -> None:
     stop_requested = asyncio.Event()
     with stop_on_signals(stop_requested.set, Output(json=False)) as interrupted:
         assert not interrupted()
@@ -116,7 +116,7 @@ async def test_signal_requests_stop_without_terminating(number: signal.Signals) 
         assert interrupted()
 
 
-def test_closed_pipe_is_ignored_during_change(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_closed_output_pipe_does_not_interrupt_a_cluster_change(monkeypatch: pytest.MonkeyPatch) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     out = Output(json=True)
@@ -139,7 +139,9 @@ def interrupted(machines: dict[str, Machine], directory: Directory, conf: bytes)
     return directory
 
 
-def test_forget_shows_node_states_and_requires_confirmation(interrupted: Directory, run: CommandLine) -> None:
+def test_recover_with_forget_option_shows_node_states_and_requires_confirmation(
+    interrupted: Directory, run: CommandLine
+) -> None:
     run("recover", interrupted.path, code=3)
     output = run("recover", interrupted.path, "--forget", code=4).err
     states = {line.split()[0].rstrip(":"): line for line in output.splitlines()}

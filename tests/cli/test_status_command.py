@@ -58,7 +58,7 @@ UNREACHABLE = [node_view(name, reachable=False) for name in EXPECTED[1:]]
         (ring(*(node_view(name, reachable=False) for name in EXPECTED)), "UNKNOWN"),
     ],
 )
-def test_check_reports_plugin_state_and_performance_data(state: Ring, name: str) -> None:
+def test_status_check_prints_monitoring_plugin_state_and_performance_data(state: Ring, name: str) -> None:
     assert check_state(state).name == name
     line = check_line("db", state)
     assert line.startswith(f"COROSYNC {name} - db: ")
@@ -69,7 +69,9 @@ def test_check_reports_plugin_state_and_performance_data(state: Ring, name: str)
 
 
 @pytest.mark.parametrize("count", [3, 16])
-def test_status_prints_summary_and_console_matrix(count: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_prints_a_summary_and_the_link_matrix_within_80_columns(
+    count: int, capsys: pytest.CaptureFixture[str]
+) -> None:
     names = tuple(f"node{number}" for number in range(1, count + 1))
     state = merge_views([node_view(name, names) for name in names], ExpectedRing(names))
     print_ring(Output(json=False), "db", state, now=104.0)
@@ -90,14 +92,14 @@ def test_status_check_prints_the_expected_line_for_a_healthy_cluster() -> None:
     )
 
 
-def test_node_error_cannot_inject_performance_data() -> None:
+def test_error_text_from_a_node_cannot_inject_performance_data_into_status_check() -> None:
     unreachable = replace(node_view("node3", reachable=False), error="x | nodes=9\nmore")
     line = check_line("db", ring(*(node_view(name) for name in EXPECTED[:2]), unreachable))
     assert line.count("|") == 1
     assert "\n" not in line
 
 
-def test_check_reports_internal_error_as_unknown(
+def test_status_check_reports_an_internal_error_as_unknown(
     no_sshd: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: CommandLine
 ) -> None:
     def fail(_: object) -> CheckState:
@@ -114,14 +116,14 @@ def test_check_reports_internal_error_as_unknown(
 
 
 @pytest.mark.parametrize("option", ["", "--json", "--nonsense"])
-def test_check_reports_write_failure_as_unknown(tmp_path: Path, option: str) -> None:
+def test_status_check_reports_a_write_failure_as_unknown(tmp_path: Path, option: str) -> None:
     done = in_shell(f"status --check {tmp_path} {option} >/dev/full")
     assert done.returncode == CheckState.UNKNOWN
     assert done.stderr.endswith("Cannot write to standard output: No space left on device.\n")
 
 
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-def test_check_with_closed_streams_exits_unknown(tmp_path: Path, closed: str) -> None:
+def test_status_check_with_closed_output_streams_exits_with_the_unknown_status(tmp_path: Path, closed: str) -> None:
     """Some monitoring daemons start their plugins with closed streams."""
     done = in_shell(f"status --check {tmp_path} {closed}")
     assert done.returncode == CheckState.UNKNOWN
@@ -130,13 +132,13 @@ def test_check_with_closed_streams_exits_unknown(tmp_path: Path, closed: str) ->
 
 
 @pytest.mark.parametrize("option", ["--nonsense", "--all"])
-def test_check_reports_usage_error_as_unknown(option: str, run: CommandLine) -> None:
+def test_status_check_reports_a_usage_error_as_unknown(option: str, run: CommandLine) -> None:
     assert run("status", "--check", option, code=3).out.startswith("COROSYNC UNKNOWN - ")
     assert option in run.out
     assert run.json("status", "--check", option, code=3)["state"] == "UNKNOWN"
 
 
-def test_check_reports_unreachable_cluster_as_unknown(no_sshd: str, run: CommandLine) -> None:
+def test_status_check_reports_an_unreachable_cluster_as_unknown(no_sshd: str, run: CommandLine) -> None:
     assert run("status", "--check", no_sshd, code=3).out.startswith("COROSYNC UNKNOWN - db: ")
     assert "nodes=0;" in run.out
 

@@ -57,7 +57,7 @@ def error_line(data: bytes | str) -> str:
     return line
 
 
-def test_complete_file_is_parsed() -> None:
+def test_cluster_toml_with_all_settings_is_parsed() -> None:
     defaults = Ssh(user="ec2-user", sudo=True, jump="bastion", key="db/keys/id")
     assert parse_cluster(COMPLETE, "db/cluster.toml") == Cluster(
         "db",
@@ -71,11 +71,11 @@ def test_complete_file_is_parsed() -> None:
     )
 
 
-def test_file_without_nodes_is_valid() -> None:
+def test_cluster_toml_without_nodes_is_valid() -> None:
     assert parse_cluster(b'cluster.name = "db"', "cluster.toml") == Cluster("db")
 
 
-def test_tilde_in_key_path_is_expanded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tilde_in_the_ssh_key_path_is_expanded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/home/eva")
     data = b'cluster.name = "db"\n[ssh]\nkey = "~/.ssh/ring"'
     assert parse_cluster(data, "db/cluster.toml").ssh.key == "/home/eva/.ssh/ring"
@@ -120,7 +120,7 @@ NODE = '[cluster]\nname = "db"\n\n[[node]]\nname = "a"\nhost = "h"\n'
         ('[cluster]\nname = "a"\nname = "b"', "db/cluster.toml:3: ", "TOML"),
     ],
 )
-def test_invalid_file_reports_path_line_and_key(text: str, start: str, word: str) -> None:
+def test_error_for_an_invalid_cluster_toml_includes_the_path_line_and_setting(text: str, start: str, word: str) -> None:
     line = error_line(text)
     assert line.startswith(start)
     assert word in line
@@ -132,7 +132,7 @@ def test_invalid_utf8_reports_line_and_byte() -> None:
     assert "0xe9" in line
 
 
-def test_key_with_control_characters_is_reported_unescaped_on_one_line() -> None:
+def test_toml_key_with_control_characters_is_reported_unescaped_in_a_one_line_error() -> None:
     assert "\x1b]0;x" in error_line('[cluster]\nname = "db"\n"\\u001b]0;x\\u0007" = 1')
 
 
@@ -151,7 +151,7 @@ def test_nodes_can_share_a_host_with_different_ports() -> None:
     assert len(parse_cluster(b'cluster.name = "db"\n' + ports.encode(), "x").nodes) == 2
 
 
-def test_key_path_is_relative_to_cluster_toml(tmp_path: Path) -> None:
+def test_ssh_key_path_is_resolved_relative_to_cluster_toml(tmp_path: Path) -> None:
     data = b'cluster.name = "db"\nssh.key = "id"'
     assert parse_cluster(data, str(tmp_path / "cluster.toml")).ssh.key == str(tmp_path / "id")
     assert parse_cluster(data, "cluster.toml").ssh.key == "id"
@@ -184,7 +184,7 @@ def test_arbitrary_bytes_parse_or_give_a_one_line_error(data: bytes) -> None:
 
 
 @given(st.integers(0, 200), st.binary(min_size=1, max_size=3))
-def test_corrupted_file_parses_or_reports_a_line(place: int, noise: bytes) -> None:
+def test_corrupted_cluster_toml_either_parses_or_gives_an_error_with_a_line_number(place: int, noise: bytes) -> None:
     place *= len(COMPLETE) // 200
     result = outcome(COMPLETE[:place] + noise + COMPLETE[place + 1 :])
     assert isinstance(result, Cluster) or result.line
@@ -215,7 +215,7 @@ sha256 = "{"AB" * 32}"
         ('[[install.archive]]\nurl = "a"\nsum = "zz"', "install.archive.sum", 6),
     ],
 )
-def test_invalid_archive_reports_key_and_line(lines: str, key: str, line: int) -> None:
+def test_error_for_an_invalid_archive_setting_includes_its_name_and_line(lines: str, key: str, line: int) -> None:
     with pytest.raises(FileError) as error:
         parse_cluster(f'[cluster]\nname = "db"\n[install]\n{lines}\n'.encode(), "cluster.toml")
     assert (error.value.key, error.value.line) == (key, line)

@@ -29,7 +29,7 @@ def test_lookalike_characters_are_escaped(raw: str, shown: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["узел сети", "κόμβος", "Größe naïve", "日本db", "5 µs → 3 Ω", "±0.5 s · “ok” — …"])
-def test_other_scripts_and_symbols_are_not_escaped(text: str) -> None:
+def test_non_latin_text_and_symbols_are_not_escaped(text: str) -> None:
     assert visible_line(text) == text
 
 

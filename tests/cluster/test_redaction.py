@@ -40,7 +40,9 @@ other_lines = st.sampled_from(
 
 
 @given(st.lists(other_lines), key_lines, st.lists(other_lines))
-def test_key_line_is_redacted_and_other_lines_are_unchanged(before: list[str], line: str, after: list[str]) -> None:
+def test_inline_authkey_is_redacted_and_other_lines_are_unchanged(
+    before: list[str], line: str, after: list[str]
+) -> None:
     shown = redact("\n".join([*before, line, *after])).split("\n")
     assert SECRET not in "\n".join(shown)
     assert shown[: len(before)] == before
@@ -48,7 +50,7 @@ def test_key_line_is_redacted_and_other_lines_are_unchanged(before: list[str], l
 
 
 @given(key_lines)
-def test_key_is_redacted_in_comments_and_diffs(line: str) -> None:
+def test_inline_authkey_is_redacted_in_comments_and_diffs(line: str) -> None:
     for prefix in ("#", "# ", "+", "-", "+    ", " - "):
         assert SECRET not in redact(f"{prefix}{line}")
     diff = "\n".join(difflib.unified_diff(["totem {", "}"], ["totem {", line, "}"], lineterm=""))
@@ -56,7 +58,7 @@ def test_key_is_redacted_in_comments_and_diffs(line: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["key", "totem.key"])
-def test_key_is_redacted_when_lines_are_joined(name: str) -> None:
+def test_inline_authkey_is_redacted_after_the_conf_is_joined_into_one_line(name: str) -> None:
     text = f"totem {{\n    version: 2\n    {name}: {SECRET}\n    token: 3000\n}}\n"
     assert SECRET not in redact(excerpt(f"corosync says: {text}", 300))
 
@@ -124,20 +126,20 @@ LETTERS = string.ascii_letters + string.digits + "+/_-"
 
 
 @given(st.text(LETTERS, min_size=125, max_size=300), st.sampled_from(["There is no section {}.", "{} {{", "x: '{}'"]))
-def test_long_key_is_redacted_in_any_position(rest: str, sentence: str) -> None:
+def test_long_authkey_is_redacted_at_any_position_in_the_text(rest: str, sentence: str) -> None:
     key = f"aB1{rest}"
     assert redact(sentence.format(key)) == sentence.format(REDACTED)
 
 
 @pytest.mark.parametrize("length", [60, 100, 200])
-def test_key_is_redacted_in_a_truncated_line(length: int) -> None:
+def test_authkey_is_redacted_in_a_truncated_line(length: int) -> None:
     key = base64.urlsafe_b64encode(bytes(range(150))).decode()
     for text in (f"key {key}", f"    {key} {{" if length >= 100 else f"key {key}"):
         assert key[:30] not in redact(f"{text[:length]}... is neither an option nor a section.")
 
 
 @pytest.mark.parametrize("text", ["0123456789abcdef" * 8, "/usr/lib/corosync" * 12, "-" * 200, "aB1" * 31])
-def test_long_words_that_are_not_keys_are_unchanged(text: str) -> None:
+def test_long_words_that_are_not_secrets_are_not_redacted(text: str) -> None:
     assert redact(f"it is {text} here") == f"it is {text} here"
 
 
@@ -163,7 +165,7 @@ def test_secrets_in_short_texts_are_redacted(text: str) -> None:
     assert REDACTED in redact(text)
 
 
-def test_option_value_is_redacted_by_option_name() -> None:
+def test_option_name_determines_whether_its_value_is_redacted() -> None:
     assert redact_option("totem.key", SECRET) == REDACTED
     assert redact_option("totem.token", "3000") == "3000"
 

@@ -59,7 +59,7 @@ def test_text_and_lines_respect_the_limit(text: str, limit: int) -> None:
     assert not set(line) & {"\n", "\t", "\r"}
 
 
-def test_truncation_is_marked() -> None:
+def test_truncated_text_contains_a_truncation_marker() -> None:
     assert (
         bounded_text("x" * 50, limit=10)
         == bounded_text(b"x" * 50, limit=10)

@@ -44,12 +44,12 @@ def test_deep_nesting_is_refused_with_its_line(statement: str) -> None:
 
 
 @pytest.mark.parametrize("form", ['"\\"{}"', "'{}'", '"""\n"{}""""', "'''\n'{}''''", "1 # {}"])
-def test_brackets_in_strings_and_comments_are_not_nesting(form: str) -> None:
+def test_brackets_in_toml_strings_and_comments_do_not_count_toward_the_nesting_limit(form: str) -> None:
     text = "a = " + form.format("[{." * 100) + "\nb = [" + "[1.5], " * 100 + "]\n"
     assert parse_toml(text.encode(), "x") == tomllib.loads(text)
 
 
-def test_size_limit_is_exact(tmp_path: Path) -> None:
+def test_toml_file_at_the_size_limit_is_accepted_and_a_larger_one_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "cluster.toml"
     path.write_bytes(b"#" * MAX_TOML_SIZE)
     assert read_toml(path) == {}

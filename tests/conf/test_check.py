@@ -251,7 +251,9 @@ def test_node_without_second_ring_is_rejected_only_by_corosync_3() -> None:
     ("lines", "severity"),
     [("ringnumber: 0", "info"), ("ringnumber: 1", "error"), ("linknumber: 1\nringnumber: 1", "info")],
 )
-def test_ringnumber_is_an_error_only_if_section_applies_to_wrong_link(lines: str, severity: str) -> None:
+def test_ringnumber_is_an_error_only_if_it_makes_an_interface_apply_to_the_wrong_link(
+    lines: str, severity: str
+) -> None:
     data = conf(f"interface {{\n{lines}\nknet_link_priority: 5\n}}", nodes=LINKS, quorum=TWO_NODE)
     assert [(item.code, item.severity) for item in checked(data)] == [("ringnumber", severity)]
 
@@ -369,7 +371,7 @@ def test_errors_in_a_file_quoted_from_email_keep_their_line_numbers() -> None:
     ]
 
 
-def test_file_is_checked_from_the_view_of_each_node() -> None:
+def test_error_that_affects_only_one_node_is_predicted_and_the_node_is_named() -> None:
     data = swap(VALID, "ring0_addr: 10.77.0.3", "quorum_votes: 1")
     assert checked(data)[0].code == "link-count"
     found = predict_verdict(parse(data))

@@ -107,7 +107,7 @@ def test_usage_error_is_printed_on_one_line(
     ("facts", "key"),
     [("[]", "object"), ("{", "JSON"), ('{"addresses": 3}', "addresses"), ('{"files": {"/k": -1}}', "files")],
 )
-def test_invalid_facts_error_includes_the_key(facts: str, key: str, file: Path, run: Conf) -> None:
+def test_error_for_invalid_host_facts_includes_the_json_key(facts: str, key: str, file: Path, run: Conf) -> None:
     path = file.with_name("facts.json")
     path.write_text(facts)
     assert key in run("check", file, "--facts", path, exit_code=2).err
@@ -121,7 +121,7 @@ def test_check_continues_after_unreadable_file(file: Path, run: Conf) -> None:
     assert lines[2]["verdict"]["test"] == 0
 
 
-def test_partial_facts_are_accepted_and_unknown_keys_are_reported(file: Path, run: Conf) -> None:
+def test_partial_host_facts_are_accepted_and_unknown_json_keys_are_reported(file: Path, run: Conf) -> None:
     facts = file.with_name("facts.json")
     facts.write_text('{"hostname": "node1",\n"adresses": [], "hosts": null}')
     output = run("check", file, "--facts", facts, "--json")
@@ -175,7 +175,7 @@ def test_convert_with_invalid_name_argument_is_a_usage_error(name: str, release:
     assert not output.out
 
 
-def test_format_rejects_corosync_option(file: Path, run: Conf) -> None:
+def test_format_command_rejects_the_corosync_version_flag(file: Path, run: Conf) -> None:
     run("format", file, "--corosync", "3.1.7", exit_code=2)
 
 
@@ -212,7 +212,7 @@ def test_diff_format_and_convert_report_lines_that_corosync_rejects(file: Path, 
     assert "refused  ring0_addr: 10.77.0.1 # database" in run("convert", broken, exit_code=1).err
 
 
-def test_file_for_older_release_is_accepted_unless_release_is_given(file: Path, run: Conf) -> None:
+def test_conf_for_an_older_release_is_accepted_unless_a_newer_release_is_specified(file: Path, run: Conf) -> None:
     file.write_bytes(generate_conf(ClusterSpec("db", SINGLE_NODE, Version(1, 4, 10), networks=("10.0.0.0",))))
     run("diff", file, file)
     run("format", file)
@@ -275,7 +275,7 @@ def test_set_rejects_invalid_value_and_leaves_file_unchanged(
     assert file.read_bytes() == VALID
 
 
-def test_get_of_all_options_hides_the_inline_authkey(file: Path, run: Conf) -> None:
+def test_conf_get_hides_the_inline_authkey_when_listing_all_options(file: Path, run: Conf) -> None:
     file.write_bytes(conf("key: " + "x" * 200))
     assert "xxx" not in run("get", file).out
 

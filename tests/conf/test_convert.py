@@ -97,7 +97,7 @@ def test_conversion_requires_nodes_if_file_lists_none() -> None:
         convert(parse(b"totem {\nversion: 2\ninterface {\nbindnetaddr: 10.0.0.0\nmcastaddr: 239.1.1.1\n}\n}\n"))
 
 
-def test_conversion_assigns_names_by_address() -> None:
+def test_conversion_assigns_each_given_name_to_the_node_with_the_matching_address() -> None:
     old = parse(generate_conf(ClusterSpec("db", ONE_LINK, Version(1, 4, 2))))
     result = convert(old, names={"10.77.0.2": "beta"})
     assert names_in(result.document) == ["", "beta", ""]
@@ -135,7 +135,7 @@ def test_conversion_of_1_4_file_enables_votequorum_without_service_section() -> 
     assert predict_verdict(result.document, release=parse_version("3.1.9")).test == 0
 
 
-def test_corosync_3_file_is_unchanged() -> None:
+def test_conversion_leaves_a_corosync_3_file_unchanged() -> None:
     old = parse(generate_conf(ClusterSpec("db", NODES, crypto=False)))
     result = convert(old)
     assert result.document == old
@@ -178,7 +178,7 @@ totem {
 @pytest.mark.parametrize(
     "omitted", [(), (b"    linknumber: 0\n", b"    linknumber: 1\n"), (b"  link_mode: passive\n",)]
 )
-def test_corosync_3_file_without_transport_is_unchanged(omitted: tuple[bytes, ...]) -> None:
+def test_conversion_leaves_a_corosync_3_file_without_a_transport_option_unchanged(omitted: tuple[bytes, ...]) -> None:
     """The default is knet, and Proxmox VE does not set the transport."""
     text = PROXMOX
     for line in omitted:
@@ -202,7 +202,7 @@ def test_conversion_preserves_comments_of_braces_and_removed_sections() -> None:
     assert "refused" not in [entry.what for entry in result.report]
 
 
-def test_conversion_preserves_member_comments_in_remaining_interface() -> None:
+def test_conversion_preserves_comments_of_member_sections_if_their_interface_is_kept() -> None:
     old = generate_conf(ClusterSpec("db", ONE_LINK, Version(1, 4, 10))).replace(b"mcastport: 5405", b"mcastport: 5410")
     result = convert(parse(old.replace(b"memberaddr: 10.77.0.2", b"# the old one\n memberaddr: 10.77.0.2")))
     assert b"        # the old one\n    }\n" in result.document.data

@@ -69,7 +69,7 @@ def test_set_option_creates_missing_section() -> None:
 
 
 @pytest.mark.parametrize("value", ["a{b", "a\nb", " a", "x" * 600])
-def test_value_that_breaks_its_line_is_rejected(value: str) -> None:
+def test_option_value_that_would_break_the_line_syntax_is_rejected(value: str) -> None:
     with pytest.raises(UsageError):
         edit.set_option(parse(IRREGULAR), "totem.link_mode", value)
 
@@ -204,7 +204,7 @@ def test_two_node_is_not_enabled_with_tie_breaker_or_quorum_device() -> None:
         assert option_value(without(data, "node3").document, "quorum.two_node") is None
 
 
-def test_explicit_expected_votes_follows_node_count() -> None:
+def test_explicit_expected_votes_is_updated_when_the_number_of_nodes_changes() -> None:
     data = ring(4).replace(b"_votequorum\n", b"_votequorum\n    expected_votes: 4\n")
     result = without(data, "node4")
     assert option_value(result.document, "quorum.expected_votes") == "3"
@@ -225,7 +225,7 @@ def test_rename_keeps_node_id() -> None:
     ]
 
 
-def test_replacement_node_keeps_other_options_of_the_section() -> None:
+def test_replacement_node_inherits_the_other_options_of_the_node_it_replaces() -> None:
     document = parse(ring(2).replace(b"nodeid: 2\n", b"nodeid: 2\n        quorum_votes: 1 # as all\n"))
     result = edit.add_listed_node(document, "node3", 3, ["10.0.0.3"], conf_nodes(document)[1])
     assert [(node.name, node.nodeid) for node in conf_nodes(result.document)] == [("node1", 1), ("node3", 3)]

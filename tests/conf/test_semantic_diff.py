@@ -32,7 +32,9 @@ def test_comments_formatting_order_and_explicit_defaults_are_not_changes() -> No
         ("", "wait_for_all: 1", "3.1.7"),
     ],
 )
-def test_explicit_derived_default_is_not_a_change(totem: str, quorum: str, version: str) -> None:
+def test_setting_an_option_to_its_computed_default_is_not_reported_as_a_change(
+    totem: str, quorum: str, version: str
+) -> None:
     old, new = (
         parse(conf(text, nodes=LINKS[:2], quorum=f"{TWO_NODE}\n{more}")) for text, more in (("", ""), (totem, quorum))
     )
@@ -41,7 +43,9 @@ def test_explicit_derived_default_is_not_a_change(totem: str, quorum: str, versi
 
 
 @pytest.mark.parametrize(("transport", "version"), [("knet", "3.1.7"), ("udpu", "3.1.7"), ("udpu", "2.4.6")])
-def test_bindnetaddr_replaced_by_daemon_is_not_a_change(transport: str, version: str) -> None:
+def test_bindnetaddr_that_corosync_rewrites_at_runtime_is_not_reported_as_a_change(
+    transport: str, version: str
+) -> None:
     release = parse_version(version)
     data = conf(f"transport: {transport}\ninterface {{\nbindnetaddr: 10.77.0.0\n}}", crypto="secauth: off")
     running = dict(summarize(data, release).cmap) | {"totem.interface.0.bindnetaddr": "10.77.0.1"}
@@ -162,7 +166,7 @@ def test_added_or_removed_nodeid_is_reported_as_set_or_unset() -> None:
         ("nodeid: 1", "name: db1\nnodeid: 1", "name of node 1", "reload"),
     ],
 )
-def test_unnamed_node_is_matched_by_address(old: str, new: str, what: str, needs: str) -> None:
+def test_diff_matches_a_node_without_a_name_by_its_address(old: str, new: str, what: str, needs: str) -> None:
     before, after = (
         parse(conf(nodes=(f"node {{\nring0_addr: 10.77.0.1\n{text}\n}}", NODES[1]))) for text in (old, new)
     )
@@ -200,6 +204,6 @@ def test_crypto_change_requires_full_stop_before_3_1() -> None:
     assert diff_documents(parse(VALID), parse(conf(crypto="")), release=parse_version("3.0.4")).apply_method == "stop"
 
 
-def test_inline_key_is_hidden_in_diff() -> None:
+def test_inline_authkey_is_hidden_in_the_diff() -> None:
     found = diff_documents(parse(conf(f"key: {'s' * 130}")), parse(conf(f"key: {'t' * 130}")))
     assert "sss" not in str(found.to_json())

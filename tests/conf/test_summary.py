@@ -45,18 +45,20 @@ def totem(*lines: str) -> bytes:
         ((), "1.4.10", True),
     ],
 )
-def test_needs_key_depends_on_crypto_options_and_release(lines: tuple[str, ...], version: str, needs: bool) -> None:
+def test_whether_an_authkey_is_needed_depends_on_crypto_options_and_release(
+    lines: tuple[str, ...], version: str, needs: bool
+) -> None:
     data = totem(*lines)
     release = parse_version(version)
     assert summary.summarize(data, release).needs_key is needs
     assert compute_effects(parse(data), release=release).encrypted is (needs or "transport: udpu" in lines)
 
 
-def test_inline_key_needs_no_key_file() -> None:
+def test_conf_with_an_inline_authkey_needs_no_authkey_file() -> None:
     assert not summary.summarize(totem("secauth: on", f"key: {'x' * 128}"), DEFAULT_RELEASE).needs_key
 
 
-def test_keyfile_option_overrides_default_key_path() -> None:
+def test_keyfile_option_overrides_the_default_authkey_path() -> None:
     assert summary.summarize(totem("keyfile: /srv/key"), DEFAULT_RELEASE).key_path == "/srv/key"
     assert summary.summarize(totem(), DEFAULT_RELEASE).key_path == AUTHKEY_PATH
 

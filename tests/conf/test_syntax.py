@@ -20,7 +20,7 @@ def joined_lines(document: Document) -> bytes:
 
 
 @given(ANY_BYTES)
-def test_lines_reassemble_to_the_original_file(data: bytes) -> None:
+def test_joining_the_parsed_lines_reproduces_the_original_file(data: bytes) -> None:
     assert joined_lines(parse(data)) == data
 
 

@@ -71,7 +71,7 @@ def test_unknown_host_facts_are_listed_as_assumptions() -> None:
     assert "/etc/corosync/uidgid.d" in assumed
 
 
-def test_unnamed_node_is_assumed_to_be_the_host_if_addresses_are_unknown() -> None:
+def test_unnamed_node_is_assumed_to_be_the_local_node_if_host_addresses_are_unknown() -> None:
     data = (TWO % b"knet").replace(b"        name: node1\n", b"")
     found = verdict(data, host=Host("node1", None, {"node2": ("10.77.0.2",)}))
     assert found.test == 0
@@ -119,7 +119,7 @@ def test_tilde_in_log_path_is_not_expanded() -> None:
         ("/k/none", "Could not open /k/none: No such file or directory"),
     ],
 )
-def test_encryption_requires_readable_key_file(path: str, message: str) -> None:
+def test_encryption_requires_a_readable_authkey_file(path: str, message: str) -> None:
     crypto = f"version: 2\nsecauth: on\nkeyfile: {path}".encode()
     found = verdict((TWO % b"knet").replace(b"version: 2", crypto), host=MACHINE)
     assert (found.test, found.test_message) == (
@@ -203,7 +203,7 @@ def test_prediction_uses_build_features(name: str) -> None:
     assert len(recorded) == 18
 
 
-def test_release_3_2_is_predicted_like_its_default_build() -> None:
+def test_prediction_for_corosync_3_2_matches_recorded_results_of_its_default_build() -> None:
     for name, (code, _) in next_release.tests_of("next-default").items():
         if name[1]:
             assert verdict(next_release.configurations()[name[0]], "3.2.0").test == code

@@ -26,7 +26,7 @@ def _run(feed: ActivityLog, command: str = "ip -json addr", codes: tuple[int | N
         )
 
 
-def test_same_command_on_all_nodes_is_one_entry() -> None:
+def test_same_command_run_on_all_nodes_gives_one_activity_log_entry() -> None:
     feed = ActivityLog()
     _run(feed)
     assert [entry.nodes for entry in feed.entries] == [("node1", "node2", "node3")]
@@ -34,7 +34,7 @@ def test_same_command_on_all_nodes_is_one_entry() -> None:
     assert not feed.entries[0].running
 
 
-def test_commands_with_the_same_merge_key_are_one_entry() -> None:
+def test_commands_with_the_same_merge_key_share_one_activity_log_entry() -> None:
     feed = ActivityLog()
     for node, word in (("node1", "corotui-0123456789abcdef"), ("node2", "corotui-fedcba9876543210")):
         feed.add_event(CommandStarted(node=node, command=f"sh -s {word} x", run=1, merge_key="same", at=NOW))
@@ -89,7 +89,7 @@ async def test_enter_on_log_entry_shows_its_script() -> None:
         assert "echo two" not in ui.text
 
 
-def test_repeated_command_gets_a_new_entry() -> None:
+def test_repeated_command_gets_a_new_activity_log_entry() -> None:
     feed = ActivityLog()
     feed.add_event(CommandStarted(node="node1", command="true", run=1, at=NOW))
     feed.add_event(CommandStarted(node="node1", command="true", run=2, at=NOW + 0.1))
@@ -120,14 +120,14 @@ def test_full_log_drops_oldest_output_first() -> None:
     assert feed.entries[-1].text == "line 4999"
 
 
-def test_simultaneous_connections_share_one_entry() -> None:
+def test_simultaneous_connections_share_one_activity_log_entry() -> None:
     feed = ActivityLog()
     for name in states.NAMES:
         feed.add_event(NodeState(node=name, state=Connection.CONNECTED, at=NOW))
     assert [(entry.text, len(entry.nodes)) for entry in feed.entries] == [("connected", 3)]
 
 
-def test_long_commands_become_one_line() -> None:
+def test_long_command_is_shortened_to_one_line_in_the_activity_log() -> None:
     assert summarize_command("set -e\n\n cat x\nrm y\n") == "set -e  (+2 lines)"
     assert summarize_command(" ") == ""
 
@@ -144,7 +144,7 @@ def test_log_row_fits_width_and_is_printable() -> None:
             assert strip.text.isprintable()
 
 
-async def test_output_flood_does_not_block_keys() -> None:
+async def test_flood_of_command_output_does_not_block_keyboard_input() -> None:
     async with console(console_states.fresh()) as ui:
         ui.workflow.report_event(CommandStarted(node="node1", command="make", run=1, at=NOW))
         for number in range(20_000):

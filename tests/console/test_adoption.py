@@ -106,7 +106,9 @@ async def test_adoption_declines_prompts_while_another_cluster_is_open(
 
 
 @pytest.mark.parametrize("key", ["n", "question_mark", "slash"])
-async def test_adopted_cluster_does_not_open_over_a_dialog_or_input(here: Path, node: SlowNode, key: str) -> None:
+async def test_adopted_cluster_is_not_opened_while_a_dialog_or_input_field_is_active(
+    here: Path, node: SlowNode, key: str
+) -> None:
     async with cluster_list(here) as ui:
         await ui.press(*ADOPT, key)
         shown = ui.app.screen

@@ -56,7 +56,7 @@ async def test_tab_completes_a_command_and_escape_cancels_it() -> None:
         assert ui.app.style_context.palette.theme.name == "light"
 
 
-async def test_palette_selects_a_finding_and_n_cycles_through_matches() -> None:
+async def test_command_palette_selects_a_finding_and_the_n_key_cycles_through_filter_matches() -> None:
     async with console(console_states.lacking()) as ui:
         await ui.press("ctrl+p", *"127.0", "enter")
         assert "f fix on node2" in ui.text
@@ -73,7 +73,7 @@ async def test_palette_selects_a_finding_and_n_cycles_through_matches() -> None:
         assert ui.step == "software"
 
 
-async def test_step_change_does_not_interrupt_command_input() -> None:
+async def test_switch_to_another_workflow_step_does_not_interrupt_typing_a_command() -> None:
     async with console(console_states.rolling()) as ui:
         await ui.press("colon", *"he")
         ui.workflow.go_to(Step.RING)
@@ -83,7 +83,7 @@ async def test_step_change_does_not_interrupt_command_input() -> None:
 
 
 @pytest.mark.parametrize(("name", "is_planned"), [("node2", True), ("node", False), ("node22", False), ("", False)])
-async def test_stop_command_plans_only_for_an_exact_node_name(name: str, is_planned: bool) -> None:
+async def test_stop_command_creates_a_plan_only_if_the_node_name_matches_exactly(name: str, is_planned: bool) -> None:
     async with console(console_states.ring()) as ui:
         await ui.press("colon", *f"stop {name}", "enter")
         requests = [call[1] for call in ui.workflow.calls if call[0] == "plan_request"]

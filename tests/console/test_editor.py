@@ -200,7 +200,7 @@ async def test_undo_discards_the_draft_after_confirmation(tmp_path: Path) -> Non
     assert read_draft(tmp_path / ".corotui/draft.conf") is None
 
 
-async def test_undo_restores_the_file_after_regenerating() -> None:
+async def test_undo_restores_the_editor_text_after_the_conf_is_regenerated() -> None:
     own = CONF.replace(b"config_version: 1", b"config_version: 1\n    token: 5000")
     async with editing(own) as ui:
         await ui.press("W", "y")
@@ -261,7 +261,7 @@ async def test_editor_escapes_control_characters() -> None:
         assert not [ch for line in ui.lines for ch in line if not ch.isprintable()]
 
 
-async def test_editor_and_findings_check_against_the_same_release() -> None:
+async def test_editor_diagnostics_and_conf_findings_use_the_same_corosync_release() -> None:
     state = _at(CONF)
     versions = dict(zip([node.name for node in state.nodes], ("3.1.7", "2.4.6", "3.1.7"), strict=True))
     nodes = tuple(replace(n, facts=states.facts(n.name, corosync=versions[n.name])) for n in state.nodes)

@@ -205,7 +205,7 @@ async def test_enter_shows_progress_while_modules_are_still_loading(
         assert "loading" not in ui.text
 
 
-async def test_fixing_a_probe_finding_probes_again() -> None:
+async def test_network_is_probed_again_after_a_probe_finding_is_fixed() -> None:
     async with console(console_states.probed()) as ui:
         await ui.press("down")
         assert "f fix on node2" in ui.text
@@ -319,7 +319,7 @@ async def test_pull_prompts_for_a_source_only_if_node_files_differ() -> None:
         assert [call for call in ui.workflow.calls if call[0] == "pull"] == [("pull", "node2")]
 
 
-async def test_keep_failed_key_toggles_the_plan_option() -> None:
+async def test_keyboard_shortcut_toggles_the_keep_failed_option_of_the_plan() -> None:
     async with console(console_states.planned()) as ui:
         await ui.press("K")
         assert ui.workflow.state.plan_options.keep_failed
@@ -327,7 +327,7 @@ async def test_keep_failed_key_toggles_the_plan_option() -> None:
         assert not ui.workflow.state.plan_options.keep_failed
 
 
-async def test_authkey_key_selects_another_source_node() -> None:
+async def test_keyboard_shortcut_selects_another_node_as_the_source_of_the_authkey() -> None:
     planned = console_states.planned()
     nodes = tuple(
         replace(node, key_action=KeyAction.KEEP, key_sha256_before=digest)
@@ -512,7 +512,7 @@ async def test_editing_a_node_keeps_its_position_and_can_be_undone() -> None:
         assert names(ui) == ["node1", "node2", "node3"]
 
 
-async def test_local_node_stays_local_unless_its_host_changes() -> None:
+async def test_editing_the_local_node_keeps_it_marked_as_local_unless_the_host_is_changed() -> None:
     fresh = console_states.fresh()
     this, *others = fresh.cluster.nodes
     local = replace(fresh, cluster=replace(fresh.cluster, nodes=(replace(this, local=True), *others)))
@@ -587,7 +587,7 @@ async def test_log_can_be_enlarged_and_focused() -> None:
         assert ui.app.focused is not ui.session.screen.log_pane
 
 
-async def test_copy_also_writes_a_private_file(tmp_path: Path) -> None:
+async def test_copying_to_the_clipboard_also_saves_the_text_to_a_private_file(tmp_path: Path) -> None:
     (tmp_path / ".corotui").mkdir()
     async with console(replace(console_states.lacking(), directory=str(tmp_path))) as ui:
         await ui.press("y")

@@ -83,7 +83,7 @@ def kinds(keymap: Keymap) -> list[NoticeKind]:
 
 
 @pytest.mark.parametrize(("table", "key", "action"), OLD_ONLY)
-def test_key_used_only_by_an_older_release_still_identifies_its_old_action(
+def test_keymap_entry_for_an_obsolete_default_key_still_remaps_its_former_action(
     file: Path, table: str, key: str, action: str
 ) -> None:
     keymap = load(file, entry(table, key))
@@ -92,7 +92,7 @@ def test_key_used_only_by_an_older_release_still_identifies_its_old_action(
 
 
 @pytest.mark.parametrize(("table", "key", "old", "current"), CHANGED)
-def test_reassigned_key_is_interpreted_by_whether_the_keymap_has_the_old_or_new_format(
+def test_keymap_format_determines_whether_an_entry_remaps_the_old_or_new_action_of_a_key(
     file: Path, table: str, key: str, old: str, current: str
 ) -> None:
     screen = TABLES[table][0]
@@ -126,7 +126,7 @@ def test_ambiguous_keymap_entry_is_reported_and_binds_the_non_disruptive_action(
     ("key", "screen", "old", "current"),
     [("w", "nodes", "save-log", "skip-node"), ("t", "ring", None, "start"), ("enter", "rollout", None, "main-action")],
 )
-def test_top_level_entry_keeps_its_old_action_unless_the_keymap_has_the_new_format(
+def test_top_level_keymap_entry_remaps_the_old_action_unless_the_file_has_the_new_format(
     file: Path, key: str, screen: str, old: str | None, current: str
 ) -> None:
     assert runs(load(file, entry("", key)), screen, "f9") == old
@@ -134,7 +134,7 @@ def test_top_level_entry_keeps_its_old_action_unless_the_keymap_has_the_new_form
     assert runs(load(file, entry("", key) + CURRENT_EVIDENCE), screen, "f9") == current
 
 
-def test_top_level_entry_that_remaps_a_disruptive_key_is_reported(file: Path) -> None:
+def test_top_level_keymap_entry_that_remaps_a_disruptive_action_is_reported(file: Path) -> None:
     assert kinds(load(file, 'v = "F9"')) == [NoticeKind.DISRUPTIVE]
 
 
@@ -170,7 +170,7 @@ def test_user_binding_takes_precedence_over_the_default_key_of_a_disruptive_acti
     assert kinds(load(file, f'{left} = "X"\nremove-dead-node = "none"')) == []
 
 
-def test_top_level_entry_does_not_replace_an_existing_key_of_a_screen(file: Path) -> None:
+def test_top_level_keymap_entry_does_not_override_a_screen_specific_key_binding(file: Path) -> None:
     keymap = load(file, 'l = "e"')
     assert [runs(keymap, "nodes", "e"), runs(keymap, "ring", "e")] == ["edit-node", "resize-log"]
     assert set(kinds(keymap)) == {NoticeKind.CONFLICT}

@@ -42,7 +42,7 @@ def test_escape_sequences_and_bidi_controls_are_shown_as_code_points() -> None:
 
 
 @pytest.mark.parametrize("width", [0, 1, 5, 20, 80])
-def test_spread_and_table_row_respect_their_widths(width: int) -> None:
+def test_justified_lines_and_table_rows_fit_the_requested_width(width: int) -> None:
     assert spread("left side", "right side", width).width <= max(width, 0)
     widths = fit_widths([10, 20, 30], width)
     assert table_row(["a" * 50, "b" * 50, "c" * 50], widths).width == sum(widths) + 4

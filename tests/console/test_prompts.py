@@ -143,7 +143,7 @@ async def test_password_typed_too_early_is_discarded_completely(
         assert secret.text() == "secret"
 
 
-async def test_unexpected_prompt_highlights_a_button_only_when_it_accepts_keys(
+async def test_unexpected_prompt_highlights_no_button_until_it_starts_accepting_input(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(dialogs, "PAUSE", 1.0)
@@ -158,7 +158,7 @@ async def test_unexpected_prompt_highlights_a_button_only_when_it_accepts_keys(
         assert "remove_device" in ui.called
 
 
-async def test_prompts_are_declined_without_a_screen() -> None:
+async def test_prompts_are_declined_if_no_console_screen_is_open() -> None:
     ask = ConsolePrompter()
     assert await ask.host_key("n", "h", 22, "k", FINGERPRINT) is False
     assert await ask.password("n", "Password:") is None
@@ -173,7 +173,7 @@ async def test_canceled_prompt_closes_its_dialog() -> None:
         assert len(ui.app.screen_stack) == 1
 
 
-async def test_repeated_key_answers_a_prompt_once() -> None:
+async def test_repeated_key_presses_answer_a_prompt_only_once() -> None:
     async with console(console_states.fresh()) as ui:
         pending = await ui.open_prompt(ui.prompter.host_key("node1", *HOST))
         ui.app.simulate_key("enter")

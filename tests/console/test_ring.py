@@ -77,7 +77,9 @@ async def test_history_keys_move_between_events(directory: Directory) -> None:
         assert ui.step == "ring"
 
 
-async def test_disruptive_keys_are_inactive_in_a_past_state(directory: Directory) -> None:
+async def test_keys_for_disruptive_actions_are_disabled_while_a_past_cluster_state_is_shown(
+    directory: Directory,
+) -> None:
     async with console(state(directory)) as ui:
         await press_and_read(ui, "<")
         before = ui.called
@@ -225,7 +227,7 @@ def test_large_cluster_shows_32_rows_with_problems_first() -> None:
 
 
 @pytest.mark.parametrize(("count", "heads"), [(3, "node1      node2 "), (4, "node1  node2 "), (7, "de1  de2 ")])
-def test_columns_show_as_much_of_a_name_as_fits(count: int, heads: str) -> None:
+def test_link_matrix_column_headers_show_as_much_of_each_node_name_as_fits(count: int, heads: str) -> None:
     ring = merge_views([view(name) for name in HUNDRED[:count]], ExpectedRing(HUNDRED[:count]))
     head = render_matrix(ring, replace(CONTEXT, width=61))[0].line.plain
     assert head.removeprefix("to →").lstrip().startswith(heads)

@@ -129,7 +129,9 @@ def test_wrapped_impact_text_stays_in_its_column() -> None:
 
 
 @pytest.mark.parametrize(("override", "is_red"), [(Override.PACEMAKER, False), (None, True)])
-def test_plan_is_shown_in_red_only_if_its_refusal_cannot_be_overridden(override: Override | None, is_red: bool) -> None:
+def test_plan_uses_the_error_color_only_for_failed_checks_that_cannot_be_overridden(
+    override: Override | None, is_red: bool
+) -> None:
     refusal = Refusal("pacemaker", "Pacemaker is running.", override=override)
     plan = replace(console_states.planned().plan, failed_checks=(refusal,))
     styles = {style for row in render_plan(plan, RenderContext(60, 0.0)) for _, style in row.line.pieces}
@@ -152,7 +154,7 @@ async def test_running_cluster_is_monitored_in_every_step() -> None:
         assert "watch" not in ui.called, "the cluster is not running yet"
 
 
-async def test_doctor_reports_a_verified_fix() -> None:
+async def test_doctor_reports_a_finding_as_fixed_after_verifying_the_fix() -> None:
     async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL,))) as ui:
         await ui.press("d", "enter", "y")
         assert f"Fixed: {console_states.FIREWALL.what}" in ui.words
@@ -161,7 +163,7 @@ async def test_doctor_reports_a_verified_fix() -> None:
         assert "Fixed:" not in ui.text
 
 
-async def test_doctor_does_not_report_a_fix_on_an_unreachable_node() -> None:
+async def test_doctor_does_not_report_a_finding_as_fixed_if_its_node_is_unreachable() -> None:
     lost = Finding(Severity.ERROR, NODE_UNREACHABLE, "node3 cannot be reached.", console_states.FIREWALL.node)
     async with console(replace(console_states.ring(healthy=False), doctor=(console_states.FIREWALL, lost))) as ui:
         await ui.press("d", "enter", "y")

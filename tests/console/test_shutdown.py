@@ -63,7 +63,7 @@ async def test_signal_during_shutdown_of_monitoring_stops_the_running_operation(
     assert (("stop",) in workflow.calls, unhandled) == (True, [])
 
 
-async def test_refusals_of_several_nodes_are_not_an_internal_error(tmp_path: Path) -> None:
+async def test_refused_errors_from_several_nodes_are_not_reported_as_an_internal_error(tmp_path: Path) -> None:
     messages: list[str] = []
     background = BackgroundTasks(messages.append, tmp_path / "log")
 

@@ -124,7 +124,7 @@ def test_added_node_can_opt_out_of_the_default_jump_host_and_ssh_key(directory: 
     assert cluster.node("c").ssh == DEFAULTS
 
 
-def test_relative_default_key_is_not_repeated_for_an_added_node(directory: Directory) -> None:
+def test_default_ssh_key_with_a_relative_path_is_not_repeated_for_an_added_node(directory: Directory) -> None:
     directory.cluster_toml.write_text(ORIGINAL.replace("[ssh]", '[ssh]\nkey = "id"'))
     key = str(directory.path / "id")
     assert directory.read_cluster().node("a").ssh.key == key
@@ -150,7 +150,7 @@ def test_adding_an_invalid_node_changes_nothing(directory: Directory, node: Node
     assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_removing_the_build_node_clears_the_setting(directory: Directory) -> None:
+def test_removing_the_build_node_clears_the_build_node_setting(directory: Directory) -> None:
     replace_node(directory, "b")
     assert [node.name for node in directory.read_cluster().nodes] == ["a"]
     assert directory.read_cluster().install == Install(InstallMethod.SOURCE, "3.1.7")
@@ -187,12 +187,12 @@ def test_replaced_node_can_revert_to_the_default_ssh_settings(directory: Directo
     assert directory.cluster_toml.read_text() == ORIGINAL
 
 
-def test_renaming_the_build_node_updates_the_setting(directory: Directory) -> None:
+def test_renaming_the_build_node_updates_the_build_node_setting(directory: Directory) -> None:
     replace_node(directory, "b", Node("c", "10.0.0.2", DEFAULTS))
     assert directory.read_cluster().install.build_node == "c"
 
 
-def test_edited_node_keeps_its_unexpanded_key_path(directory: Directory) -> None:
+def test_edited_node_keeps_its_unexpanded_ssh_key_path(directory: Directory) -> None:
     for key in ("~/.ssh/id", "keys/id"):
         text = f'[cluster]\nname = "x"\n\n[[node]]\nname = "a"\nhost = "h"\nkey = "{key}"   # mine\n'
         directory.cluster_toml.write_text(text)
@@ -270,7 +270,9 @@ hosts = st.from_regex(r"[a-z][a-z0-9-]{0,6}[a-z]", fullmatch=True)
     )
 )
 @settings(max_examples=40)
-def test_adding_and_removing_any_nodes_round_trips(tmp_path_factory: pytest.TempPathFactory, nodes: list[Node]) -> None:
+def test_adding_and_then_removing_arbitrary_nodes_restores_cluster_toml(
+    tmp_path_factory: pytest.TempPathFactory, nodes: list[Node]
+) -> None:
     directory = Directory.create(tmp_path_factory.mktemp("db"), "db")
     empty = directory.cluster_toml.read_text()
     for node in nodes:
@@ -376,7 +378,9 @@ def test_replace_file_is_atomic(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [(None, 0o600), (0o600, 0o600), (0o640, 0o640), (0o644, 0o640)])
-def test_conf_with_an_inline_key_is_not_world_readable(directory: Directory, before: int | None, after: int) -> None:
+def test_conf_with_an_inline_authkey_is_not_world_readable(
+    directory: Directory, before: int | None, after: int
+) -> None:
     if before is not None:
         directory.write_conf(b"totem {\n}\n")
         directory.corosync_conf.chmod(before)
@@ -384,7 +388,7 @@ def test_conf_with_an_inline_key_is_not_world_readable(directory: Directory, bef
     assert mode(directory.corosync_conf) == after
 
 
-def test_layout_is_the_same_for_nodes_added_together_or_separately(tmp_path: Path) -> None:
+def test_cluster_toml_is_the_same_whether_nodes_are_added_together_or_separately(tmp_path: Path) -> None:
     nodes = [Node(name, f"10.0.0.{number}") for number, name in enumerate("abc", 1)]
     one_by_one = Directory.create(tmp_path / "1", "db")
     for node in nodes:

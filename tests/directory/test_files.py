@@ -215,7 +215,7 @@ def chown_to_other_user(path: Path, target: Path) -> None:
     ids=["link", "hard link", "other owner", "pipe", "open folder"],
 )
 @pytest.mark.parametrize(("name", "use"), USES)
-def test_untrusted_file_is_refused_for_every_use(
+def test_every_operation_on_the_cluster_directory_refuses_an_untrusted_file(
     directory: Directory,
     target: Path,
     put: Callable[[Path, Path], object],

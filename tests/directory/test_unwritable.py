@@ -103,7 +103,7 @@ def test_unwritable_database_is_read_including_the_wal_left_by_a_killed_process(
     assert contents(directory.path) == before
 
 
-def test_unwritable_history_is_read(directory: Directory) -> None:
+def test_history_can_be_read_without_write_permission(directory: Directory) -> None:
     RingHistory(directory).close()
     set_writable(directory.path, writable=False)
     with read_history(directory) as history:

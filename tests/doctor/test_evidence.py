@@ -348,7 +348,7 @@ def edit_transport(nodes: Nodes, *names: str) -> None:
         nodes[name].conf("crypto_hash: sha256", "crypto_hash: none")
 
 
-async def test_member_is_not_restarted_with_incompatible_transport(nodes: Nodes) -> None:
+async def test_no_automatic_fix_is_offered_if_conf_files_of_members_differ_in_transport(nodes: Nodes) -> None:
     edit_transport(nodes, "node1", "node2")
     found = await findings(nodes)
     assert ("conf-differs", "node3") in [(finding.code, finding.node) for finding in found]

@@ -123,7 +123,7 @@ async def test_different_authkey_is_copied_from_member(nodes: Nodes) -> None:
     assert finding.remedies[0].commands
 
 
-async def test_missing_conf_and_key_are_copied_before_start(nodes: Nodes) -> None:
+async def test_missing_conf_and_authkey_are_copied_before_corosync_is_started(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     nodes["node3"].stopped()
     nodes["node3"].facts |= {"conf": "", "conf-file": "", "authkey": ""}
@@ -134,7 +134,7 @@ async def test_missing_conf_and_key_are_copied_before_start(nodes: Nodes) -> Non
     assert list(found)[-1] == "daemon-stopped"
 
 
-async def test_default_conf_and_missing_key_are_both_fixed(nodes: Nodes) -> None:
+async def test_node_with_default_conf_and_no_authkey_gets_a_finding_for_each_problem(nodes: Nodes) -> None:
     cut_off(nodes)
     text = nodes["node3"].facts["conf"]
     first, last = text.index("    node {\n        name: node2"), text.index("quorum {")
@@ -146,7 +146,7 @@ async def test_default_conf_and_missing_key_are_both_fixed(nodes: Nodes) -> None
     assert found["not-configured"].remedies[0].commands == ()
 
 
-async def test_outdated_conf_and_key_are_copied_before_start(nodes: Nodes) -> None:
+async def test_outdated_conf_and_authkey_are_replaced_before_corosync_is_started(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].facts["authkey"] = "stat 256 400 root root\n" + "ab" * 32 + "  -\n"
     nodes["node3"].conf("crypto_cipher: aes256", "crypto_cipher: aes128")
@@ -208,7 +208,7 @@ async def test_differences_in_comments_and_logging_options_are_not_reported(node
     assert await findings(nodes) == ()
 
 
-async def test_using_a_name_for_the_same_address_is_not_blamed_for_an_isolated_node(nodes: Nodes) -> None:
+async def test_host_name_used_in_place_of_its_address_is_not_blamed_for_isolating_a_node(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("ring0_addr: 10.77.3.3", "ring0_addr: node3")
     nodes["node1"].hears(node2=True, node3=False)
@@ -282,7 +282,7 @@ async def test_escape_sequences_in_conf_are_escaped_in_json(nodes: Nodes) -> Non
     assert not any("\x1b" in text for text in shown)
 
 
-async def test_inline_key_is_redacted_in_findings(nodes: Nodes) -> None:
+async def test_inline_authkey_is_redacted_in_findings(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].conf("transport: knet", "transport: knet\n    key: 5ecret-of-node3")
     results = await findings(nodes)
@@ -407,14 +407,16 @@ def overload(node: RecordedNode) -> None:
 
 
 @pytest.mark.parametrize("overloaded", [("node2", "node3"), ("node1", "node2", "node3")])
-async def test_slow_nodes_without_quorate_partition_are_warnings(nodes: Nodes, overloaded: tuple[str, ...]) -> None:
+async def test_slow_nodes_are_reported_as_warnings_if_no_partition_is_quorate(
+    nodes: Nodes, overloaded: tuple[str, ...]
+) -> None:
     for name in overloaded:
         overload(nodes[name])
     found = await findings(nodes)
     assert {(finding.code, finding.severity) for finding in found} == {("node-slow", Severity.WARNING)}
 
 
-async def test_slow_node_outside_cluster_is_error(nodes: Nodes) -> None:
+async def test_slow_node_outside_the_cluster_is_reported_as_an_error(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     overload(nodes["node3"])
     finding = await only_error(nodes)
@@ -627,7 +629,7 @@ async def test_scheduling_pause_is_reported_with_duration(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("is_cut", [False, True])
-async def test_daemon_startup_is_not_scheduling_pause(nodes: Nodes, is_cut: bool) -> None:
+async def test_daemon_startup_is_not_reported_as_a_scheduling_pause(nodes: Nodes, is_cut: bool) -> None:
     """corosync spends 2 s loading libraries and records that time as a scheduling pause."""
     at = int(time.time() * 1000) - 5000
     missed = f"stats.schedmiss.0.delay (flt) = 1853.75769\nstats.schedmiss.0.timestamp (u64) = {at}"
@@ -646,7 +648,9 @@ async def test_daemon_startup_is_not_scheduling_pause(nodes: Nodes, is_cut: bool
 
 
 @pytest.mark.parametrize(("ago", "codes"), [(5, ["scheduling-pause", "clock-offset"]), (2000, ["clock-offset"])])
-async def test_pause_age_uses_node_clock(nodes: Nodes, ago: int, codes: list[str]) -> None:
+async def test_age_of_a_scheduling_pause_is_computed_from_the_clock_of_the_node(
+    nodes: Nodes, ago: int, codes: list[str]
+) -> None:
     """The clock of a machine that was paused for an hour may be an hour behind."""
     node = nodes["node3"]
     node.seconds_ahead = -3600

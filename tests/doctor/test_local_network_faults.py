@@ -65,7 +65,7 @@ async def test_missing_library_is_reported_as_a_broken_corosync_installation(nod
     assert any("start corosync" in line for line in found[0].remedies[0].commands)
 
 
-async def test_firewall_allowing_only_replies_is_warning(nodes: Nodes) -> None:
+async def test_firewall_that_allows_only_replies_is_reported_as_a_warning(nodes: Nodes) -> None:
     nodes["node3"].facts["nftables"] = REPLIES_ONLY
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("host-firewall", "node3", Severity.WARNING)
@@ -84,7 +84,9 @@ async def test_firewall_allowing_only_replies_is_warning(nodes: Nodes) -> None:
         ('ingress device "eth1" priority filter', "silent-drop"),
     ],
 )
-async def test_drop_rule_is_detected_at_any_hook_on_link_interface(nodes: Nodes, hook: str, code: str) -> None:
+async def test_drop_rule_for_the_link_interface_is_detected_in_any_netfilter_hook(
+    nodes: Nodes, hook: str, code: str
+) -> None:
     cut_off(nodes)
     nodes["node3"].facts["nftables"] = drop(hook, "meta protocol ip udp dport 5405")
     nodes["node1"].hears(node2=True, node3=False)
@@ -256,7 +258,7 @@ async def test_drop_rule_in_a_healthy_cluster_gives_a_warning_marked_uncertain(n
     assert nodes["node3"].scripts.count("ring") > 1
 
 
-async def test_upgraded_node_requiring_encryption_is_reported(nodes: Nodes) -> None:
+async def test_upgraded_node_that_requires_encryption_in_an_unencrypted_cluster_is_reported(nodes: Nodes) -> None:
     """The node's packets arrive, and the other nodes log no error."""
     cut_off(nodes)
     plain = re.sub(r"\n +(crypto|secauth)[^\n]*", "", nodes["node1"].facts["conf"])

@@ -56,7 +56,7 @@ async def test_several_stopped_nodes_give_one_finding_that_mentions_quorum_loss(
     assert await mentions_quorum_loss(found, nodes)
 
 
-async def test_missing_corosync_is_only_finding_for_node(nodes: Nodes) -> None:
+async def test_node_without_corosync_installed_gets_no_other_findings(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.stopped()
@@ -67,14 +67,14 @@ async def test_missing_corosync_is_only_finding_for_node(nodes: Nodes) -> None:
     assert codes(await findings(nodes)) == [("not-installed", "node3")]
 
 
-async def test_full_disk_without_impact_is_warning(nodes: Nodes) -> None:
+async def test_full_disk_that_does_not_affect_corosync_is_reported_as_a_warning(nodes: Nodes) -> None:
     nodes["node3"].change("facts", "disks", "12292556", "900")
     [found] = await findings(nodes)
     assert (found.code, found.node, found.severity) == ("disk-room", "node3", Severity.WARNING)
     assert found.why.endswith(general_checks._NO_IMPACT_YET)
 
 
-async def test_full_shared_memory_explains_failing_tools(nodes: Nodes) -> None:
+async def test_full_shared_memory_is_reported_as_the_cause_when_corosync_tools_fail(nodes: Nodes) -> None:
     node = nodes["node3"]
     for section in ("cmap", "stats", "cfgtool", "quorumtool"):
         node.ring[section] = (1, "Failed to initialize the cmap API. Error CS_ERR_NO_SPACE")
@@ -118,7 +118,7 @@ async def test_quorum_loss_is_attributed_to_knet_rejecting_the_only_link(nodes: 
     assert await mentions_quorum_loss(found, nodes)
 
 
-async def test_process_on_unused_port_is_ignored(nodes: Nodes) -> None:
+async def test_process_on_a_port_that_corosync_does_not_use_is_ignored(nodes: Nodes) -> None:
     for node in nodes.values():
         node.conf("transport: knet\n", "transport: knet\n    interface {\n        mcastport: 5505\n    }\n")
         node.change(
@@ -129,7 +129,7 @@ async def test_process_on_unused_port_is_ignored(nodes: Nodes) -> None:
     assert await findings(nodes, conf=conf_of(nodes["node1"])) == ()
 
 
-async def test_process_on_second_link_port_is_warning(nodes: Nodes) -> None:
+async def test_other_process_on_the_port_of_the_second_link_is_reported_as_a_warning(nodes: Nodes) -> None:
     with_two_links(nodes)
     for name, node in nodes.items():
         for peer in "123":
@@ -495,7 +495,9 @@ async def test_stuck_mtu_discovery_is_reported_as_a_small_path_mtu(nodes, age, e
 
 
 @pytest.mark.parametrize(("seconds", "is_recent"), [(5, True), (600, False)])
-async def test_recent_late_token_triggers_second_sample(nodes: Nodes, seconds: int, *, is_recent: bool) -> None:
+async def test_recent_log_message_about_a_late_token_triggers_a_second_sample(
+    nodes: Nodes, seconds: int, *, is_recent: bool
+) -> None:
     code, text = nodes["node1"].doctor["journal"]
     at = time.strftime("%Y-%m-%dT%H:%M:%S+0000", time.gmtime(time.time() - seconds))
     late = f"{at} node1 corosync[7]:   [TOTEM ] Token has not been received in 1237 ms"
@@ -529,7 +531,7 @@ def finding(code: str, node: str | None = "node3", *, certain: bool = False) -> 
         ([finding("clock", "node1")], 5.0, ["clock", "large-packets-lost"], True),
     ],
 )
-def test_probe_findings_are_added_depending_on_their_age_and_existing_findings(
+def test_network_probe_findings_are_included_depending_on_their_age_and_other_findings(
     existing: list[Finding], age: float, codes: list[str], *, certain: bool
 ) -> None:
     found = with_probe(existing, [LOST, Finding(Severity.OK, "udp-passes", "UDP passes.")], age)
@@ -646,7 +648,7 @@ def flapping(*ids: str, at: int) -> list[str]:
     return [f"{loss_line(at, '').partition('[TOTEM')[0]}{line}" for line in lines]
 
 
-async def test_node_returning_before_new_membership_counts_as_lost(nodes: Nodes) -> None:
+async def test_node_that_rejoins_before_a_new_membership_forms_still_counts_as_lost(nodes: Nodes) -> None:
     for name, ids in {"node1": "2", "node2": "13", "node3": "2"}.items():
         lines = [line for ago in (40, 27, 14) for line in flapping(*ids, at=ago)]
         nodes[name].doctor["journal"] = (0, "\n".join(lines))
@@ -726,7 +728,7 @@ def test_unrelated_blocked_pairs_are_separate_findings() -> None:
     assert found == ["node2-node4", "node3-node4"]
 
 
-def test_split_brain_stop_command_lists_whole_partition() -> None:
+def test_stop_command_suggested_for_split_brain_lists_all_nodes_of_the_partition() -> None:
     """A node that the command omitted could continue to write."""
     names = tuple(f"n{number:02}" for number in range(12))
     views = [NodeView(name, reachable=True, taken_at=0.0, running=True, quorate=True) for name in names]

@@ -68,7 +68,7 @@ async def test_wrong_address_in_conf_is_not_reported_as_a_missing_address(nodes:
     assert "address-gone" not in [finding.code for finding in found]
 
 
-async def test_address_assigned_to_other_node_is_not_restored(nodes: Nodes) -> None:
+async def test_missing_address_is_not_restored_if_another_node_now_uses_it(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     nodes["node2"].change("facts", "addresses", "inet 10.77.3.2/", "inet 10.77.3.3/")
@@ -77,7 +77,7 @@ async def test_address_assigned_to_other_node_is_not_restored(nodes: Nodes) -> N
     assert "node2" in " ".join(item.text for item in found[0].evidence)
 
 
-async def test_unassigned_address_is_restored(nodes: Nodes) -> None:
+async def test_missing_address_is_restored_if_no_other_node_uses_it(nodes: Nodes) -> None:
     cut_off(nodes)
     nodes["node3"].change("facts", "addresses", "10.77.3.3", "10.99.3.3")
     found = await findings(nodes)
@@ -213,7 +213,9 @@ async def test_fix_for_unreachable_node_is_taken_from_the_connection_error(
 
 
 @pytest.mark.parametrize(("managers", "action"), [("proxmox", CopyConf("node1")), ("", None)])
-async def test_proxmox_node_gets_newer_conf_before_start(nodes: Nodes, managers: str, action: CopyConf | None) -> None:
+async def test_newer_conf_is_copied_to_a_proxmox_node_before_corosync_is_started(
+    nodes: Nodes, managers: str, action: CopyConf | None
+) -> None:
     """Starting with an older file could hang /etc/pve on all nodes."""
     remove_from_ring(nodes)
     nodes["node3"].stopped()
@@ -259,7 +261,7 @@ async def test_quorum_device_is_started_after_corosync(nodes: Nodes, *, is_hung:
     assert "systemctl start corosync-qdevice" in commands[-1]
 
 
-async def test_key_of_quorate_partition_wins_over_majority(nodes: Nodes) -> None:
+async def test_authkey_of_the_quorate_partition_is_preferred_to_the_most_common_authkey(nodes: Nodes) -> None:
     """A single node can have quorum through a quorum device, or other members may be unreachable."""
     for name, node in nodes.items():
         node.alone(quorate=name == "node1")
@@ -314,7 +316,7 @@ async def test_pacemaker_is_stopped_before_corosync_is_terminated(nodes: Nodes) 
     assert "Pacemaker" in remedy.consequence
 
 
-async def test_pacemaker_is_started_but_not_stopped_for_hung_corosync(nodes: Nodes) -> None:
+async def test_fix_for_hung_corosync_does_not_stop_pacemaker_first_but_starts_it_afterwards(nodes: Nodes) -> None:
     remove_from_ring(nodes)
     node = nodes["node3"]
     node.facts["processes"] += "pacemakerd 999\n"
@@ -383,7 +385,7 @@ async def test_nodes_running_the_default_conf_are_not_reported_as_split_brain(no
     assert numbers_in(found.remedies[0].consequence) == [2, 3]
 
 
-async def test_node_with_restored_conf_is_restarted(nodes: Nodes) -> None:
+async def test_corosync_still_running_the_default_conf_is_restarted_after_the_file_is_restored(nodes: Nodes) -> None:
     """corosync is still running alone on loopback, so this is not packet loss."""
     own = nodes["node3"].facts["conf"]
     remove_from_ring(nodes, "node3")

@@ -74,7 +74,7 @@ async def test_stored_report_gives_same_findings(form: str, fault: str, nodes: N
     assert bool(findings) == (fault != "none")
 
 
-async def test_missing_lookalike_pid_in_a_report_is_read_from_the_process_description(nodes: Nodes) -> None:
+async def test_pid_of_another_process_named_corosync_is_recovered_from_an_older_report(nodes: Nodes) -> None:
     document = json.loads(write_document(*await bundle_of(nodes)))
     process = "process 99 (named corosync, not its daemon)"
     document["nodes"][2]["facts"]["ports"] = [{"protocol": "udp", "address": "::", "port": 5405, "process": process}]
@@ -306,7 +306,7 @@ def test_archive_with_oversized_header_is_refused() -> None:
     assert isinstance(raised.value.__cause__, bounded_tar.ArchiveLimitError)
 
 
-def test_conf_file_is_not_an_archive() -> None:
+def test_corosync_conf_is_not_mistaken_for_an_archive() -> None:
     assert not is_archive(conf_of(recorded_nodes()["node1"]))
 
 

@@ -91,7 +91,7 @@ def test_make_address_validates_prefix(ip: str, prefix: str | int, expected: str
     assert (str(address.network) if address else None) == expected
 
 
-def test_unrecognized_lines_are_returned() -> None:
+def test_parse_interfaces_returns_the_lines_that_it_does_not_recognize() -> None:
     _, unparsed = parse_interfaces(
         "1: lo: <LOOPBACK> mtu 65536\nsome new line\n1: lo    inet 10.0.0.999/8 scope host lo"
     )
@@ -190,7 +190,7 @@ def test_interfaces_stacked_in_a_cycle_have_no_underlying_interface() -> None:
     assert stack.wires("absent") == frozenset()
 
 
-def test_bridge_over_bond_inherits_speed_and_cards() -> None:
+def test_bridge_over_a_bond_inherits_the_speed_and_network_cards_of_the_bond() -> None:
     stack = InterfaceStack(
         (
             Interface("p1", speed=10000, master="bond0", device="0000:03:00.0", switch="leaf1"),
@@ -239,7 +239,7 @@ def test_routes_of_several_interfaces_are_parsed() -> None:
         ("10.0.0.0/24 dev eth0 proto kernel", ""),
     ],
 )
-def test_first_default_returns_gateway_and_device(line: str, expected: str) -> None:
+def test_gateway_and_device_of_the_first_default_route_are_returned(line: str, expected: str) -> None:
     assert first_default(parse_routes(line)) == expected
 
 
@@ -254,7 +254,7 @@ def test_arbitrary_text_never_raises(text: str) -> None:
     assert_never_raises(lambda part: with_hardware((Interface("eth0"),), part), text)
 
 
-def test_with_hardware_adds_speed_device_and_switch() -> None:
+def test_speed_device_and_switch_are_added_to_the_parsed_interfaces() -> None:
     text = "eth0 speed 10000\neth0 device 0000:03:00.1\neth0 switch leaf 1\neth1 speed -1\neth2 speed 4294967295\n"
     interfaces = (
         Interface("eth0"),

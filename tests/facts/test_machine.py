@@ -187,7 +187,7 @@ def test_output_with_missing_part_is_parsed(name: str, data: st.DataObject) -> N
         ('(("python3",pid=65,fd=8))', "python3"),
     ],
 )
-def test_port_belongs_to_corosync_only_if_daemon_holds_it(users: str, holder: str) -> None:
+def test_port_is_attributed_to_corosync_only_if_the_daemon_process_has_it_open(users: str, holder: str) -> None:
     line = f"UNCONN 0 0 10.77.0.1:5405 0.0.0.0:* users:{users}"
     expected = PortUse("udp", "10.77.0.1", 5405, holder, lookalike_pid=99 if "99" in holder else None)
     assert machine.parse_ports(line, {"65", "6"}) == (expected,)

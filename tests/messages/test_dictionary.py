@@ -122,7 +122,7 @@ def test_real_log_line_matches_expected_entry(line: str, key: str) -> None:
     assert found.message.key == key
 
 
-def test_parser_error_reason_keeps_full_message() -> None:
+def test_start_failure_reason_includes_the_full_parser_error_message() -> None:
     text = "parser error: /etc/corosync/corosync.conf:6: Invalid cipher type."
     assert start_reasons.match_reason(f"[MAIN  ] {text}") == (start_reasons.CONF, text, "")
 
@@ -149,7 +149,7 @@ def test_expired_qnetd_certificate_does_not_suggest_removing_device() -> None:
     assert "qdevice remove" not in advice
 
 
-def test_error_code_is_found_by_key_number_or_name() -> None:
+def test_explain_finds_exit_codes_and_error_codes_by_number_or_name() -> None:
     for text in ("exit 18", " exit 18\n"):
         assert [entry.message.key for entry in explain(text)] == ["exit 18"]
     assert [entry.message.key for entry in explain("8")] == ["exit 8", "error 8"]
@@ -173,14 +173,14 @@ def test_log_summary_groups_lines_by_message() -> None:
 
 
 @given(st.text(alphabet="ab {", max_size=30), st.text(alphabet="ab {", max_size=30))
-def test_template_matches_first_occurrence(before: str, between: str) -> None:
+def test_message_template_matches_its_first_occurrence_in_a_line(before: str, between: str) -> None:
     match = Template("x{gap}y").match(f"{before}x{between}yzy")
     assert match is not None
     assert (match.sentence, match.values) == (f"x{between}y", {"gap": between.strip()})
     assert Template("x{gap}y").match(f"y{before}x") is None
 
 
-def test_membership_without_synchronization_is_reported() -> None:
+def test_new_membership_that_never_completes_service_synchronization_is_reported() -> None:
     formed = "[TOTEM ] A new membership (1.841) was formed. Members joined: 1 3"
     ready = "[MAIN  ] Completed service synchronization, ready to provide service."
     (explained,) = summarize_log(

@@ -38,7 +38,9 @@ HEALTHY = (
     ],
     ids=["version", "ring", "unit", "unknown", "nothing", "routine", "healthy-start"],
 )
-def test_causal_lines_prefers_most_specific_lines(lines: tuple[str, ...], expected: tuple[str, ...]) -> None:
+def test_most_specific_log_lines_are_selected_as_the_cause_of_a_start_failure(
+    lines: tuple[str, ...], expected: tuple[str, ...]
+) -> None:
     assert causal_lines(lines) == expected
 
 
@@ -67,7 +69,7 @@ LINES = st.lists(st.one_of(st.sampled_from((VERSION, UNLOADED, NO_RING, EXITED))
 
 
 @given(LINES)
-def test_causal_lines_are_unchanged_unique_and_ordered(lines: list[str]) -> None:
+def test_log_lines_selected_as_the_cause_of_a_failure_are_unchanged_unique_and_in_order(lines: list[str]) -> None:
     chosen = causal_lines(lines)
     assert len(chosen) == len(set(chosen)) <= 3
     assert set(chosen) <= set(lines) - {UNLOADED}

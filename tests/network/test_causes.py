@@ -118,7 +118,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_each_fault_gives_one_cause(name: str) -> None:
+def test_each_simulated_network_fault_is_diagnosed_as_one_cause(name: str) -> None:
     case = CASES[name]
     assert diagnose(simulate(case.count, case.faults, links=case.links)) == case.expected
 
@@ -206,7 +206,7 @@ def test_packets_rejected_on_both_links_give_one_cause() -> None:
     assert diagnose(simulate(3, on_each, links=2)) == ["rejected into 2 on 0,1: host-firewall"]
 
 
-def test_rejection_by_forwarding_node_is_attributed_to_it() -> None:
+def test_packets_rejected_by_a_node_acting_as_a_router_are_attributed_to_that_node() -> None:
     forwarded = [fault({1}, {2, 4}, error=SendError.HOST_UNREACHABLE, by="10.0.0.3")]
     causes = find_causes(simulate(4, forwarded), {})
     assert {cause.node for cause in causes} == {"node3"}

@@ -42,7 +42,7 @@ def test_lack_of_multicast_is_reported_for_cloud_nodes(provider: str, name: str,
     assert not finding.remedies[0].is_automatic
 
 
-def test_remedy_lists_security_groups() -> None:
+def test_remedy_for_blocked_traffic_on_ec2_lists_the_security_groups() -> None:
     (finding,) = findings_in(Cloud("ec2", "i-1", security_groups=("ring", "ssh")))
     assert "ring and ssh" in finding.remedies[0].manual
     assert "5405" in finding.remedies[0].manual

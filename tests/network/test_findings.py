@@ -43,7 +43,7 @@ def test_own_name_resolving_to_loopback_is_a_warning() -> None:
     assert "node2.example.org node2" in remedy.commands[1]
 
 
-def test_node_name_on_loopback_is_reported_if_hostname_differs() -> None:
+def test_node_name_resolving_to_loopback_is_reported_even_if_it_is_not_the_hostname() -> None:
     looped = node(2, hostname="ip-10-0-0-2", own_name=ips("10.0.0.2"), resolves={"node2": ips("::1")})
     (finding,) = found(node(1), looped)
     assert (finding.code, finding.place) == ("name-on-loopback", "node2")
@@ -83,7 +83,7 @@ def test_missing_common_network_is_an_error() -> None:
     assert codes(apart[0]) == []
 
 
-def test_addresses_on_lo_need_no_common_network() -> None:
+def test_nodes_with_addresses_on_the_loopback_interface_need_no_common_network() -> None:
     """For example, BGP may announce them over links that have only fe80:: addresses."""
     routed = {
         f"n{n}": facts(f"n{n}", interfaces=(interface("lo", f"10.255.0.{n}/32"), interface("e", f"fe80::{n}/64")))
@@ -158,7 +158,7 @@ def test_interface_without_carrier_has_no_automatic_remedy() -> None:
     assert not unknown.remedies[0].is_automatic
 
 
-def test_duplicate_secondary_or_host_address_is_reported() -> None:
+def test_secondary_address_assigned_to_two_nodes_is_reported_including_a_32_bit_prefix() -> None:
     for text in ("10.0.0.100/24", "192.0.2.7/32"):
         both = [
             replace(node(n), interfaces=(interface("eth0", f"10.0.0.{n}/24", text, secondary=True),)) for n in (1, 2)

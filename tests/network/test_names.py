@@ -112,7 +112,7 @@ def test_name_resolving_differently_between_nodes_is_reported() -> None:
     assert (finding.code, len(finding.evidence)) == ("name-differs", 3)
 
 
-def test_ipv6_result_on_only_one_node_is_reported() -> None:
+def test_name_that_resolves_to_ipv6_on_only_one_node_is_reported() -> None:
     (finding,) = found({"node2": "10.0.0.2 fd00::2"})
     assert (finding.code, finding.severity) == ("name-family-differs", Severity.INFO)
     assert finding.place == "node2"
@@ -148,7 +148,7 @@ def test_ipv6_address_is_ignored_if_ip_version_does_not_select_it(
         assert [item.code for item in mixed] == (["names-mix-families"] if codes else [])
 
 
-def test_link_local_result_does_not_count_as_ipv6() -> None:
+def test_name_resolving_to_a_link_local_address_is_not_treated_as_having_ipv6() -> None:
     assert codes_and_nodes({"node1": "10.0.0.1 fe80::1"}) == []
 
 

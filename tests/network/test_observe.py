@@ -42,7 +42,7 @@ async def test_python_and_perl_probes_interoperate_on_all_paths(tmp_path: Path) 
         assert pair.source == ""
 
 
-async def test_node_without_interpreter_is_excluded(tmp_path: Path) -> None:
+async def test_node_without_python_or_perl_is_excluded_from_the_probe(tmp_path: Path) -> None:
     observed = await observe(nodes(tmp_path, "perl", "perl", "sh"), (loopback_path(*THREE),))
     assert [(end.state, end.tool) for end in observed.ends] == [
         (EndState.BOUND, ProbeTool.PERL),
@@ -53,7 +53,7 @@ async def test_node_without_interpreter_is_excluded(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("program", ["python3", "perl"])
-async def test_missing_address_is_reported(tmp_path: Path, program: str) -> None:
+async def test_probe_reports_a_node_that_does_not_have_its_link_address(tmp_path: Path, program: str) -> None:
     shells = nodes(tmp_path, program, program, program)
     observed = await observe(shells, (loopback_path(*TWO, "192.0.2.99"),))
     assert [end.state for end in observed.ends] == [EndState.BOUND, EndState.BOUND, EndState.NO_ADDRESS]
@@ -64,7 +64,7 @@ async def test_missing_address_is_reported(tmp_path: Path, program: str) -> None
     ("limit", "before", "words"),
     [(0.5, "sleep 30", "within"), (60, "yes $(printf %0999d 0) | head -c 5000000", "1 MiB")],
 )
-async def test_silent_or_flooding_node_is_excluded(
+async def test_node_that_prints_nothing_or_too_much_is_excluded_from_the_probe(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: float, before: str, words: str
 ) -> None:
     monkeypatch.setattr("corotui.network.probing.observe._RESPONSE_TIMEOUT", limit)

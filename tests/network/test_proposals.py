@@ -470,7 +470,9 @@ def test_bindnetaddr_is_empty_if_networks_differ_or_another_address_is_first() -
 
 
 @given(st.integers(1, 254), st.integers(8, 30), st.integers(1, 254))
-def test_bindnetaddr_selects_link_address(first: int, prefix: int, second: int) -> None:
+def test_proposed_bindnetaddr_makes_corosync_bind_to_the_link_address_on_every_node(
+    first: int, prefix: int, second: int
+) -> None:
     nodes = build_nodes(2, node1=[f"eth0 10.0.0.{first}/{prefix}"], node2=[f"eth0 10.0.0.{second}/{prefix}"])
     for link in propose_links(nodes):
         if link.bindnetaddr:
