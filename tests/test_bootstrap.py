@@ -60,7 +60,9 @@ def test_unreachable_registry_exits_before_creating_anything(
     assert "dist/corotui.pyz" in capsys.readouterr().err
 
 
-def test_incomplete_venv_requests_python3_venv_package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bootstrap_installs_python3_venv_package_if_venv_is_incomplete(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """On Debian without python3-venv, `python3 -m venv` fails and leaves an environment without pip."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin" / "python").touch()

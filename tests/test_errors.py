@@ -16,14 +16,14 @@ def test_command_error_shows_output_on_one_line() -> None:
     assert str(error) == "a: `false` exited with status 1: one | two."
 
 
-def test_file_error_shows_path_line_and_key() -> None:
+def test_file_error_shows_path_line_number_and_setting_name() -> None:
     assert (
         str(FileError("db/cluster.toml", "is not a number", line=7, key="port"))
         == "db/cluster.toml:7: port: is not a number"
     )
 
 
-def test_leaves_flattens_nested_groups_in_order() -> None:
+def test_nested_exception_groups_are_flattened_in_order() -> None:
     first, second, third = (WorkError(number) for number in "123")
     group = ExceptionGroup("a", [first, ExceptionGroup("b", [second]), third])
     assert list(leaves(group)) == [first, second, third]

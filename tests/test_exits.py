@@ -67,7 +67,7 @@ def test_only_listed_modules_write_to_terminal() -> None:
 
 
 @pytest.mark.parametrize("name", OUTPUT_MODULES)
-def test_output_module_escapes_text(name: str) -> None:
+def test_modules_allowed_to_write_to_terminal_escape_their_output(name: str) -> None:
     source = (PACKAGE / name).read_text("utf-8")
     assert "outgoing_" in source
     assert list(terminal_writes(ast.parse(source))), "the module no longer writes to the terminal"

@@ -41,7 +41,7 @@ async def test_cancelled_authkey_copy_removes_staged_file(machines: Machines) ->
     assert [path.name for path in etc.iterdir()] == ["authkey"]
 
 
-async def test_each_node_stops_at_its_first_failure(machines: Machines) -> None:
+async def test_remedies_on_a_node_stop_at_the_first_failure_on_that_node(machines: Machines) -> None:
     todo = [
         remedy("node1", "echo a", "false", "echo never"),
         remedy("node1", "echo neither"),
@@ -192,7 +192,7 @@ async def test_file_is_not_replaced_after_lock_is_lost(with_keys: Machines) -> N
     assert {path.name for path in machines["node2"].etc.iterdir()} == {"authkey", "corosync.conf"}
 
 
-async def test_no_command_runs_without_lock(machines: Machines) -> None:
+async def test_no_remedy_command_runs_without_the_node_lock(machines: Machines) -> None:
     never_taken = ClusterLock(Shells(machines), HOLDER, lambda step: None)
     todo = [remedy("node1", "echo a"), remedy("node1", "echo b")]
     results = await run_remedies(todo, Shells(machines), lock=never_taken)
@@ -202,7 +202,9 @@ async def test_no_command_runs_without_lock(machines: Machines) -> None:
 
 
 @pytest.mark.parametrize("action", [CopyAuthkey("node9"), CopyAuthkey("node1"), CopyConf(None), RollOut()])
-async def test_impossible_action_fails_without_changing_files(action: RemedyAction, machines: Machines) -> None:
+async def test_remedy_action_that_cannot_be_performed_fails_without_changing_files(
+    action: RemedyAction, machines: Machines
+) -> None:
     results = await run_remedies([remedy("node2", action=action)], Shells(machines))
     assert results[0].error is not None
     assert machines["node2"].files() == {

@@ -28,7 +28,7 @@ def imported_test_modules(path: Path) -> set[str]:
     return {module for module in modules if module.split(".")[0] == "tests"}
 
 
-def test_tests_share_code_only_through_support() -> None:
+def test_modules_share_code_only_through_the_support_package() -> None:
     """Modules within bench/ or hostile/ may import each other. All others may import only tests.support."""
     violations = {}
     for path in ROOT.rglob("*.py"):

@@ -210,7 +210,9 @@ def test_apply_as_root_sets_up_bare_nodes_with_two_links(practice_factory: Pract
     assert "ring1_addr" in (path / "corosync.conf").read_text()
 
 
-def test_sudo_password_is_prompted_once_and_not_echoed(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_user_is_prompted_for_sudo_password_once_and_password_is_not_echoed(
+    practice_factory: PracticeFactory, tmp_path: Path
+) -> None:
     made = practice_factory(nodes=2, bare=False, password_sudo=True)
     path = directory(made, tmp_path / "db")
     assert corotui("apply", path, "--yes").returncode == 3

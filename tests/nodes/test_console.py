@@ -39,7 +39,7 @@ def clean(practice: PracticeCluster, tmp_path: Path) -> Path:
     return directory(practice, tmp_path / "db")
 
 
-def test_pressing_enter_repeatedly_sets_up_cluster_on_bare_nodes(practice_factory: PracticeFactory) -> None:
+def test_pressing_enter_repeatedly_in_console_sets_up_cluster_on_bare_nodes(practice_factory: PracticeFactory) -> None:
     bare = practice_factory(bare=True)
     with terminal(str(bare.directory)) as ui:
         press_enter_until_ring(ui)
@@ -94,7 +94,7 @@ def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Pa
     assert healthy(clean)["quorate"] is True
 
 
-def test_console_reopens_at_the_last_step(clean: Path) -> None:
+def test_console_reopens_at_the_step_where_it_was_closed(clean: Path) -> None:
     with terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
         while "▸ Network" not in ui.screen.text:
@@ -125,7 +125,7 @@ def test_rollout_continues_after_quitting_the_console(clean: Path) -> None:
     assert healthy(clean)["quorate"] is True
 
 
-def test_stopping_before_the_commit_leaves_the_nodes_unchanged(clean: Path, practice: PracticeCluster) -> None:
+def test_stopping_rollout_before_the_commit_leaves_the_nodes_unchanged(clean: Path, practice: PracticeCluster) -> None:
     before = fingerprint(practice)
     with gate(practice, "node3", Gated.CONFIG_TEST) as open_gate, terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
@@ -142,7 +142,7 @@ def test_stopping_before_the_commit_leaves_the_nodes_unchanged(clean: Path, prac
     assert fingerprint(practice) == before
 
 
-def test_unreachable_node_is_marked_and_the_others_connect(clean: Path, practice: PracticeCluster) -> None:
+def test_console_marks_unreachable_node_and_connects_to_the_other_nodes(clean: Path, practice: PracticeCluster) -> None:
     inside(practice, "node3", "systemctl stop ssh.socket ssh 2>/dev/null; systemctl stop sshd 2>/dev/null; true")
     try:
         with terminal(str(clean)) as ui:
@@ -180,7 +180,7 @@ def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> Non
         assert ui.screen.text.count("✗ unreachable") == 3
 
 
-def test_doctor_finds_and_fixes_a_firewall(ring: PracticeCluster, tmp_path: Path) -> None:
+def test_doctor_finds_and_fixes_a_firewall_that_blocks_cluster_traffic(ring: PracticeCluster, tmp_path: Path) -> None:
     where = directory(ring, tmp_path / "db")
     conf = execute(ring.name, "node1", ["cat", "/etc/corosync/corosync.conf"]).stdout
     (where / "corosync.conf").write_bytes(conf)

@@ -190,7 +190,7 @@ LOGS = f"journalctl --sync; journalctl -q --no-pager -t corosync; cat {LOG_FILE}
         pytest.param("logging {\nlogfile: /absent/corosync.log\n}\n", 7, "/absent/corosync.log", id="no-log"),
     ],
 )
-async def test_config_test_reports_its_result_without_writing_to_logs(
+async def test_corosync_config_test_reports_its_result_without_writing_to_logs(
     ring: PracticeCluster, added: str, exit_code: int, reason: str
 ) -> None:
     original = inside(ring, VICTIM, f"cat {CONF}") + "\n"
@@ -262,7 +262,7 @@ async def test_fault_is_injected_and_healed_completely(ring: PracticeCluster, fa
         assert [item.fault for item in practice_clusters.status(ring.name).faults] == [fault]
 
 
-async def test_dropped_traffic_between_two_nodes_is_attributed_to_the_pair(ring: PracticeCluster) -> None:
+async def test_doctor_names_both_nodes_if_traffic_between_two_nodes_is_dropped(ring: PracticeCluster) -> None:
     async with injected(ring, "pair-cut") as shells:
         found = await diagnosed(ring, shells, "silent-drop")
     assert (found.node, found.place) == (None, "node2-node3")

@@ -37,7 +37,7 @@ def restored(practice: PracticeCluster) -> Iterator[PracticeCluster]:
     on_all(practice, RESTORE)
 
 
-async def test_facts_describe_real_nodes(practice: PracticeCluster) -> None:
+async def test_facts_gathered_from_real_nodes_are_correct(practice: PracticeCluster) -> None:
     async with shells_to(practice) as shells:
         facts = await facts_of(shells)
     for node in practice.nodes:

@@ -28,7 +28,7 @@ def document(*words: str) -> tuple[int, dict[str, Any]]:
     return code, found
 
 
-def test_facts_lists_all_or_selected_nodes(practice: PracticeCluster) -> None:
+def test_facts_command_lists_all_or_selected_nodes(practice: PracticeCluster) -> None:
     code, found = document("facts", str(practice.directory))
     assert code == 0
     assert list(found["nodes"]) == [node.name for node in practice.nodes]
@@ -40,7 +40,7 @@ def test_facts_lists_all_or_selected_nodes(practice: PracticeCluster) -> None:
     assert f"eth0     {practice.node('node2').host}/24" in text
 
 
-def test_check_exit_code_reflects_errors(practice: PracticeCluster) -> None:
+def test_exit_code_of_check_command_shows_whether_errors_were_found(practice: PracticeCluster) -> None:
     code, found = document("check", str(practice.directory))
     assert code == 0, found
     assert [link["recommended"] for link in found["links"]] == [True]
@@ -64,7 +64,7 @@ def test_check_with_prove_flag_probes_every_pair_of_nodes(practice: PracticeClus
     assert "all 6 pairs" in corotui("check", str(practice.directory), "--prove")[1]
 
 
-def test_node_without_sshd_fails_and_others_are_reported(practice: PracticeCluster) -> None:
+def test_node_without_sshd_is_reported_as_failed_and_other_nodes_are_still_reported(practice: PracticeCluster) -> None:
     practice_clusters.execute(practice.name, "node3", ["systemctl", "stop", "ssh"])
     try:
         code, found = document("facts", str(practice.directory))

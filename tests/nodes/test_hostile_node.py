@@ -51,7 +51,7 @@ def hostile(request: pytest.FixtureRequest, practice: PracticeCluster, directory
 
 
 @pytest.mark.usefixtures("hostile")
-def test_hostile_output_is_bounded_and_sanitized(
+def test_hostile_output_from_a_node_is_limited_in_size_and_has_control_characters_removed(
     directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))  # an internal error writes its traceback to a file here

@@ -76,7 +76,9 @@ def permissions(nodes: PracticeCluster, path: str) -> dict[str, str]:
     return on_all(nodes, f"stat -c '%a %U:%G' {path}")
 
 
-def test_unrecognized_key_file_is_refused_with_all_digests(quick: Path, nodes: PracticeCluster) -> None:
+def test_apply_refuses_unrecognized_authkey_file_and_shows_its_digest_for_every_node(
+    quick: Path, nodes: PracticeCluster
+) -> None:
     notes = {node.name: f"what the site of {node.name} is for\n".encode() * 6 for node in nodes.nodes}
     write_files(nodes, NOTES, notes)
     with_keyfile(quick, NOTES)
@@ -101,7 +103,7 @@ def test_unrecognized_key_file_is_refused_with_all_digests(quick: Path, nodes: P
 
 
 @AS_BOTH
-def test_missing_key_directory_is_created_for_root_only(quick: Path, nodes: PracticeCluster) -> None:
+def test_missing_authkey_directory_is_created_with_access_for_root_only(quick: Path, nodes: PracticeCluster) -> None:
     folder = "/etc/corosync/keys/db"
     with_keyfile(quick, f"{folder}/authkey")
     done = corotui("apply", quick, "--yes")
@@ -112,7 +114,7 @@ def test_missing_key_directory_is_created_for_root_only(quick: Path, nodes: Prac
     assert len(set(sums(nodes, f"{folder}/authkey").values())) == 1
 
 
-def test_rollback_removes_created_key_directory(quick: Path, nodes: PracticeCluster) -> None:
+def test_rollback_removes_authkey_directory_that_the_rollout_created(quick: Path, nodes: PracticeCluster) -> None:
     with_keyfile(quick, "/etc/corosync/keys/db/authkey")
     with start_fails(nodes, "node2"):
         before = fingerprint(nodes)
@@ -138,7 +140,9 @@ def test_apply_never_widens_file_permissions(quick: Path, nodes: PracticeCluster
     assert permissions(nodes, CONF) == expected
 
 
-def test_differing_key_is_replaced_only_with_key_from_flag(nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_differing_authkeys_are_replaced_only_if_a_source_node_is_selected(
+    nodes: PracticeCluster, tmp_path: Path
+) -> None:
     quick = rolled_out(nodes, tmp_path / "db")
     shared = sums(nodes, AUTHKEY)["node1"]
     placed = secrets.token_bytes(256)

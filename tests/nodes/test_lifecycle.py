@@ -81,7 +81,7 @@ def test_one_node_can_be_stopped_and_started(db: Path, practice: PracticeCluster
     assert printed_plan(corotui("start", "-C", db, "--yes", "--json"))["empty"]
 
 
-def test_key_rotation_replaces_key_and_leaves_no_copies(db: Path, practice: PracticeCluster) -> None:
+def test_authkey_rotation_replaces_authkey_and_leaves_no_copies(db: Path, practice: PracticeCluster) -> None:
     sums = "sha256sum /etc/corosync/authkey; stat -c '%a %u' /etc/corosync/authkey"
     sums += "; ls -I corosync.conf.corotui-previous /etc/corosync"  # an earlier test may have left this file
     before = on_all(practice, sums)
@@ -98,7 +98,7 @@ def test_key_rotation_replaces_key_and_leaves_no_copies(db: Path, practice: Prac
     assert healthy(db)["healthy"]
 
 
-def test_key_rotation_is_rolled_back_if_node_fails_to_start(db: Path, practice: PracticeCluster) -> None:
+def test_authkey_rotation_is_rolled_back_if_node_fails_to_start(db: Path, practice: PracticeCluster) -> None:
     sums = "sha256sum /etc/corosync/authkey"
     before = on_all(practice, sums)
     inside(practice, "node2", f"{sums} >/run/key.sum")
@@ -187,7 +187,7 @@ esac
     ("program", "expected"),
     [(NEXT_RELEASE_SCRIPT, ("3.2.0-1", "corotui ready --apply")), ("exit 127", ("3.2.0-1", "--to"))],
 )
-def test_upgrade_to_incompatible_version_is_refused_before_any_stop(
+def test_upgrade_to_incompatible_version_is_refused_before_any_node_is_stopped(
     db: Path, practice: PracticeCluster, program: str, expected: tuple[str, str]
 ) -> None:
     processes = on_all(practice, "pidof corosync")
@@ -209,7 +209,9 @@ INSTALLED = (
 )
 
 
-def test_upgrade_installs_built_packages_and_remove_restores_previous_ones(db: Path, practice: PracticeCluster) -> None:
+def test_upgrade_installs_built_packages_and_remove_command_restores_previous_packages(
+    db: Path, practice: PracticeCluster
+) -> None:
     """The first attempt fails to start on node1, which must get the distribution's packages back."""
     before = on_all(practice, INSTALLED)
     toml = db / "cluster.toml"

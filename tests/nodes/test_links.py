@@ -111,7 +111,7 @@ async def test_virtual_ip_is_not_used_as_link_address(cluster: PracticeCluster) 
         inside(cluster, "node1", REMOVE_VIRTUAL_IP.format(own=own, movable=movable))
 
 
-async def test_wrong_hosts_entry_is_fixed_with_backup(cluster: PracticeCluster) -> None:
+async def test_wrong_entry_in_etc_hosts_is_fixed_and_the_file_is_backed_up(cluster: PracticeCluster) -> None:
     inside(cluster, "node1", "sed -i '/node2/d' /etc/hosts; echo '192.0.2.9 node2' >>/etc/hosts")
     before = inside(cluster, "node1", "cat /etc/hosts")
     async with shells_to(cluster) as shells:

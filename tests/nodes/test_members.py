@@ -189,7 +189,9 @@ def test_running_node_cannot_be_removed_as_dead(cluster: Path, practice: Practic
     assert_membership(practice, ALL, 3)
 
 
-def test_node_skipped_by_without_flag_is_updated_by_later_apply(cluster: Path, practice: PracticeCluster) -> None:
+def test_node_skipped_with_the_without_option_is_updated_by_the_next_apply(
+    cluster: Path, practice: PracticeCluster
+) -> None:
     conf = cluster / "corosync.conf"
     changed = conf.read_text().replace("token: 1000", "token: 1500")
     running = corotui("apply", cluster, "--yes", "--without", "node3", "--json")
@@ -230,7 +232,7 @@ def test_node_skipped_by_without_flag_is_updated_by_later_apply(cluster: Path, p
     assert inside(practice, "node3", token) == "totem.token (u32) = 1500"
 
 
-def test_member_rename_needs_only_reload(cluster: Path, practice: PracticeCluster) -> None:
+def test_renaming_a_member_needs_only_a_reload(cluster: Path, practice: PracticeCluster) -> None:
     processes = on_all(practice, "pidof corosync")
     with QuorumWatch(practice, ALL) as watch:
         done = corotui("member", "rename", cluster, "node3", "alpha", "--yes")
@@ -245,7 +247,9 @@ def test_member_rename_needs_only_reload(cluster: Path, practice: PracticeCluste
 
 
 @pytest.mark.parametrize("undo", [False, True], ids=["finished", "undone"])
-def test_recover_finishes_or_rolls_back_killed_removal(undo: bool, cluster: Path, practice: PracticeCluster) -> None:
+def test_recover_finishes_or_rolls_back_node_removal_whose_process_was_killed(
+    undo: bool, cluster: Path, practice: PracticeCluster
+) -> None:
     remove_from_files(cluster, "node3")
     code, _ = interrupt(cluster, step("leave", "running", "node3"), signal.SIGKILL)
     assert code == -signal.SIGKILL
@@ -269,7 +273,7 @@ def nodes_behind(command: str, directory: Path) -> list[str]:
     return [finding["node"] for finding in findings if finding["code"] == "not-up-to-date"]
 
 
-def test_consecutive_removals_update_vote_counts(cluster: Path, practice: PracticeCluster) -> None:
+def test_consecutive_node_removals_update_vote_counts(cluster: Path, practice: PracticeCluster) -> None:
     """The last node ends up as a single-node cluster and stays quorate throughout."""
     for name, rest in (("node3", REST), ("node2", ("node1",))):
         with QuorumWatch(practice, rest) as watch:
@@ -336,7 +340,9 @@ def wait_for_link_down(practice: PracticeCluster) -> None:
         time.sleep(0.5)
 
 
-def test_removing_dead_node_with_new_key_flag_rotates_key(cluster: Path, practice: PracticeCluster) -> None:
+def test_removing_dead_node_rotates_authkey_if_a_new_authkey_is_requested(
+    cluster: Path, practice: PracticeCluster
+) -> None:
     refused = corotui("member", "remove", cluster, "node3", "--dead", "--new-key", "--yes")
     assert refused.returncode == 2, refused.stderr
     assert "--allow-quorum-loss" in refused.stderr

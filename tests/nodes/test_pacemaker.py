@@ -74,7 +74,9 @@ def test_restart_with_move_resources_flag_moves_resources_to_another_node(db: Pa
     assert running_resources(running, "node1", NODES)["db"] != node
 
 
-def test_stop_that_moves_resources_needs_confirmation(db: Path, running: PracticeCluster) -> None:
+def test_stopping_a_node_needs_confirmation_if_pacemaker_resources_would_move(
+    db: Path, running: PracticeCluster
+) -> None:
     node = running_resources(running, "node1", NODES)["db"]
     before = fingerprint(running)
     refused = corotui("stop", db, node, "--yes")

@@ -36,7 +36,9 @@ def db(practice: PracticeCluster, tmp_path: Path) -> Path:
     return rolled_out(practice, tmp_path / "db")
 
 
-def test_lower_config_version_is_raised_for_rolling_restart(db: Path, practice: PracticeCluster) -> None:
+def test_config_version_below_running_value_is_increased_before_rolling_restart(
+    db: Path, practice: PracticeCluster
+) -> None:
     conf = db / "corosync.conf"
     conf.write_text(conf.read_text().replace("config_version: 1", "config_version: 118"))
     assert corotui("apply", db, "--yes").returncode == 0
@@ -72,7 +74,9 @@ RELOADS = "journalctl -u corosync -o cat | grep -c 'Config reload requested' || 
 """Prints how often corosync has reloaded on a node."""
 
 
-def test_manual_edit_is_reported_and_replaced_without_reload(db: Path, practice: PracticeCluster) -> None:
+def test_manual_edit_of_conf_on_a_node_is_reported_and_overwritten_without_reload(
+    db: Path, practice: PracticeCluster
+) -> None:
     processes = on_all(practice, "pidof corosync")
     inside(practice, "node2", "printf 'system {\\n\\tpriority: 80\\n}\\n' >>/etc/corosync/corosync.conf")
     plan = plan_of(db)
@@ -94,7 +98,9 @@ def test_manual_edit_is_reported_and_replaced_without_reload(db: Path, practice:
     assert_nothing_to_apply(db)
 
 
-def test_absent_address_is_refused_before_any_stop(db: Path, practice: PracticeCluster) -> None:
+def test_apply_refuses_address_that_the_node_does_not_have_before_stopping_corosync(
+    db: Path, practice: PracticeCluster
+) -> None:
     processes = on_all(practice, "pidof corosync")
     conf = db / "corosync.conf"
     before = conf.read_text()

@@ -16,7 +16,7 @@ from tests.support.secrets.watcher import ProcessWatcher
 pytestmark = [pytest.mark.nodes, pytest.mark.slow]
 
 
-def test_planted_secrets_do_not_leak(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_secrets_placed_in_inputs_do_not_leak(practice_factory: PracticeFactory, tmp_path: Path) -> None:
     ground = plant(practice_factory(bare=False, password_sudo=True), tmp_path)
     found = Search(ground)
     with ProcessWatcher() as watcher:

@@ -63,7 +63,7 @@ def test_root_and_password_logins_are_disabled(practice: PracticeCluster) -> Non
     assert "Permission denied (publickey)" in refused.stderr  # no other method is offered
 
 
-def test_cluster_directory_has_settings_key_and_known_hosts(practice: PracticeCluster) -> None:
+def test_cluster_directory_contains_cluster_toml_ssh_key_and_known_hosts(practice: PracticeCluster) -> None:
     directory = practice.directory
     toml = tomllib.loads((directory / "cluster.toml").read_text())
     assert toml["ssh"] == {"user": "ec2-user", "sudo": True, "key": practice.key.name}
@@ -77,7 +77,7 @@ def test_cluster_directory_has_settings_key_and_known_hosts(practice: PracticeCl
         assert f"{kind} {key}" in inside(practice, node.name, "cat /etc/ssh/ssh_host_ed25519_key.pub")
 
 
-def test_repeated_up_changes_nothing(practice: PracticeCluster) -> None:
+def test_running_practice_up_again_changes_nothing(practice: PracticeCluster) -> None:
     booted = inside(practice, "node1", "stat -c %Y /proc/1")
     again = corotui("practice", "up", "--name", practice.name, "--installed", "--json")
     assert again.returncode == 0
@@ -86,7 +86,7 @@ def test_repeated_up_changes_nothing(practice: PracticeCluster) -> None:
     assert inside(practice, "node1", "stat -c %Y /proc/1") == booted
 
 
-def test_up_refuses_options_that_differ_from_running_cluster(practice: PracticeCluster) -> None:
+def test_practice_up_refuses_options_that_differ_from_running_cluster(practice: PracticeCluster) -> None:
     with pytest.raises(RefusedError, match=re.escape(practice.shape.describe())):
         practice_clusters.up(practice.name, Shape(nodes=2, installed=True))
 
@@ -155,7 +155,7 @@ def test_password_sudo_requires_stored_password(practice_factory: PracticeFactor
     assert "Permission denied (publickey,password)" in ssh(practice, "node1", "true", user="root").stderr
 
 
-def test_up_rejects_system_user_and_leaves_nothing() -> None:
+def test_practice_up_rejects_system_user_and_leaves_nothing_behind() -> None:
     name = "t-taken-user"
     with pytest.raises(UsageError, match=r"'daemon' .* --user"):
         practice_clusters.up(name, Shape(nodes=1, user="daemon"))
@@ -177,7 +177,9 @@ def test_practice_clusters_are_isolated_from_each_other(
     assert inside(practice, "node1", "hostname") == "node1"
 
 
-def test_down_keeps_user_files_in_chosen_directory(possible: None, tmp_path: Path) -> None:
+def test_practice_down_keeps_files_that_the_user_added_to_a_custom_cluster_directory(
+    possible: None, tmp_path: Path
+) -> None:
     name = "t-own-directory"
     directory = tmp_path / "db"
     try:
@@ -193,7 +195,7 @@ def test_down_keeps_user_files_in_chosen_directory(possible: None, tmp_path: Pat
     assert of_instance(name, []) == []
 
 
-def test_up_adds_nodes_to_running_cluster(practice_factory: PracticeFactory) -> None:
+def test_practice_up_adds_nodes_to_running_cluster(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1)
     before = inside(practice, "node1", "stat -c %Y /proc/1"), (practice.directory / "cluster.toml").read_text()
     done = corotui("practice", "up", "--name", practice.name, "--nodes", "2", "--release", "bookworm")
@@ -220,7 +222,7 @@ def test_node_comes_back_after_reboot(practice_factory: PracticeFactory) -> None
         time.sleep(0.2)
 
 
-def test_repeated_down_succeeds(practice_factory: PracticeFactory) -> None:
+def test_running_practice_down_twice_succeeds(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=1)
     slot = slot_of(practice.name)
     assert slot is not None
@@ -232,7 +234,7 @@ def test_repeated_down_succeeds(practice_factory: PracticeFactory) -> None:
     assert of_instance(practice.name, [slot]) == []
 
 
-def test_down_is_refused_while_cluster_is_locked(practice: PracticeCluster) -> None:
+def test_practice_down_is_refused_while_cluster_is_locked(practice: PracticeCluster) -> None:
     with instances.lock(f"instance-{practice.name}"):
         done = corotui("practice", "down", "--name", practice.name, "--json")
     assert done.returncode == 4

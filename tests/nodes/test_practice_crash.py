@@ -73,7 +73,7 @@ def slots() -> list[int]:
 
 
 @pytest.mark.parametrize("condition", [on_record, namespace, mounted, one_process, all_processes, directory])
-def test_down_removes_leftovers_after_up_was_killed(condition: Callable[[], bool]) -> None:
+def test_practice_down_removes_leftovers_after_practice_up_was_killed(condition: Callable[[], bool]) -> None:
     try:
         run_and_kill(["up"], condition)
         used_slots = slots()
@@ -83,7 +83,7 @@ def test_down_removes_leftovers_after_up_was_killed(condition: Callable[[], bool
     assert of_instance(NAME, used_slots) == []
 
 
-def test_up_recreates_cluster_after_earlier_up_was_killed() -> None:
+def test_practice_up_recreates_cluster_after_an_earlier_run_was_killed() -> None:
     try:
         run_and_kill(["up"], one_process)
         practice = practice_clusters.up(NAME, Shape(nodes=2))
@@ -94,7 +94,7 @@ def test_up_recreates_cluster_after_earlier_up_was_killed() -> None:
     assert of_instance(NAME, used_slots) == []
 
 
-def test_down_finishes_cleanup_after_earlier_down_was_killed() -> None:
+def test_practice_down_finishes_cleanup_after_an_earlier_run_was_killed() -> None:
     practice_clusters.up(NAME, Shape())
     used_slots = slots()
     cluster = f"corotui-{NAME}-node2"
@@ -103,7 +103,7 @@ def test_down_finishes_cleanup_after_earlier_down_was_killed() -> None:
     assert of_instance(NAME, used_slots) == []
 
 
-def test_down_removes_node_whose_supervisor_was_killed() -> None:
+def test_practice_down_removes_node_whose_supervisor_was_killed() -> None:
     practice_clusters.up(NAME, Shape(nodes=1))
     record = instances.load(NAME)
     assert record is not None
@@ -150,7 +150,7 @@ def test_heal_reboots_node_whose_supervisor_was_killed() -> None:
     assert of_instance(NAME, [record.slot]) == []
 
 
-def test_down_spares_process_that_reuses_node_pid() -> None:
+def test_practice_down_does_not_kill_unrelated_process_that_reuses_the_pid_of_a_node() -> None:
     """The record is given the PID of an unrelated running process, with a different start time."""
     practice_clusters.up(NAME, Shape(nodes=1))
     bystander = subprocess.Popen(["sleep", "600"])
@@ -169,7 +169,7 @@ def test_down_spares_process_that_reuses_node_pid() -> None:
         bystander.wait()
 
 
-def test_status_is_stale_after_host_reboot() -> None:
+def test_practice_cluster_is_reported_as_stale_after_host_reboot() -> None:
     practice_clusters.up(NAME, Shape(nodes=1))
     record = instances.load(NAME)
     assert record is not None

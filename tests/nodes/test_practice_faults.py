@@ -62,7 +62,7 @@ def test_heal_removes_faults_that_doctor_can_fix(ring: PracticeCluster, faults: 
     assert picture(ring) == before
 
 
-def test_heal_keeps_file_fixed_by_user(ring: PracticeCluster) -> None:
+def test_heal_does_not_overwrite_conf_that_the_user_already_fixed(ring: PracticeCluster) -> None:
     original = inside(ring, VICTIM, f"cat {CONF}")
     practice_clusters.inject("conf-refused", VICTIM, name=ring.name)
     fixed = original.replace("token: 1000", "token: 1001") + "\n"
@@ -73,7 +73,7 @@ def test_heal_keeps_file_fixed_by_user(ring: PracticeCluster) -> None:
     wait_for_members(ring, {node.name: 3 for node in ring.nodes})
 
 
-def test_inject_rejects_invalid_requests(ring: PracticeCluster) -> None:
+def test_fault_injection_rejects_invalid_requests(ring: PracticeCluster) -> None:
     with pytest.raises(UsageError, match="'gremlins'"):
         practice_clusters.inject("gremlins", VICTIM, name=ring.name)
     with pytest.raises(UsageError, match="'node9'"):
@@ -116,7 +116,7 @@ def test_fault_and_heal_commands_update_status(ring: PracticeCluster) -> None:
     assert json.loads(corotui("heal", "--json").stdout)["healed"] == []
 
 
-def test_down_removes_nft_tables_of_active_faults(practice_factory: PracticeFactory) -> None:
+def test_practice_down_removes_nftables_tables_of_active_faults(practice_factory: PracticeFactory) -> None:
     practice = practice_factory(nodes=2)
     found = instances.load(practice.name)
     assert found is not None

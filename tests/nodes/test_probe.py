@@ -46,7 +46,7 @@ async def probed(practice: PracticeCluster) -> ProbeReport:
         return report_probe(seen, parse(b""), tuple(shells), facts)
 
 
-async def test_probe_verifies_all_pairs_and_cleans_up(idle: PracticeCluster) -> None:
+async def test_network_probe_verifies_all_pairs_of_nodes_and_cleans_up(idle: PracticeCluster) -> None:
     report = await probed(idle)
     assert report.ok, report.findings
     assert len(report.observations.pairs) == len(idle.nodes) * (len(idle.nodes) - 1)

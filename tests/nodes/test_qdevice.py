@@ -112,7 +112,7 @@ def assert_no_device(practice: PracticeCluster, votes: int) -> None:
         )
 
 
-def test_adding_and_removing_device_keeps_quorum(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_adding_and_removing_quorum_device_keeps_quorum(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     inside(practice, "qnetd", "apt-get -q -y purge corosync-qnetd >/dev/null 2>&1; rm -rf /etc/corosync/qnetd")
@@ -173,14 +173,14 @@ def test_adding_and_removing_device_keeps_quorum(three_nodes: PracticeCluster, t
     assert document(corotui("qdevice", "remove", "--yes", "--json", directory))["result"] == "nothing"
 
 
-def test_add_makes_root_owned_ca_readable_for_qnetd(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_qdevice_add_makes_ca_owned_by_root_readable_by_qnetd(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     directory, host = start(three_nodes, tmp_path)
     inside(three_nodes, "qnetd", "systemctl stop corosync-qnetd; chgrp -R root /etc/corosync/qnetd/nssdb")
     done = corotui("qdevice", "add", "--yes", host, directory)
     assert done.returncode == 0, done.stderr
 
 
-def test_failed_add_is_rolled_back(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_failed_qdevice_add_is_rolled_back(three_nodes: PracticeCluster, tmp_path: Path) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     before = Path(directory, "corosync.conf").read_text()
@@ -211,7 +211,9 @@ def test_failed_add_is_rolled_back(three_nodes: PracticeCluster, tmp_path: Path)
     assert corotui("status", directory).returncode == 0
 
 
-def test_recover_finishes_interrupted_add_and_remove(three_nodes: PracticeCluster, tmp_path: Path) -> None:
+def test_recover_finishes_interrupted_qdevice_add_and_qdevice_remove(
+    three_nodes: PracticeCluster, tmp_path: Path
+) -> None:
     practice = three_nodes
     directory, host = start(practice, tmp_path)
     kill_after("certificates", directory, "add", host)
@@ -229,7 +231,7 @@ def test_recover_finishes_interrupted_add_and_remove(three_nodes: PracticeCluste
     assert_no_device(practice, 3)
 
 
-def test_device_breaks_tie_in_two_node_cluster(practice_factory: PracticeFactory, tmp_path: Path) -> None:
+def test_quorum_device_breaks_tie_in_two_node_cluster(practice_factory: PracticeFactory, tmp_path: Path) -> None:
     practice = practice_factory(nodes=2, bare=False, qnetd=True)
     directory, host = start(practice, tmp_path)
     conf = Path(directory, "corosync.conf")

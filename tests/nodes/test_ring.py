@@ -89,7 +89,7 @@ async def test_query_reports_hung_daemon_after_timeout(ring: PracticeCluster) ->
     assert (found.reachable, found.running, found.hung) == (True, True, True)
 
 
-async def test_watch_emits_one_event_per_stop_crash_and_rejoin(ring: PracticeCluster) -> None:
+async def test_watch_emits_one_event_each_time_a_node_stops_crashes_or_rejoins(ring: PracticeCluster) -> None:
     async with watched(ring) as updates:
         await until_healthy(updates)
         await asyncio.to_thread(inside, ring, "node3", "systemctl stop corosync")

@@ -164,7 +164,9 @@ def test_ssh_loss_after_commit_is_reported_and_recoverable(db: Path, practice: P
     assert set(on_all(practice, "corosync-cmapctl -g totem.token").values()) == {"totem.token (u32) = 1500"}
 
 
-def test_cluster_that_cannot_form_reports_problem_per_node(quick: Path, practice: PracticeCluster) -> None:
+def test_rollout_lists_missing_peers_of_each_node_if_cluster_cannot_form(
+    quick: Path, practice: PracticeCluster
+) -> None:
     drop = (
         "nft add table inet mute; nft add chain inet mute in '{ type filter hook input priority 0; }';"
         " nft add rule inet mute in udp dport 5405 drop"
@@ -240,7 +242,7 @@ def test_recover_finishes_or_rolls_back_killed_rollout(
     assert corotui("recover", quick).returncode == 0
 
 
-def test_recover_undo_rolls_back_after_commit(quick: Path, practice: PracticeCluster) -> None:
+def test_recover_with_undo_flag_rolls_back_rollout_after_commit(quick: Path, practice: PracticeCluster) -> None:
     before = fingerprint(practice)
     interrupt(quick, step("start", "running"), signal.SIGKILL)
     done = corotui("recover", quick, "--undo")
@@ -257,7 +259,9 @@ def test_signal_before_commit_removes_staged_files(quick: Path, practice: Practi
     assert corotui("apply", quick, "--yes").returncode == 0
 
 
-def test_signal_during_commit_completes_commit(quick: Path, practice: PracticeCluster) -> None:
+def test_rollout_completes_its_commit_if_a_signal_arrives_during_the_commit(
+    quick: Path, practice: PracticeCluster
+) -> None:
     code, events = interrupt(quick, step("commit", "running"), signal.SIGTERM)
     assert code == 130
     assert events[-1]["event"] == "done"

@@ -79,7 +79,7 @@ def file_in(practice: PracticeCluster, node: str, path: str, content: str) -> It
         inside(practice, node, f"rm -f {path}")
 
 
-async def test_sudo_password_is_prompted_once_for_all_nodes(
+async def test_user_is_prompted_for_sudo_password_once_for_all_nodes(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     operator = Operator(sudo_passwords=[guarded.password])
@@ -101,7 +101,7 @@ async def test_sudo_password_is_not_in_arguments_or_environments(guarded: Practi
     assert guarded.password.encode() not in result.stdout
 
 
-async def test_wrong_sudo_password_prompts_again(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_user_is_prompted_again_after_wrong_sudo_password(guarded: PracticeCluster, connect: Connect) -> None:
     operator = Operator(sudo_passwords=["wrong", guarded.password])
     shell = await connect(operator).shell("node1")
     assert (await shell.run("id -u", privileged=True)).text == "0\n"
@@ -190,7 +190,7 @@ async def test_timeout_kills_a_privileged_command_on_the_node(guarded: PracticeC
 
 
 @pytest.mark.parametrize("sh", ["dash", "bash"])
-async def test_reused_root_shell_needs_one_sudo_and_survives_a_timeout(
+async def test_reused_root_shell_runs_sudo_once_and_remains_usable_after_a_timeout(
     guarded: PracticeCluster, connect: Connect, monkeypatch: pytest.MonkeyPatch, sh: str
 ) -> None:
     monkeypatch.setattr("corotui.ssh.remote.IDLE_SECONDS", 600.0)
@@ -210,14 +210,14 @@ async def test_reused_root_shell_needs_one_sudo_and_survives_a_timeout(
         inside(guarded, "node1", "ln -sf dash /bin/sh")
 
 
-async def test_reused_root_shell_reports_refusal_of_sudo(connect: Connect) -> None:
+async def test_reused_root_shell_reports_error_if_sudo_refuses_access(connect: Connect) -> None:
     shell = await connect(Operator()).shell("node1")
     with pytest.raises(AuthenticationError) as caught:
         await shell.run("true", privileged=True, reuse_shell=True)
     assert caught.value.stage == "sudo"
 
 
-async def test_put_writes_a_secret_file_as_root_without_logging_it(
+async def test_upload_writes_a_secret_file_as_root_without_logging_its_content(
     guarded: PracticeCluster, connect: Connect, events: list[Event]
 ) -> None:
     shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
@@ -231,7 +231,7 @@ async def test_put_writes_a_secret_file_as_root_without_logging_it(
     assert "sesame" not in journal
 
 
-async def test_put_on_a_full_disk_keeps_the_old_file(guarded: PracticeCluster, connect: Connect) -> None:
+async def test_upload_to_a_full_disk_keeps_the_old_file(guarded: PracticeCluster, connect: Connect) -> None:
     shell = await connect(Operator(sudo_passwords=[guarded.password])).shell("node1")
     inside(
         guarded, "node1", "mkdir -p /mnt/small; mount -t tmpfs -o size=64k none /mnt/small; echo old >/mnt/small/file"
@@ -244,7 +244,7 @@ async def test_put_on_a_full_disk_keeps_the_old_file(guarded: PracticeCluster, c
         inside(guarded, "node1", "umount /mnt/small")
 
 
-async def test_put_without_root_suggests_sudo(connect: Connect) -> None:
+async def test_error_for_upload_without_root_access_suggests_sudo(connect: Connect) -> None:
     shell = await connect(Operator(), lambda node: replace(node, ssh=replace(node.ssh, sudo=False))).shell("node1")
     with pytest.raises(CommandError) as caught:
         await shell.put("/etc/test-key", b"x")
@@ -302,7 +302,7 @@ async def test_expired_account_error_includes_the_message_from_sshd(guarded: Pra
         inside(guarded, "node1", "chage -E -1 ec2-user")
 
 
-async def test_unused_address_fails_at_the_connect_stage(connect: Connect) -> None:
+async def test_connection_to_unused_address_fails_at_the_connect_stage(connect: Connect) -> None:
     def with_unused_address(node: Node) -> Node:
         return replace(node, host=node.host.rpartition(".")[0] + ".200")
 

@@ -93,14 +93,16 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> FakeLifecycle:
         ("--pacemaker --release trixie,forky", "practice", Shape(pacemaker=True, release="trixie,forky"), None),
     ],
 )
-def test_up_converts_options_to_cluster_shape(
+def test_practice_up_converts_command_line_options_to_cluster_shape(
     fake: FakeLifecycle, words: str, name: str, shape: Shape, directory: Path | None
 ) -> None:
     assert main(["practice", "up", *words.split()]) == 0
     assert fake.calls == [("up", name, shape, directory)]
 
 
-def test_up_json_prints_one_document(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+def test_practice_up_with_json_flag_prints_one_json_document(
+    fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["practice", "up", "--json", "--password-sudo"]) == 0
     output = capsys.readouterr()
     (line,) = output.out.splitlines()
@@ -113,7 +115,9 @@ def test_up_json_prints_one_document(fake: FakeLifecycle, capsys: pytest.Capture
     assert "A progress note." in output.err
 
 
-def test_up_prints_nodes_and_console_command(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+def test_practice_up_prints_nodes_and_command_that_opens_the_console(
+    fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]
+) -> None:
     main(["practice", "up"])
     node_line, hint = capsys.readouterr().out.splitlines()
     assert node_line == "node1    ec2-user@10.77.0.1"
@@ -137,7 +141,9 @@ def test_exec_without_command_is_usage_error(fake: FakeLifecycle, capsys: pytest
     assert not fake.calls
 
 
-def test_status_reports_lost_supervisor(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+def test_practice_status_reports_node_whose_supervisor_process_is_gone(
+    fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]
+) -> None:
     fake.state = "partly"
     fake.lost_supervisor = True
     assert main(["practice", "status", "--name", "db"]) == 0
@@ -162,7 +168,9 @@ def test_status_lists_nodes_and_faults(fake: FakeLifecycle, capsys: pytest.Captu
     assert "db" in line
 
 
-def test_down_succeeds_for_missing_cluster(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+def test_practice_down_succeeds_if_cluster_does_not_exist(
+    fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]
+) -> None:
     fake.state = "down"
     assert main(["practice", "down", "--name", "db"]) == 0
     assert "db" in capsys.readouterr().err
@@ -185,7 +193,7 @@ def test_fault_command_lists_injects_and_heals_faults(fake: FakeLifecycle, capsy
 @pytest.mark.parametrize(
     "subcommand", ["up", "status", "heal", "down", "drill", "exec node1 true", "fault node-off node1"]
 )
-def test_unprivileged_user_is_refused_with_sudo_command(
+def test_unprivileged_user_is_refused_and_shown_the_sudo_command_to_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], subcommand: str
 ) -> None:
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path / "state"))
@@ -222,25 +230,29 @@ def open_console(*words: str) -> None:
         asyncio.run(practice(args, Output(json=False)))
 
 
-def test_no_subcommand_opens_console_on_running_cluster(fake: FakeLifecycle, terminal: list[str]) -> None:
+def test_practice_without_subcommand_opens_console_if_cluster_is_running(
+    fake: FakeLifecycle, terminal: list[str]
+) -> None:
     open_console()
     assert terminal == ["-m", "corotui", "/made"]
     assert fake.calls == []
 
 
-def test_tour_opens_console_with_tour_option(fake: FakeLifecycle, terminal: list[str]) -> None:
+def test_practice_tour_command_opens_console_with_tour_flag(fake: FakeLifecycle, terminal: list[str]) -> None:
     open_console("tour", "--name", "db")
     assert terminal == ["-m", "corotui", "--tour", "/made"]
 
 
-def test_no_subcommand_starts_missing_cluster(fake: FakeLifecycle, terminal: list[str]) -> None:
+def test_practice_without_subcommand_starts_cluster_if_none_exists(fake: FakeLifecycle, terminal: list[str]) -> None:
     fake.state = "down"
     open_console("--name", "db")
     assert fake.calls == [("up", "db", Shape(), None)]
     assert terminal == ["-m", "corotui", "/made"]
 
 
-def test_no_subcommand_without_terminal_starts_nothing(fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]) -> None:
+def test_practice_without_subcommand_starts_nothing_if_there_is_no_terminal(
+    fake: FakeLifecycle, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["practice"]) == 4
     assert "`corotui practice up`" in capsys.readouterr().err
     assert fake.calls == []

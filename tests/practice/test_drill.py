@@ -42,7 +42,9 @@ def test_doctor_can_diagnose_every_drill_fault() -> None:
     assert set(drill.DRILL_FAULTS) <= set(FAULTS_BY_NAME) & set(CAUSES)
 
 
-def test_status_hides_drill_fault(drilled: InstanceRecord, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_practice_status_does_not_reveal_the_fault_injected_by_a_drill(
+    drilled: InstanceRecord, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(nspawn, "is_running", lambda record, node: False)
     monkeypatch.setattr(nspawn, "has_lost_supervisor", lambda record, node: False)
     status = lifecycle.status("db")
@@ -222,7 +224,7 @@ def test_drill_prints_the_old_fault_it_heals_but_hides_the_new_fault(
     assert not any(FAULTS_BY_NAME[secret.fault].title in line for line in later)
 
 
-def test_wrong_answer_gives_hint_and_question_can_be_repeated(
+def test_drill_gives_hint_after_wrong_answer_and_can_show_the_question_again(
     drilled: InstanceRecord, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(nspawn, "is_running", lambda record, node: False)
@@ -241,7 +243,7 @@ def test_wrong_answer_gives_hint_and_question_can_be_repeated(
     assert "corotui practice drill --name db FAULT NODE" in output
 
 
-def test_inject_records_membership_if_cluster_formed_after_an_earlier_fault(
+def test_fault_injection_updates_saved_member_counts_if_cluster_has_formed_since_last_fault(
     sample_record: InstanceRecord, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     instances.save(replace(sample_record, complete=True, before={"node1": 0}))

@@ -73,7 +73,7 @@ def test_doctor_can_diagnose_every_fault() -> None:
 
 
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
-def test_scripts_are_posix_sh(fault: Fault) -> None:
+def test_fault_scripts_are_valid_posix_sh(fault: Fault) -> None:
     for step in (*fault.inject_steps, *fault.heal_steps):
         done = subprocess.run(["sh", "-n"], input=step.script, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
@@ -135,7 +135,7 @@ def test_restore_skips_file_modified_after_injection(
         shutil.rmtree(edited.path.with_name("keep"))
 
 
-def test_restore_keeps_file_without_backup(edited: EditedFile) -> None:
+def test_restore_script_leaves_file_unchanged_if_it_has_no_backup(edited: EditedFile) -> None:
     """An interrupted injection may have reached only some of the nodes."""
     edited.write("old")
     assert edited.run(faults.RESTORE) == ""
@@ -205,14 +205,14 @@ def test_heal_removes_the_address_that_was_saved_at_injection(tmp_path: Path) ->
     assert _heal("address-taken", tmp_path) == ["ip address delete 10.77.0.1/32 dev eth0"]
 
 
-def test_parse_reads_member_count_ring_id_and_link_state() -> None:
+def test_ring_view_parser_reads_member_count_ring_id_and_link_state() -> None:
     assert parse(RECORDED_OUTPUT) == RingView(members=2, ring="1.1e", disconnected_links=2, token_late=False)
     assert parse(RECORDED_OUTPUT.replace("= 599", "= 900")).token_late
     assert parse("Cannot initialize CMAP service\n") == RingView()
 
 
 @given(st.text())
-def test_parse_accepts_any_text(text: str) -> None:
+def test_ring_view_parser_accepts_any_text(text: str) -> None:
     assert_never_raises(parse, text)
 
 
@@ -230,11 +230,13 @@ HEALTHY = RingView(3, "1.20")
         ({"a": HEALTHY, "b": HEALTHY, "c": RingView()}, False),
     ],
 )
-def test_ring_restored_requires_stable_full_membership(now: dict[str, RingView], is_restored: bool) -> None:
+def test_cluster_counts_as_restored_only_with_stable_full_membership(
+    now: dict[str, RingView], is_restored: bool
+) -> None:
     assert ring_restored({"a": 3, "b": 3, "c": 3}, now) is is_restored
 
 
-def test_ring_restored_accepts_nodes_that_were_isolated_before() -> None:
+def test_cluster_counts_as_restored_if_isolated_nodes_were_already_isolated_before_the_fault() -> None:
     now = {"a": RingView(1, "1.8"), "b": RingView(1, "1.c"), "c": RingView()}
     assert ring_restored({"a": 1, "b": 1, "c": 0}, now)
     assert not ring_restored({"a": 1, "b": 1, "c": 1}, now)

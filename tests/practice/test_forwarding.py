@@ -38,7 +38,7 @@ show()
 """
 
 
-def test_forwarding_rules_are_added_to_dropping_chains_and_removed() -> None:
+def test_forwarding_rules_are_added_to_and_removed_from_chains_that_drop_packets() -> None:
     script = f"FIREWALL = {FIREWALL!r}\n{SCRIPT}"
     words = ["unshare", "--net", sys.executable, "-c", script]
     output = subprocess.run(words, capture_output=True, text=True, check=True).stdout

@@ -24,7 +24,7 @@ def corotui(*before: str, state: Path) -> subprocess.CompletedProcess[str]:
 
 @AS_ROOT
 @pytest.mark.parametrize("capability", ["sys_admin", "net_admin"])
-def test_up_refuses_root_without_capability(tmp_path: Path, capability: str) -> None:
+def test_practice_up_refuses_to_run_if_root_lacks_a_required_capability(tmp_path: Path, capability: str) -> None:
     drop = ["setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}"]
     done = corotui(*drop, state=tmp_path / "state")
     assert done.returncode == 4
@@ -42,7 +42,7 @@ def test_ensure_requirements_refuses_unprivileged_user(monkeypatch: pytest.Monke
     assert refused.value.what == reason
 
 
-def test_obstacles_reports_non_linux_platform(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_host_requirements_check_reports_non_linux_platform(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "platform", "darwin")
     (reason,) = host_requirements.obstacles()
     assert "darwin" in reason
@@ -98,7 +98,7 @@ def test_missing_packages_are_installed_after_one_prompt(machine: Packages) -> N
 
 
 @pytest.mark.parametrize("apt", [True, False])
-def test_uninstalled_packages_are_refused_with_install_command(machine: Packages, apt: bool) -> None:
+def test_missing_packages_that_are_not_installed_cause_error_with_install_command(machine: Packages, apt: bool) -> None:
     if not apt:
         machine.missing.add("apt-get")
     with pytest.raises(RefusedError, match=r"apt-get install debootstrap systemd-container.*--yes"):

@@ -74,7 +74,7 @@ def images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ImageBuilder:
     return ImageBuilder(tmp_path, monkeypatch)
 
 
-def test_image_is_built_once_with_progress_note(images: ImageBuilder) -> None:
+def test_image_is_built_once_and_progress_is_reported(images: ImageBuilder) -> None:
     instances.make_folders()
     base = images.ensure()
     assert images.ensure() == base
@@ -223,7 +223,7 @@ def test_host_without_apt_archive_is_refused(monkeypatch: pytest.MonkeyPatch) ->
         ("nameserver 127.0.0.1\nnameserver ::1\n", None, ""),
     ],
 )
-def test_resolver_skips_loopback_name_servers(
+def test_resolver_configuration_of_image_omits_loopback_name_servers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, resolv: str, systemd: str | None, expected: str
 ) -> None:
     files = [tmp_path / "resolv.conf", tmp_path / "systemd.conf"]

@@ -80,7 +80,7 @@ def test_corrupt_record_blocks_only_its_own_cluster(
     assert calls == [3, "restored"]
 
 
-def test_images_are_kept_while_any_record_is_unreadable(beside_damaged: InstanceRecord) -> None:
+def test_unused_images_are_kept_while_any_practice_cluster_record_is_unreadable(beside_damaged: InstanceRecord) -> None:
     old = instances.images() / "base-old"
     old.mkdir()
     os.utime(old, (0, 0))

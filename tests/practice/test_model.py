@@ -98,6 +98,6 @@ def test_load_copies_cluster_wide_image_of_older_record_to_each_node(sample_reco
     assert instances.load("db") == sample_record
 
 
-def test_with_process_replaces_process_of_same_node(sample_record: InstanceRecord) -> None:
+def test_recording_a_node_process_replaces_the_previous_process_of_that_node(sample_record: InstanceRecord) -> None:
     newer = sample_record.with_process(NodeProcess("node1", 18, 4712))
     assert newer.processes == (NodeProcess("node1", 18, 4712),)

@@ -31,7 +31,7 @@ def test_state_directory_path_is_resolved(state: Path, tmp_path: Path, monkeypat
         assert instances.instance("db") == state.resolve() / "instances" / "db"
 
 
-def test_lock_is_exclusive_per_name(state: Path) -> None:
+def test_lock_is_exclusive_for_each_practice_cluster_name(state: Path) -> None:
     with instances.lock("instance-db"):
         with pytest.raises(LockedError, match=r"\bdb\b"), instances.lock("instance-db", wait=False):
             pytest.fail("the lock was acquired twice")

@@ -40,7 +40,7 @@ def test_restore_limits_reverts_raised_values(kernel: Kernel) -> None:
     assert kernel.values() == (0, 128)
 
 
-def test_sufficient_values_are_not_changed(kernel: Kernel) -> None:
+def test_sysctl_limits_that_are_already_high_enough_are_not_changed(kernel: Kernel) -> None:
     kernel.forward.write_text("1\n")
     kernel.inotify.write_text("8192\n")
     network.raise_limits(16)
@@ -48,7 +48,7 @@ def test_sufficient_values_are_not_changed(kernel: Kernel) -> None:
     assert kernel.values() == (1, 8192)
 
 
-def test_restore_limits_keeps_value_changed_by_others(kernel: Kernel) -> None:
+def test_restore_limits_keeps_sysctl_value_that_another_program_changed(kernel: Kernel) -> None:
     network.raise_limits(3)
     kernel.inotify.write_text("4096\n")
     network.restore_limits()

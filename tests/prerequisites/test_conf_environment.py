@@ -18,7 +18,7 @@ def test_names_to_resolve_come_from_nodelist() -> None:
     assert names_to_resolve(parse(CONF)) == ("a", "elsewhere")
 
 
-def test_conf_check_uses_cloud_provider_resolved_names_addresses_and_latency() -> None:
+def test_conf_check_uses_cloud_provider_name_resolution_addresses_and_latency_of_nodes() -> None:
     known = [
         facts("a", "10.0.0.1", {"a": ("127.0.1.1",), "elsewhere": ("10.0.0.3",)}, "ec2"),
         facts("b", "10.0.0.9", {"a": ("10.0.0.1",), "elsewhere": ()}, "ec2"),
@@ -38,7 +38,7 @@ def test_conf_check_uses_cloud_provider_resolved_names_addresses_and_latency() -
 
 
 @pytest.mark.parametrize(("name", "address"), [("lo", "10.255.0.2"), ("eth1", "169.254.7.2")])
-def test_address_on_lo_or_link_local_counts_as_present(name: str, address: str) -> None:
+def test_loopback_interface_address_or_link_local_address_counts_as_present_on_node(name: str, address: str) -> None:
     """Routed hosts have their address on `lo`, and direct connections often use 169.254.0.0/16."""
     extra = Interface(name, loopback=name == "lo", addresses=(Address(ip_address(address), 32),))
     known = facts("b", "192.0.2.2", {})

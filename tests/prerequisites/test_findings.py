@@ -64,11 +64,11 @@ def test_corosync_missing_is_an_error(install: Install) -> None:
     assert is_installed(node())
 
 
-def test_missing_corosync_is_info_before_source_build() -> None:
+def test_missing_corosync_is_only_informational_if_it_will_be_built_from_source() -> None:
     assert only("corosync-missing", node(corosync=Corosync()), install=SOURCE).severity is Severity.INFO
 
 
-def test_missing_corosync_has_no_install_command_if_install_method_is_present() -> None:
+def test_missing_corosync_finding_has_no_install_command_if_corosync_should_be_preinstalled() -> None:
     assert only("corosync-missing", node(corosync=Corosync()), install=PRESENT).remedies[0].commands == ()
 
 
@@ -163,7 +163,7 @@ def test_port_conflict_is_reported_only_for_cluster_address_and_port(use: PortUs
     assert ("port-in-use" in codes(node(ports=(use,)))) is taken
 
 
-def test_port_conflict_on_lo_address_is_reported() -> None:
+def test_port_conflict_is_reported_for_address_assigned_to_loopback_interface() -> None:
     use = PortUse("udp", "10.255.0.1", 5405, "python3")
     there = (interface("lo", "127.0.0.1/8", "10.255.0.1/32"), interface("eth0", "10.77.0.1/24"))
     assert "port-in-use" in codes(node(ports=(use,), interfaces=there))
@@ -193,7 +193,7 @@ def test_port_conflict_shows_process_and_user() -> None:
 @pytest.mark.parametrize(
     ("free", "severity"), [(4 * MIB, Severity.ERROR), (40 * MIB, Severity.WARNING), (64 * MIB, None)]
 )
-def test_disk_severity_depends_on_free_space(free: int, severity: Severity | None) -> None:
+def test_severity_of_disk_finding_depends_on_free_space(free: int, severity: Severity | None) -> None:
     found = findings({"n": node(disks=(Disk("/dev/shm", free, 100 * MIB),))}, PACKAGE)
     assert [item.severity for item in found] == ([severity] if severity else [])
 
@@ -216,7 +216,7 @@ def test_clock_offset_is_relative_to_other_nodes() -> None:
     assert codes(clocked("node1", 0.0), clocked("node2", 2500.0, uncertainty=2000.0)) == []
 
 
-def test_wrong_local_clock_is_not_blamed_on_nodes() -> None:
+def test_wrong_clock_on_local_machine_is_not_reported_as_clock_offset_of_the_nodes() -> None:
     assert codes(clocked("node1", 9000.0), clocked("node2", 9010.0), clocked("node3", 8990.0)) == ["operator-clock"]
 
 
@@ -269,7 +269,7 @@ def test_build_package_names_depend_on_distribution(os: Os, names: tuple[str, ..
     assert set(packages.missing_packages(there)) <= {"glibc-devel", "zlib-devel"} - set(names)
 
 
-def test_no_nodes_give_no_findings() -> None:
+def test_empty_node_list_produces_no_findings() -> None:
     assert findings({}, PACKAGE) == ()
     assert findings({}, SOURCE) == ()
 
@@ -282,7 +282,7 @@ def test_hung_tool_and_truncated_output_are_reported() -> None:
 
 
 @pytest.mark.parametrize("manager", ["proxmox", "pcsd", "crmsh"])
-def test_other_management_tool_is_informational(manager: str) -> None:
+def test_presence_of_another_cluster_management_tool_is_informational(manager: str) -> None:
     found = only(f"managed-by-{manager}", node(managers=(manager,)))
     assert (found.severity, found.node) == (Severity.INFO, "node1")
     assert "node1" in found.what

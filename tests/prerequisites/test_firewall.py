@@ -139,7 +139,7 @@ def test_firewall_that_blocks_ipv4_and_ipv6_is_reported_once() -> None:
     assert found.ports == (5405,)
 
 
-def test_stateful_drop_policy_allows_only_replies() -> None:
+def test_stateful_firewall_with_drop_policy_allows_only_replies() -> None:
     (found,) = blocks_for(nft(*STATEFUL, policy="drop"))
     assert found.certain
     assert found.replies_pass
@@ -149,7 +149,7 @@ def test_stateful_drop_policy_allows_only_replies() -> None:
 
 
 @pytest.mark.parametrize("keyword", ["goto", "jump"])
-def test_chain_without_verdict_falls_back_to_policy(keyword: str) -> None:
+def test_firewall_policy_applies_if_no_rule_in_called_chain_matches(keyword: str) -> None:
     services = "\tchain svc {\n\t\ttcp dport 22 accept\n\t}\n"
     base = nft(f"{keyword} svc", policy="drop")
     firewall = replace(base, rules=base.rules.replace("\tchain input", services + "\tchain input", 1))
@@ -196,7 +196,7 @@ table ip nat {
     assert "insert rule ip filter INPUT" in found.remedy.commands[0], "the rule must precede all jumps"
 
 
-def test_output_chain_is_checked() -> None:
+def test_firewall_output_chain_is_checked() -> None:
     rules = nft("udp dport 5405 drop").rules.replace("hook input", "hook output").replace("chain input", "chain out")
     (found,) = blocks_for(Firewall("nftables", True, rules))
     assert found.location == "nftables chain inet filter out"
@@ -213,7 +213,7 @@ def test_firewall_is_not_reported_if_one_shared_network_is_open() -> None:
     assert find_blocks("node1", nodes) == ()
 
 
-def test_firewall_of_routed_host_only_has_to_allow_peer_addresses_on_lo() -> None:
+def test_firewall_of_routed_host_only_needs_to_allow_addresses_on_loopback_interfaces_of_peers() -> None:
     for firewall in (
         nft("ip saddr 10.255.0.0/24 accept", "drop"),
         saved("-A INPUT -s 10.255.0.0/24 -j ACCEPT", policy="DROP"),
@@ -291,7 +291,7 @@ def test_truncated_rules_are_reported_as_possibly_blocking() -> None:
 @pytest.mark.parametrize(
     "firewall", [saved("-A INPUT -j DROP"), nft("udp dport 5405 drop")], ids=lambda firewall: firewall.tool
 )
-def test_rules_truncated_at_any_position_never_raise(firewall: Firewall) -> None:
+def test_firewall_rules_truncated_at_any_position_raise_no_exception(firewall: Firewall) -> None:
     for end in range(len(firewall.rules)):
         assert_never_raises(blocks_for, replace(firewall, rules=firewall.rules[:end], is_whole=False))
 
@@ -361,7 +361,7 @@ rule_words = st.lists(st.sampled_from(sorted(WORDS.split())), max_size=12).map("
 
 
 @given(st.lists(rule_words, max_size=4))
-def test_arbitrary_rules_never_raise(rules: list[str]) -> None:
+def test_arbitrary_firewall_rules_raise_no_exception(rules: list[str]) -> None:
     assert_never_raises(blocks_for, nft(*rules))
 
 
@@ -371,7 +371,7 @@ def test_evaluation_terminates_if_chains_jump_in_a_cycle() -> None:
     assert not found.certain
 
 
-def test_configured_ports_are_checked() -> None:
+def test_firewall_is_checked_for_the_configured_ports() -> None:
     nodes = cluster(nft("udp dport 5505 drop", "udp dport 5406 drop"))
     assert find_blocks("node1", nodes) == ()
     blocks = find_blocks("node1", nodes, (5505, 5406))

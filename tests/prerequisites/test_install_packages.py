@@ -45,7 +45,7 @@ def log(folder: Path) -> list[str]:
     return (folder / "log").read_text().splitlines()
 
 
-def test_debian_masks_services_during_install_and_unmasks_after_failure(tmp_path: Path) -> None:
+def test_install_on_debian_masks_services_and_unmasks_them_after_a_failure(tmp_path: Path) -> None:
     update, install = install_service(node(DEBIAN))
     program(tmp_path, "systemctl", "exit 0")
     program(tmp_path, "apt-get", 'case "$*" in *install*) exit 7 ;; esac')
@@ -62,7 +62,7 @@ def test_debian_masks_services_during_install_and_unmasks_after_failure(tmp_path
     ]
 
 
-def test_debian_installs_nothing_if_masking_fails(tmp_path: Path) -> None:
+def test_install_on_debian_installs_nothing_if_masking_services_fails(tmp_path: Path) -> None:
     _, install = install_service(node(DEBIAN))
     program(tmp_path, "systemctl", "exit 1")
     program(tmp_path, "apt-get", "exit 0")
@@ -88,7 +88,7 @@ def test_broken_unrelated_repository_does_not_fail_update(tmp_path: Path) -> Non
     assert sum(line.startswith("apt-get") for line in log(tmp_path)) == 4
 
 
-def test_debian_with_sysv_does_not_start_services() -> None:
+def test_install_on_debian_with_sysv_init_does_not_start_services() -> None:
     assert install_service(node(DEBIAN, service_manager=ServiceManager.SYSV))[1].startswith("RUNLEVEL=1 ")
 
 

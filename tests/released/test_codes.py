@@ -54,7 +54,7 @@ def test_released_code_is_still_emitted_for_its_recorded_input(release: str, che
     assert code in emitted_codes(check, INPUTS[release, check, code])
 
 
-def test_code_of_every_superseded_input_is_tested_by_another_input() -> None:
+def test_every_code_with_a_superseded_test_input_is_still_covered_by_another_input() -> None:
     tested = {(check.endswith(" plan"), code) for _, check, code in INPUTS.keys() - SUPERSEDED.keys()}
     assert {(check.endswith(" plan"), code) for _, check, code in SUPERSEDED} <= tested
 

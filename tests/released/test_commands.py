@@ -75,7 +75,7 @@ def test_json_output_keeps_released_keys_and_types_at_every_depth(release: str, 
 
 
 @pytest.mark.parametrize("name", LIMITS)
-def test_released_input_limit_is_still_enforced(name: str, run: Run) -> None:
+def test_input_size_limits_of_earlier_releases_are_still_enforced(name: str, run: Run) -> None:
     case = LIMITS[name]
     content = "".join(text * count for text, count in case["parts"]) * RAISED.get(name, 1)
     exit_code, (printed,) = run(case["words"], {case["file"]: content})

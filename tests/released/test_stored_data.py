@@ -129,7 +129,9 @@ def generations(directory: Directory) -> list[str]:
 
 
 @pytest.mark.parametrize("name", OPENED)
-async def test_released_directory_opens_with_all_data(name: str, copied: Callable[[str], Directory]) -> None:
+async def test_cluster_directory_written_by_earlier_release_opens_with_all_data(
+    name: str, copied: Callable[[str], Directory]
+) -> None:
     directory, expected = copied(name), OPENED[name]
     workflow = opened(directory)
     state = workflow.state
@@ -264,7 +266,9 @@ async def test_rollout_with_plan_in_unknown_format_can_be_forgotten_but_not_reco
 
 @pytest.mark.parametrize("file", ["report.json", "report.html"])
 @pytest.mark.parametrize("release", RELEASES)
-def test_doctor_diagnoses_released_report(release: str, file: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_doctor_diagnoses_report_written_by_earlier_release(
+    release: str, file: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["doctor", "--from", str(RECORDINGS / release / file), "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert (finding["code"], finding["node"]) == ("host-firewall", "node3")
@@ -273,7 +277,7 @@ def test_doctor_diagnoses_released_report(release: str, file: str, capsys: pytes
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_released_history_is_readable(
+def test_history_written_by_earlier_release_is_readable(
     release: str, copied: Callable[[str], Directory], capsys: pytest.CaptureFixture[str]
 ) -> None:
     directory = copied(f"{release}/applied")
@@ -289,7 +293,7 @@ def test_released_history_is_readable(
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_released_practice_record_is_readable(
+def test_practice_record_written_by_earlier_release_is_readable(
     release: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("COROTUI_PRACTICE_STATE", str(tmp_path))

@@ -84,7 +84,7 @@ def test_token_loss_before_membership_change_emits_node_lost() -> None:
     assert outlines(between(healthy_ring(), waiting, without_node3(GONE)))[-1] == "node-lost node3"
 
 
-def test_token_loss_in_earlier_membership_is_ignored() -> None:
+def test_token_loss_in_earlier_membership_does_not_make_clean_stop_count_as_node_loss() -> None:
     reformed = ring(*(node_view(name, ring_id="1.b", token_losses=1) for name in EXPECTED))
     assert outlines(between(healthy_ring(), reformed, without_node3(GONE)))[-1] == "node-left node3"
 
@@ -152,7 +152,7 @@ def test_hung_daemon_emits_events_when_it_hangs_and_when_it_responds_again() -> 
     ]
 
 
-def test_link_losses_before_node_loss_are_not_reported() -> None:
+def test_link_failures_just_before_a_node_is_lost_are_not_reported_separately() -> None:
     stale = linked("node3")
     off = replace(stale, reachable=False)
     events = watched(
@@ -179,7 +179,7 @@ def test_redundant_link_failure_seen_by_several_nodes_emits_one_event() -> None:
     assert events[0].at <= 11.2
 
 
-def test_outdated_view_does_not_make_lost_node_rejoin() -> None:
+def test_outdated_membership_reported_by_a_node_does_not_emit_rejoin_event_for_lost_node() -> None:
     old = linked("node2", *CUT, is_outdated=True)
     events = watched(
         (0, HEALTHY),
@@ -226,14 +226,14 @@ def test_node_loss_soon_after_link_failure_is_not_flapping() -> None:
     assert outlines(events) == ["link-down 1 node3", "link-up 1 node3", "node-lost node3"]
 
 
-def test_scheduling_pause_suppresses_reformed_event() -> None:
+def test_scheduling_pause_is_reported_instead_of_the_new_membership_that_it_caused() -> None:
     paused = linked("node2", ring_id="1.d", last_pause=(1797717970309, 1.8))
     reformed = ring(linked("node1", ring_id="1.d"), paused, linked("node3", ring_id="1.d"))
     events = watched((0, HEALTHY), (10, reformed))
     assert [(outline(event), event.fields.seconds) for event in events] == [("corosync-paused node2", 1.8)]
 
 
-def test_pause_that_evicted_node_is_not_reported_after_rejoin() -> None:
+def test_scheduling_pause_that_caused_node_loss_is_not_reported_after_node_rejoins() -> None:
     pause = (1797743791150, 15.2)
     events = watched(
         (0, HEALTHY),
@@ -245,7 +245,7 @@ def test_pause_that_evicted_node_is_not_reported_after_rejoin() -> None:
     assert outlines(events) == ["node-lost node3", "node-joined node3"]
 
 
-def test_rejoin_before_sshd_starts_does_not_emit_unreachable() -> None:
+def test_node_that_rejoins_before_its_sshd_starts_is_not_reported_as_unreachable() -> None:
     away = linked("node3", reachable=False, error="10.77.2.3 refuses connections on port 22")
     events = watched(
         (0, HEALTHY),
@@ -288,7 +288,7 @@ def test_two_node_split_emits_one_event() -> None:
     assert outlines(events) == ["cluster-split node2", "cluster-merged node2"]
 
 
-def test_reload_suppresses_late_token_event() -> None:
+def test_late_token_just_after_a_reload_emits_no_event() -> None:
     def late(token: str, since: float | None) -> Ring:
         settings = {**TIMERS, "totem.token": token}
         return all_nodes(settings=settings, late_token=since and (since, 1.6))
@@ -396,7 +396,7 @@ def test_sustained_latency_increase_emits_events_at_its_start_and_end() -> None:
     assert 1200 < slow[0] <= 1260 < 2400 < fast[0] <= 2460
 
 
-def test_packet_loss_between_pair_emits_event() -> None:
+def test_packet_loss_between_two_nodes_emits_event() -> None:
     events = watched_metrics(
         1800, lambda at, name, peer: (210, 15 if at > 900 and {name, peer} == {"node1", "node2"} else 0)
     )
@@ -418,7 +418,7 @@ def test_constant_high_latency_emits_no_event() -> None:
     assert watched_metrics(3600, lambda at, name, peer: (80_000, 3)) == []
 
 
-def test_retransmit_storm_emits_cluster_wide_events() -> None:
+def test_retransmit_storm_emits_one_event_at_its_start_and_one_at_its_end() -> None:
     events = watched_metrics(2400, retransmits=lambda at: int(max(0, min(at, 1500) - 900) * 40))
     assert [text for _, text, _ in events] == ["retransmits-high", "retransmits-normal"]
 

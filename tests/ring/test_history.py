@@ -124,7 +124,7 @@ def test_event_kind_from_a_newer_version_is_read_as_unknown(directory: Directory
     assert (event.kind, event.text) == (EventKind.UNKNOWN, "something new")
 
 
-def test_released_history_is_unchanged_by_reading_and_migrated_by_writing(directory: Directory) -> None:
+def test_history_of_earlier_release_is_migrated_when_written_but_not_when_read(directory: Directory) -> None:
     path = history_path(directory)
     shutil.copyfile(Path(__file__).parents[1] / "released/fba7141e/applied/.corotui/history.db", path)
     path.chmod(0o600)
@@ -157,7 +157,7 @@ def test_later_watch_starts_a_new_monitored_period(history: RingHistory) -> None
     assert [span.began for span in history.watched(NOW + 60, NOW * 2)] == [NOW, NOW + 3600]
 
 
-def test_thinning_removes_old_samples_but_keeps_state_changes(history: RingHistory) -> None:
+def test_history_cleanup_removes_old_samples_but_keeps_state_changes(history: RingHistory) -> None:
     stopped = ring(*(node_view(name, taken_at=NOW) for name in NAMES[:2]), node_view("node3", running=False))
     for second in range(100):
         history.write(entry(NOW + second, seen=stopped if second == 42 else None))
@@ -202,7 +202,7 @@ def event(text: str) -> RingEvent:
     return legacy_event(time.time(), text)
 
 
-async def test_event_is_written_immediately(directory: Directory) -> None:
+async def test_event_is_written_to_history_immediately(directory: Directory) -> None:
     async with recorder(directory) as record_change:
         record_change(RING)
         record_change(event("node3 left"))
@@ -217,7 +217,9 @@ async def test_closing_recorder_flushes_and_releases_lock(directory: Directory) 
     assert written(directory) == ["first", "second"]
 
 
-async def test_period_without_reachable_nodes_is_a_gap(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_period_without_reachable_nodes_is_recorded_as_a_monitoring_gap(
+    directory: Directory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The nodes' journals know more about such a period than states in which every node is unreachable."""
     monkeypatch.setattr(record, "LONGEST_PAUSE", 0.5)
     silent = merge_views([node_view(name, reachable=False) for name in NAMES], EXPECTED)
@@ -334,7 +336,7 @@ def replayed(first: str, third: str = "", until: float = 3000) -> tuple[tuple[Ri
     return replay(HEALTHY, journals(first, third), EXPECTED, until)
 
 
-def test_replay_reports_killed_node_as_lost_then_joined() -> None:
+def test_journal_replay_reports_killed_node_as_lost_then_joined() -> None:
     events, ring = replayed(KILLED + BACK, RESTARTED)
     assert "node3 vanished" in released_texts(events)
     assert released_texts(events).count("node3 joined") == 1
@@ -345,7 +347,7 @@ def test_replay_reports_killed_node_as_lost_then_joined() -> None:
     assert ring.members == NAMES
 
 
-def test_replay_detects_loss_of_node_without_journal() -> None:
+def test_journal_replay_detects_loss_of_node_whose_own_journal_is_unavailable() -> None:
     events, ring = replayed(KILLED)
     assert "node3 vanished" in released_texts(events)
     assert ring.members == NAMES[:2]
@@ -359,7 +361,7 @@ def test_replay_resolves_name_of_joining_node_and_skips_old_journal_lines() -> N
     assert released_texts(events) == ["node3 joined"]
 
 
-def test_replay_ignores_configuration_test() -> None:
+def test_journal_replay_ignores_lines_from_corosync_config_test() -> None:
     tested = "1000.540204 node1 corosync[1817]:   [MAIN  ] Corosync Cluster Engine exiting normally\n"
     assert replayed(tested)[0] == ()
 
@@ -379,7 +381,7 @@ def test_replay_ignores_lines_after_the_monitoring_gap() -> None:
     assert replayed(BACK, until=1500)[0] == ()
 
 
-def test_replay_ignores_malformed_lines() -> None:
+def test_journal_replay_ignores_malformed_lines() -> None:
     odd = "1000.0 node1 corosync[1]: [QUORUM] Members[9]: 1\nMembers[2]: 1 2\n9999999999999.1 a b[1]: exiting\n\x00"
     assert replayed(odd)[0] == ()
 
@@ -432,13 +434,13 @@ def test_filling_a_gap_keeps_both_joins_if_node_joins_again_after_the_gap(
     assert texts(history).count("node3 joined") == 2
 
 
-def test_each_recorded_event_suppresses_only_one_duplicate() -> None:
+def test_each_recorded_event_suppresses_only_one_matching_event_from_the_journal() -> None:
     seen = [legacy_event(10.2, "link 0 to node3 is down"), legacy_event(12.0, "link 0 to node3 is down")]
     assert unrecorded(seen, [replace(seen[0], at=10.0)]) == seen[1:]
     assert unrecorded(seen, [legacy_event(10.0, "node3 left"), replace(seen[0], at=300.0)]) == seen
 
 
-def test_gaps_are_the_periods_between_watches() -> None:
+def test_monitoring_gaps_are_the_periods_in_which_no_watch_was_running() -> None:
     watched = [Watched(0, 10, until=10), Watched(50, 60, until=60), Watched(60, 90, until=95)]
     assert list(gaps(watched, 0, 94)) == [Gap(10, 50)]
     assert list(gaps(watched, 0, 100)) == [Gap(10, 50), Gap(90, None)]
@@ -446,6 +448,6 @@ def test_gaps_are_the_periods_between_watches() -> None:
     assert list(gaps([], 0, 94)) == []
 
 
-def test_node_that_has_not_reported_yet_is_not_inferred_to_have_changed() -> None:
+def test_no_event_is_inferred_for_node_that_has_not_responded_since_monitoring_gap() -> None:
     assert changes_in_gap(RING, ring(*RING.nodes[:2], node_view("node3", reachable=False, taken_at=0.0)), 1) == ()
     assert released_texts(changes_in_gap(RING, ring(*RING.nodes[:2], STOPPED), 1)) == ["corosync stopped on node3"]

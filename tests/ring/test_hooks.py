@@ -73,7 +73,7 @@ def test_hooks_file_with_byte_order_mark_and_event_kinds_is_read(tmp_path: Path)
     assert not hook.matches(JOINED)
 
 
-def test_huge_file_is_refused_without_reading_it(tmp_path: Path) -> None:
+def test_huge_hooks_file_is_refused_without_being_read(tmp_path: Path) -> None:
     path = hooks_file(tmp_path, "")
     os.truncate(path, 1 << 40)  # sparse; reading it would exhaust the memory
     with pytest.raises(FileError) as error:
@@ -81,7 +81,7 @@ def test_huge_file_is_refused_without_reading_it(tmp_path: Path) -> None:
     assert error.value.exit_code == 2
 
 
-def test_endless_file_is_a_usage_error(tmp_path: Path) -> None:
+def test_hooks_file_that_never_ends_is_a_usage_error(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "hooks.toml", 0o600)
     with pytest.raises(FileError) as error:
         read_hooks(tmp_path / "hooks.toml")
@@ -107,7 +107,7 @@ async def test_events_in_quick_succession_are_batched_and_none_is_lost(tmp_path:
     assert [event["at"] for events in calls for event in events] == [*range(20)]
 
 
-async def test_events_of_failed_call_are_sent_with_next_call(tmp_path: Path) -> None:
+async def test_events_of_failed_hook_call_are_sent_with_next_call(tmp_path: Path) -> None:
     written = tmp_path / "written"
     failing = f"[ -e {written} ] && exec cat >> {written}; touch {written}; exit 1"
     async with hooked([Hook(command=("sh", "-c", failing), wait=0)], "db", ignore_event) as add_event:
@@ -118,7 +118,7 @@ async def test_events_of_failed_call_are_sent_with_next_call(tmp_path: Path) -> 
     assert len(json.loads(written.read_text())["events"]) == 2
 
 
-def test_payload_limits_number_of_events() -> None:
+def test_hook_payload_limits_number_of_events() -> None:
     document = json.loads(message("db", [JOINED] * (MAX_EVENTS + 7) + [LOST]))
     assert (len(document["events"]), document["left_out"], document["events"][-1]["node"]) == (MAX_EVENTS, 8, "node3")
 

@@ -36,7 +36,7 @@ def test_cluster_is_healthy_if_all_nodes_report_the_same_membership() -> None:
     assert ring.findings == ()
 
 
-def test_nodes_without_a_view_are_reported_as_unreachable() -> None:
+def test_nodes_that_returned_no_status_are_reported_as_unreachable() -> None:
     ring = merged()
     assert not ring.healthy
     assert not ring.quorate
@@ -56,7 +56,7 @@ def test_isolated_node_is_reported_as_missing_member() -> None:
     assert "split-brain" not in dict(codes(ring))
 
 
-def test_stale_view_of_isolated_node_is_outvoted() -> None:
+def test_membership_reported_by_majority_overrides_stale_membership_of_isolated_node() -> None:
     rest = ("node1", "node2")
     ring = merged(node_view("node1", rest, ring_id="1.d"), node_view("node2", rest, ring_id="1.d"), node_view("node3"))
     assert ring.members == rest
@@ -79,7 +79,7 @@ def test_partitions_that_expect_no_other_nodes_are_separate_clusters() -> None:
     assert not ring.healthy
 
 
-def test_no_quorate_partition_reports_majority_lost() -> None:
+def test_majority_is_reported_as_lost_if_no_partition_is_quorate() -> None:
     views = [node_view("node1", ("node1",), quorate=False, down=("node2", "node3"))]
     views += [node_view(name, running=False, error="corosync is not running") for name in ("node2", "node3")]
     ring = merged(*views)
@@ -89,7 +89,7 @@ def test_no_quorate_partition_reports_majority_lost() -> None:
     assert [code for code in codes(ring) if code[0] != "majority-lost"] == stopped, "links to stopped nodes are ignored"
 
 
-def test_unreachable_majority_reports_quorum_unknown() -> None:
+def test_quorum_is_reported_as_unknown_if_majority_is_unreachable() -> None:
     alone = node_view("node3", ("node3",), quorate=False)
     silent = [node_view(name, reachable=False) for name in ("node1", "node2")]
     ring = merged(*silent, alone)
@@ -100,7 +100,7 @@ def test_unreachable_majority_reports_quorum_unknown() -> None:
     assert ("majority-lost", None) in codes(merged(stopped, silent[1], alone))
 
 
-def test_unreachable_peer_in_two_node_cluster_may_have_quorum() -> None:
+def test_unreachable_node_of_two_node_cluster_is_treated_as_possibly_quorate() -> None:
     alone = replace(node_view("node1", ("node1",), quorate=False), expected_votes=2, quorum=1)
     ring = merged(alone, node_view("node2", reachable=False), nodes=2)
     assert ring.unheard == ("node2",)
@@ -113,7 +113,7 @@ def test_access_denied_finding_explains_uidgid() -> None:
     assert "/etc/corosync/uidgid.d/" in ring.findings[0].remedies[0].manual
 
 
-def test_last_view_of_unreachable_node_is_ignored() -> None:
+def test_last_known_status_of_unreachable_node_is_ignored() -> None:
     old = node_view("node3", reachable=False, error="the connection was lost")
     ring = merged(node_view("node1"), node_view("node2"), old)
     assert not ring.healthy

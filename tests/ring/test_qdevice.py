@@ -34,7 +34,7 @@ def faults(case: str, *, cluster_name: str = "qdev") -> list[tuple[str, str | No
     return [(finding.code, finding.node) for finding in find_qdevice_faults(qdevice_reports(case), cluster_name, NAMES)]
 
 
-def test_healthy_device_report_is_parsed() -> None:
+def test_status_of_healthy_quorum_device_is_parsed() -> None:
     report = HEALTHY
     assert (report.host, report.port, report.algorithm) == ("10.77.1.4", 5403, "lms")
     assert (report.installed, report.active, report.enabled, report.unreachable) == (True, "active", True, "")
@@ -56,7 +56,7 @@ def test_healthy_device_report_is_parsed() -> None:
         ("quorum.device.net.tls", "off", "using Supported instead of Unsupported"),
     ],
 )
-def test_changed_setting_without_restart_is_a_warning(key: str, value: str, evidence: str) -> None:
+def test_qdevice_setting_changed_without_restart_is_a_warning(key: str, value: str, evidence: str) -> None:
     sections = qdevice_sections("healthy", "node1")
     text = re.sub(rf"{re.escape(key)} .*\n?", "", sections["device-keys"].text)
     changed = replace(sections["device-keys"], text=f"{text}\n{key} (str) = {value}")
@@ -67,7 +67,7 @@ def test_changed_setting_without_restart_is_a_warning(key: str, value: str, evid
     assert [item.text for item in finding.evidence] == [evidence]
 
 
-def test_node_without_device_has_no_findings() -> None:
+def test_node_without_quorum_device_has_no_findings() -> None:
     (report,) = qdevice_reports("no-device")
     assert (report.configured, report.host, report.status) == (False, "", None)
     assert faults("no-device") == []
@@ -82,7 +82,7 @@ def test_qnetd_unreachable_from_all_nodes_is_one_finding(case: str, evidence: st
     assert all(item.text.startswith(evidence) for item in finding.evidence)
 
 
-def test_qnetd_unreachable_from_one_node_names_that_node() -> None:
+def test_finding_names_the_node_if_only_one_node_cannot_reach_qnetd() -> None:
     reports = [qdevice_reports("qnetd-stopped")[0], *qdevice_reports("healthy")[1:]]
     (finding,) = findings_for(*reports)
     assert (finding.code, finding.node) == ("qnetd-unreachable", "node1")
@@ -130,7 +130,7 @@ def test_missing_tool_output_gives_no_finding(section: str, timed_out: bool) -> 
     assert findings_for(parse_report("node1", sections)) == ()
 
 
-def test_missing_vote_is_an_error_only_for_members() -> None:
+def test_missing_qdevice_vote_is_an_error_only_on_cluster_members() -> None:
     reports = qdevice_reports("no-vote")
     (cut_off,) = find_qdevice_faults(reports, "qdev", ("node1", "node2"))
     assert (cut_off.code, cut_off.node, cut_off.severity) == ("qdevice-vote-not-cast", "node3", Severity.INFO)
@@ -175,14 +175,14 @@ def test_certificate_must_match_cluster_name() -> None:
 
 
 @given(st.text())
-def test_parsers_never_raise(text: str) -> None:
+def test_qdevice_output_parsers_never_raise_exceptions(text: str) -> None:
     assert_never_raises(parse_status, text)
     assert_never_raises(parse_certificate, text)
     sections = {name: OutputSection(text, 1) for name in qdevice_sections("healthy", "node1")}
     assert_never_raises(lambda _: find_qdevice_faults([parse_report("a", sections)], text, ()), text)
 
 
-async def test_script_succeeds_on_node_without_device() -> None:
+async def test_qdevice_status_script_succeeds_on_node_without_quorum_device() -> None:
     """The script runs in the local sh."""
     report = parse_report("a", await SCRIPT.run(FakeShell(local_processes())))
     assert (report.error, report.configured, report.installed) == ("", False, False)

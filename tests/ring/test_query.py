@@ -38,7 +38,7 @@ async def test_query_merges_views_of_all_nodes() -> None:
     assert node1.requests[0].privileged, "by default only root can access corosync"
 
 
-async def test_shell_that_runs_no_script_is_reported_with_its_output() -> None:
+async def test_node_whose_shell_does_not_run_the_query_script_is_reported_with_the_shell_output() -> None:
     shell = ring_shell("node1", lambda mark: "\x00This account \x1b[1mis disabled")
     (found,) = (await query_ring(Shells({"node1": shell}), ExpectedRing(("node1",)))).nodes
     assert not found.reachable
@@ -120,7 +120,7 @@ def test_link_rejected_by_knet_is_disabled_and_reported(texts: dict[str, str]) -
     assert (found.code, found.place, found.node) == ("link-missing", "link 1", "node1")
 
 
-def test_without_statistics_knet_links_come_from_cfgtool() -> None:
+def test_knet_links_are_read_from_cfgtool_if_statistics_are_unavailable() -> None:
     assert changed(stats="").links == (LinkView(0, "node2", True), LinkView(1, "node2", True))
 
 
@@ -211,7 +211,9 @@ def link_statistics(count: int) -> str:
         ("cfgtool", lambda count: "\n".join("x" * count), 20_000),
     ],
 )
-def test_output_beyond_limit_is_reported(section: str, output: Callable[[int], str], limit: int) -> None:
+def test_tool_output_that_exceeds_the_size_limit_is_reported(
+    section: str, output: Callable[[int], str], limit: int
+) -> None:
     def too_large(count: int) -> list[str]:
         ring = merge_views([changed(**{section: output(count)})], ExpectedRing(("node1",)))
         return [finding.what for finding in ring.findings if finding.code == "answer-too-large"]

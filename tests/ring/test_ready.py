@@ -33,7 +33,7 @@ def test_required_conversion_is_detected_and_converted_conf_is_accepted(name: st
         assert refusals(ready, release) == []
 
 
-def test_ring_need_is_corosync_3_for_old_release_and_none_for_unknown_settings() -> None:
+def test_upgrade_to_corosync_3_is_required_for_1_4_and_requirement_is_none_if_settings_are_unknown() -> None:
     old = [replace(node_view(name), corosync_version="1.4.2") for name in NAMES]
     assert ring_need(merge_views(old, ExpectedRing(NAMES))) is Need.COROSYNC_3
     assert ring_need(merge_views([node_view(name) for name in NAMES], ExpectedRing(NAMES))) is None

@@ -159,7 +159,7 @@ def test_partition_is_never_reported_as_a_clean_stop(size: int) -> None:
         assert event.kind in (EventKind.CLUSTER_SPLIT, EventKind.NODE_LOST)
 
 
-def test_partition_without_a_counted_token_loss_is_a_split() -> None:
+def test_partition_is_reported_as_split_even_if_token_loss_counter_did_not_increase() -> None:
     cluster = Cluster.of(3)
     rest = cluster.without("node3")
     views = [cluster.view("node3", ["node3"], 13, 3), *(cluster.view(name, rest, 13, 3) for name in rest)]

@@ -108,7 +108,9 @@ async def first_with(updates: AsyncIterator[NodeReport], key: str, value: str) -
     return await anext(report async for report in updates if report.stats[key] == value)
 
 
-async def test_quorum_change_triggers_fetch_and_script_cleans_up(quorum_pipe: Path, fetched: list[str]) -> None:
+async def test_quorum_change_triggers_status_query_and_stream_script_cleans_up(
+    quorum_pipe: Path, fetched: list[str]
+) -> None:
     async with reports() as updates:
         await first_with(updates, LATENCY, "777")
         before = len(fetched)
@@ -239,7 +241,7 @@ async def test_watch_reports_stopped_daemon() -> None:
     assert [event.node for event in events] == ["node1"]
 
 
-async def test_lost_node_keeps_last_view_and_reconnects(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_watch_keeps_last_status_of_lost_node_and_reconnects_to_the_node(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("corotui.ring.events.ring_timers", lambda views: RingTimers())
     nodes = Nodes(node1="up", other="stopped")
     rings, events = await follow(nodes, {2: ("node1", "gone"), 5: ("node1", "up")}, "node-reachable node1")
@@ -250,14 +252,14 @@ async def test_lost_node_keeps_last_view_and_reconnects(monkeypatch: pytest.Monk
     assert outlines(events) == ["node-unreachable node1", "node-reachable node1"]
 
 
-async def test_first_state_includes_every_node() -> None:
+async def test_first_state_reported_by_watch_includes_every_node() -> None:
     async with aclosing(watch(Nodes(node1="up", node2="gone"), ExpectedRing(("node1", "node2")))) as updates:
         first = await anext(updates)
     assert isinstance(first, Ring)
     assert [(node.name, node.reachable) for node in first.nodes] == [("node1", True), ("node2", False)]
 
 
-async def test_first_state_does_not_wait_for_hung_node(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_watch_reports_first_state_without_waiting_for_hung_node(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ring_watch, "_FIRST_ANSWERS", 60.0)
     monkeypatch.setattr(ring_watch, "_LAST_ANSWERS", 0.01)
 
@@ -274,7 +276,7 @@ async def test_first_state_does_not_wait_for_hung_node(monkeypatch: pytest.Monke
     assert [node.reachable for node in first.nodes] == [True, True, False]
 
 
-async def test_shared_tracker_reports_change_between_two_watches() -> None:
+async def test_change_between_two_watches_is_reported_if_they_share_a_change_tracker() -> None:
     nodes = Nodes(node1="up")
     known = ChangeTracker(patient=True)
     expected = ExpectedRing(("node1",), {1: "node1"})

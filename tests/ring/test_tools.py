@@ -45,7 +45,7 @@ MALFORMED = st.text() | st.lists(
 
 
 @given(MALFORMED)
-def test_no_parser_raises(text: str) -> None:
+def test_corosync_tool_output_parsers_never_raise_exceptions(text: str) -> None:
     assert_never_raises(tools.parse_quorum, text)
     assert_never_raises(tools.parse_links, text)
     for values in (tools.parse_map(text), tools.parse_objects(text)):
@@ -93,7 +93,9 @@ def test_member_without_name_is_parsed() -> None:
         ("3.1.7-quorumtool-p", ["NR", "NR"], None, 2),
     ],
 )
-def test_quorumtool_counts_the_votes_of_a_device(name: str, states: list[str], votes: int | None, total: int) -> None:
+def test_quorumtool_parser_counts_the_votes_of_a_quorum_device(
+    name: str, states: list[str], votes: int | None, total: int
+) -> None:
     found = quorum_status(recorded(name))
     assert [member.device for member in found.members] == states
     assert (found.device_votes, found.total_votes) == (votes, total)
@@ -104,7 +106,7 @@ def test_quorumtool_with_all_addresses_marks_local_member() -> None:
     assert [member.local for member in found.members] == [True, False]
 
 
-def test_quorumtool_activity_blocked_is_not_quorate() -> None:
+def test_quorumtool_output_with_activity_blocked_is_parsed_as_not_quorate() -> None:
     text = recorded("3.1.7-quorumtool-s").replace("Quorate:          Yes", "Quorate:          No")
     text = text.replace("Quorum:           1  ", "Quorum:           2 Activity blocked")
     found = quorum_status(text)

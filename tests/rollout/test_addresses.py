@@ -44,7 +44,7 @@ def refused(result: Plan) -> list[tuple[str, str | None]]:
     return [(refusal.code, refusal.node) for refusal in result.refusals]
 
 
-def test_start_with_absent_address_is_refused() -> None:
+def test_start_is_refused_if_node_does_not_have_its_configured_address() -> None:
     result = plan(conf(("10.0.0.1", "10.0.0.99")), HOSTS)
     assert refused(result) == [("address-absent", "node2")]
     refusal = result.refusals[0]
@@ -54,7 +54,7 @@ def test_start_with_absent_address_is_refused() -> None:
     assert not any("10.0.0.99" in warning for warning in result.warnings)
 
 
-def test_host_name_is_resolved_on_its_own_node() -> None:
+def test_host_name_in_nodelist_is_resolved_on_the_node_that_it_names() -> None:
     target = conf(("10.0.0.1", "db2.example"))
     there = replace(HOSTS["node2"], resolves={"db2.example": (ip_address("10.0.0.9"), ip_address("10.0.0.2"))})
     assert refused(plan(target, HOSTS | {"node2": there})) == []
@@ -76,7 +76,7 @@ def test_reload_checks_only_new_addresses() -> None:
     assert all(value in added.refusals[0].what for value in ("link 1", "10.1.0.2"))
 
 
-def test_unchanged_running_node_is_not_checked() -> None:
+def test_address_of_unchanged_running_node_is_not_checked() -> None:
     assert plan(conf(), HOSTS | {"node2": host("node2", "10.9.9.9")}, running=True).is_empty
 
 

@@ -25,7 +25,7 @@ def version_of(result: Plan) -> int | None:
     return config_version(parse(result.conf))
 
 
-def test_version_below_running_value_is_increased() -> None:
+def test_config_version_below_running_value_is_increased() -> None:
     result = planned(conf(50, TOKEN), everywhere(conf(118)))
     assert version_of(result) == 119
     assert result.version_raise is not None
@@ -37,30 +37,30 @@ def test_version_below_running_value_is_increased() -> None:
     assert result.to_json()["config_version"] == {"old": 50, "new": 119, "why": result.version_raise.why}
 
 
-def test_new_version_exceeds_version_in_file_that_daemon_has_not_loaded() -> None:
+def test_new_config_version_exceeds_version_in_file_that_daemon_has_not_loaded() -> None:
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", conf(9), conf(4))}
     result = planned(conf(5, TOKEN), nodes)
     assert version_of(result) == 10
     assert re.search(r"node2\D+9\b", result.summary[0])
 
 
-def test_missing_version_is_added_if_cluster_has_one() -> None:
+def test_missing_config_version_is_added_if_running_cluster_has_a_config_version() -> None:
     result = planned(conf(None, TOKEN), everywhere(conf(4)))
     assert version_of(result) == 5
     assert (result.version_raise.old, result.version_raise.new) == (0, 5)
 
 
-def test_version_is_not_added_if_no_node_has_one() -> None:
+def test_config_version_is_not_added_if_no_node_has_a_config_version() -> None:
     result = planned(conf(None, TOKEN), everywhere(conf(None)))
     assert (version_of(result), result.version_raise) == (None, None)
 
 
-def test_version_is_kept_if_configuration_is_already_running() -> None:
+def test_config_version_is_kept_if_configuration_is_already_running() -> None:
     assert planned(conf(4), everywhere(conf(4))).is_empty
     assert planned(conf(4), {**everywhere(conf(4)), "node3": on_node("node3", conf(3))}).version_raise is None
 
 
-def test_unloaded_manual_edit_is_overwritten_without_reload() -> None:
+def test_manual_edit_that_corosync_has_not_loaded_is_overwritten_without_reload() -> None:
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", conf(4, "    token: 9000\n"), conf(4))}
     result = planned(conf(4), nodes)
     assert result.version_raise is None
@@ -71,7 +71,7 @@ def test_unloaded_manual_edit_is_overwritten_without_reload() -> None:
     ]
 
 
-def test_loaded_manual_edit_is_reloaded_with_higher_version() -> None:
+def test_manual_edit_that_corosync_has_loaded_is_replaced_by_reload_with_higher_config_version() -> None:
     edited = conf(4, "    token: 9000\n")
     nodes = everywhere(conf(4)) | {"node2": on_node("node2", edited, edited)}
     result = planned(conf(4), nodes)
@@ -79,7 +79,7 @@ def test_loaded_manual_edit_is_reloaded_with_higher_version() -> None:
     assert set(actions(result)) == {"reload"}
 
 
-def test_unloaded_manual_edit_on_all_nodes_causes_no_restart() -> None:
+def test_manual_edit_on_all_nodes_causes_no_restart_if_corosync_has_not_loaded_it() -> None:
     """This also holds for an option that corosync reads only at startup."""
     edited = conf(4).replace(b"provider: corosync_votequorum", b"provider: corosync_votequorum\n    wait_for_all: 1")
     result = planned(conf(4), everywhere(edited, conf(4)))
@@ -88,7 +88,7 @@ def test_unloaded_manual_edit_on_all_nodes_causes_no_restart() -> None:
     }
 
 
-def test_missing_file_of_running_daemon_is_written_without_restart() -> None:
+def test_missing_conf_on_running_node_is_written_without_restart() -> None:
     lost = replace(on_node("node2", conf(4), conf(4)), conf=None, sums={AUTHKEY_PATH: "k"})
     result = planned(conf(4), everywhere(conf(4)) | {"node2": lost})
     assert result.node("node2").service_action is ServiceAction.NONE

@@ -158,7 +158,7 @@ def test_describe_changes_compares_each_file_with_its_predecessor() -> None:
     assert describe_changes([]) == ()
 
 
-def test_generation_has_remark_only_if_its_note_is_a_predefined_one() -> None:
+def test_generation_has_remark_only_if_its_note_is_a_generation_note_constant() -> None:
     stored = ("as found on the nodes", "on the way to new values of links", "from before state.db was lost")
     assert tuple(GenerationNote) == stored
     assert all(Generation(1, "", 0.0, note).remark for note in stored)

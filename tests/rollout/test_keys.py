@@ -56,7 +56,7 @@ def differing() -> dict[str, NodeSnapshot]:
     }
 
 
-def test_differing_keys_are_refused_with_digests_and_dates() -> None:
+def test_differing_authkeys_are_refused_and_their_digests_and_dates_are_shown() -> None:
     result = plan(CONF, **differing())
     assert codes(result) == ["keys-differ"]
     sentence = result.refusals[0].what
@@ -70,7 +70,7 @@ def test_differing_keys_are_refused_with_digests_and_dates() -> None:
 
 
 @pytest.mark.parametrize("source", NAMES)
-def test_selected_key_source_is_copied_to_other_nodes(source: str) -> None:
+def test_authkey_of_selected_node_is_copied_to_other_nodes(source: str) -> None:
     result = plan(CONF, KeyChoice(source), **differing())
     assert codes(result) == []
     assert result.key_source == source
@@ -79,7 +79,9 @@ def test_selected_key_source_is_copied_to_other_nodes(source: str) -> None:
 
 
 @pytest.mark.parametrize(("changed", "started", "restarts"), [(200, 100, True), (100, 200, False), (100, None, False)])
-def test_daemon_restarts_if_its_key_changed_after_it_started(changed: int, started: int | None, restarts: bool) -> None:
+def test_daemon_is_restarted_if_authkey_changed_after_daemon_started(
+    changed: int, started: int | None, restarts: bool
+) -> None:
     def running(digest: str, file: KeyFile, since: int | None) -> NodeSnapshot:
         return replace(key_snapshot(digest=digest * 64, file=file, cmap={}), started=since)
 
@@ -96,19 +98,19 @@ def test_daemon_restarts_if_its_key_changed_after_it_started(changed: int, start
     assert result.order is StartOrder.TOGETHER
 
 
-def test_key_source_without_key_is_refused() -> None:
+def test_node_without_authkey_is_refused_as_authkey_source() -> None:
     result = plan(CONF, KeyChoice("node2"), node1=key_snapshot(digest="a", file=KEY))
     assert [(refusal.node, refusal.override) for refusal in result.refusals] == [("node2", None)]
 
 
-def test_missing_key_is_copied_without_refusal() -> None:
+def test_authkey_is_copied_to_node_that_lacks_it_without_refusal() -> None:
     assert codes(plan(CONF, node1=key_snapshot(digest="a", file=KEY))) == []
 
 
 HOSTNAME = "/etc/hostname-of-the-site"
 
 
-def test_unknown_key_file_is_refused_unless_accepted() -> None:
+def test_unknown_authkey_file_is_refused_unless_user_accepts_its_path() -> None:
     files = {name: key_snapshot(HOSTNAME, name[-1] * 64, KEY) for name in NAMES}
     result = plan(with_keyfile(HOSTNAME), **files)
     assert codes(result) == ["key-file", "keys-differ"]
@@ -120,7 +122,7 @@ def test_unknown_key_file_is_refused_unless_accepted() -> None:
     assert codes(plan(with_keyfile(HOSTNAME), KeyChoice("node1", "/etc/other"), **files)) == ["key-file"]
 
 
-def test_key_file_of_running_daemon_is_accepted() -> None:
+def test_authkey_file_that_running_daemon_already_uses_is_accepted() -> None:
     path = "/srv/db.key"
     using = key_snapshot(path, "a", KEY, {"totem.keyfile": path})
     assert codes(plan(with_keyfile(path), node1=using, node2=key_snapshot(path))) == ["quorum"]
@@ -129,12 +131,12 @@ def test_key_file_of_running_daemon_is_accepted() -> None:
 
 
 @pytest.mark.parametrize("path", ["authkey", "/etc/corosync/", CONF_PATH])
-def test_invalid_key_path_is_refused(path: str) -> None:
+def test_invalid_authkey_path_is_refused(path: str) -> None:
     result = plan(with_keyfile(path))
     assert (codes(result), result.refusals[0].override) == (["key-path"], None)
 
 
-def test_symlinked_key_is_refused_despite_overrides() -> None:
+def test_symlinked_authkey_is_refused_despite_overrides() -> None:
     link = replace(OTHER, mode=stat.S_IFLNK | 0o777)
     result = plan(
         CONF,
@@ -161,7 +163,9 @@ def test_symlinked_key_is_refused_despite_overrides() -> None:
         (AUTHKEY_PATH, replace(KEY, size=5000), "5000"),
     ],
 )
-def test_key_problem_reports_unsafe_attributes_and_locations(path: str, file: KeyFile | None, problem: str) -> None:
+def test_authkey_check_reports_unsafe_file_attributes_and_locations(
+    path: str, file: KeyFile | None, problem: str
+) -> None:
     found = key_problem(path, file, in_use=False)
     assert problem in found
     assert bool(found) == bool(problem)
@@ -173,7 +177,7 @@ def test_parse_key_file_never_raises(text: str) -> None:
         assert_never_raises(parse_key_file, line)
 
 
-async def test_snapshot_reports_key_attributes_and_missing_directories(tmp_path: Path) -> None:
+async def test_snapshot_reports_authkey_file_attributes_and_missing_directories(tmp_path: Path) -> None:
     folder = tmp_path / "open"
     folder.mkdir()
     key = folder / "authkey"
@@ -195,7 +199,7 @@ async def test_snapshot_reports_key_attributes_and_missing_directories(tmp_path:
     assert found.sha256_of(str(key)) == sha256_of(key.read_bytes())
 
 
-def test_new_key_below_directory_writable_by_others_is_refused() -> None:
+def test_new_authkey_under_directory_writable_by_others_is_refused() -> None:
     path = "/tmp/keys/db"
     node = replace(key_snapshot(path), key_open_directory="/tmp")
     assert codes(plan(with_keyfile(path), node2=node)) == ["key-file"]
@@ -212,7 +216,7 @@ def write_key(machine: Machine, key: bytes) -> None:
     (machine.etc / "authkey").chmod(0o400)
 
 
-async def test_source_key_modified_after_planning_is_not_copied(machines: Machines) -> None:
+async def test_authkey_modified_on_source_node_after_planning_is_not_copied(machines: Machines) -> None:
     write_key(machines["node1"], secrets.token_bytes(256))
     result = await machines.plan()
     write_key(machines["node1"], secrets.token_bytes(256))

@@ -90,7 +90,7 @@ async def test_link_address_change_uses_two_reloads(running: Machines, directory
         assert [generations.read_conf(item.number) for item in generations.all()] == [BEFORE, plan.conf]
 
 
-async def test_stop_request_does_not_leave_link_removed(running: Machines) -> None:
+async def test_link_change_completes_despite_stop_request_so_that_link_is_not_left_removed(running: Machines) -> None:
     stop = StopRequest()
 
     at_reload = at(stop.request, "start")
@@ -194,7 +194,7 @@ async def test_link_change_falls_back_to_full_restart(running: Machines, target:
     assert quorum(plan) == ("interrupted", 0, 3)
 
 
-async def test_only_link_cannot_be_changed_by_reload(running: Machines) -> None:
+async def test_link_cannot_be_changed_by_reload_if_it_is_the_only_link(running: Machines) -> None:
     one = conf(links=1)
     plan = await plan_from(running, one.replace(b"10.0.0.3\n", b"10.0.0.33\n"), one)
     assert plan.link_move is None

@@ -60,7 +60,7 @@ async def until_lost(lock: ClusterLock, node: str) -> None:
             await asyncio.sleep(0.02)
 
 
-async def test_locked_error_names_holder_directory_and_step(machines: Machines) -> None:
+async def test_lock_conflict_error_shows_lock_holder_and_its_directory_and_step(machines: Machines) -> None:
     shells = Shells(machines)
     async with lock_nodes(shells, HOLDER) as lock:
         assert all(has_lock(machine, lock.token) for machine in machines.values())
@@ -122,7 +122,7 @@ async def test_exactly_one_of_two_overlapping_node_sets_is_locked(machines: Mach
             assert sorted(won) == [False, True]
 
 
-async def test_current_step_is_written_to_holder_file(machines: Machines) -> None:
+async def test_current_rollout_step_is_written_to_lock_holder_file(machines: Machines) -> None:
     async with lock_nodes(Shells(machines), HOLDER) as lock:
         lock.show_step("start")
         file = machines["node2"].root / "run/corotui/holder"
@@ -195,7 +195,9 @@ async def test_unwritable_lock_file_fails_locking(machines: Machines, file: str)
             pytest.fail("the change continued without the lock")
 
 
-async def test_apply_is_refused_while_another_directory_holds_locks(machines: Machines, other: Directory) -> None:
+async def test_apply_is_refused_while_nodes_are_locked_from_another_cluster_directory(
+    machines: Machines, other: Directory
+) -> None:
     before = machines.files()
     plan = await plan_for(machines, other, CONF)
     async with lock_nodes(Shells(machines), HOLDER):

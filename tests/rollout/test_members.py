@@ -87,7 +87,7 @@ def plan_members(
     return MemberPlanner(inputs_of(plan.conf, snapshots, known), request, NodeResults(answers or {})).complete(plan)
 
 
-def test_running_former_member_is_stopped_first() -> None:
+def test_former_member_that_still_runs_corosync_is_stopped_first() -> None:
     plan = plan_members(ring_conf(2), THIRD_LEAVES, {"node3": snapshot("node3")})
     assert plan.members.leaving_names == ("node3",)
     assert not plan.refusals
@@ -243,7 +243,7 @@ def test_stopped_node_can_be_skipped_but_running_node_cannot() -> None:
         ((), "3.1.10", False),
     ],
 )
-def test_skipping_proxmox_node_warns_on_affected_releases(
+def test_skipping_a_proxmox_node_causes_warning_about_etc_pve_depending_on_corosync_version(
     managers: tuple[str, ...], version: str, warned: bool
 ) -> None:
     plan = plan_members(RELOADED, MemberRequest(absent=("node3",)), joined=(1, 2), version=version, managers=managers)
@@ -251,7 +251,7 @@ def test_skipping_proxmox_node_warns_on_affected_releases(
     assert any("/etc/pve" in warning for warning in plan.warnings) is warned
 
 
-def test_skipping_nodes_is_refused_if_rest_has_no_quorum() -> None:
+def test_skipping_nodes_is_refused_if_remaining_nodes_have_no_quorum() -> None:
     plan = plan_members(RELOADED, MemberRequest(absent=("node2", "node3")), joined=(1,), names=("node1",))
     assert "absent-quorum" in codes(plan)
 

@@ -69,7 +69,7 @@ def starts(snapshots: dict[str, NodeSnapshot]) -> dict[str, tuple[ServiceAction,
     return {node.name: (node.service_action, node.enable) for node in plan.nodes}
 
 
-def test_cluster_running_target_file_needs_no_action() -> None:
+def test_cluster_that_already_runs_the_target_conf_needs_no_action() -> None:
     objects = recorded("1.4.10-objctl-a")
     actions = starts({name: snapshot(name, objects=objects) for name in NAMES})
     assert set(actions.values()) == {(ServiceAction.NONE, False)}

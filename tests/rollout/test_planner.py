@@ -73,7 +73,7 @@ def running_map(data: bytes) -> dict[str, str]:
     return dict(summarize(data, DEFAULT_RELEASE).cmap)
 
 
-def test_unconfigured_nodes_get_key_and_conf_and_are_started() -> None:
+def test_unconfigured_nodes_get_authkey_and_conf_and_are_started() -> None:
     result = plan(CONF)
     assert [node.key_action for node in result.nodes] == [KeyAction.CREATE, KeyAction.COPY, KeyAction.COPY]
     assert {(node.conf_action, node.service_action, node.enable) for node in result.nodes} == {
@@ -84,7 +84,7 @@ def test_unconfigured_nodes_get_key_and_conf_and_are_started() -> None:
     assert result.report.steps[0].command.startswith("corosync-keygen")
 
 
-def test_plan_has_no_key_if_encryption_is_disabled() -> None:
+def test_plan_has_no_authkey_if_encryption_is_disabled() -> None:
     assert {node.key_action for node in plan(conf(crypto=False)).nodes} == {KeyAction.NONE}
 
 
@@ -121,7 +121,7 @@ def test_missing_corosync_is_installed_in_first_step() -> None:
     assert result.report.steps[0].nodes == ("node2",)
 
 
-def test_key_of_running_node_is_preferred_to_key_of_majority() -> None:
+def test_authkey_of_running_node_is_preferred_to_authkey_of_majority() -> None:
     snapshots = {
         "node1": snapshot("node1", CONF, key="a", running=True),
         "node2": snapshot("node2", key="b"),
@@ -133,7 +133,7 @@ def test_key_of_running_node_is_preferred_to_key_of_majority() -> None:
     assert codes(result) == ["keys-differ"]
 
 
-def test_too_short_key_is_replaced() -> None:
+def test_authkey_that_is_too_short_is_replaced() -> None:
     result = plan(CONF, {"node1": replace(snapshot("node1", key="a"), key=KeyFile(64))})
     assert result.node("node1").key_action is KeyAction.CREATE
 
@@ -169,7 +169,7 @@ def test_conf_with_subset_of_nodes_is_not_treated_as_another_cluster() -> None:
     assert actions(result) == ["reload", "reload", "start"]
 
 
-def test_changed_token_needs_a_reload() -> None:
+def test_changed_token_timeout_needs_a_reload() -> None:
     result = plan(ring_conf(extra=TOKEN), ring())
     assert set(actions(result)) == {"reload"}
     assert ("totem.token", None, "5000") in setting_changes(result)
@@ -199,7 +199,7 @@ def test_mixed_point_releases_are_not_reloaded() -> None:
     assert result.order is StartOrder.ROLLING
 
 
-def test_only_the_node_with_a_different_key_is_restarted() -> None:
+def test_only_the_node_with_a_different_authkey_is_restarted() -> None:
     result = plan(CONF, ring() | {"node2": snapshot("node2", CONF, key="other", running=True)})
     assert actions(result) == ["none", "restart", "none"]
     assert result.node("node2").key_action is KeyAction.COPY
@@ -263,7 +263,7 @@ def test_renaming_node_is_refused_while_pacemaker_runs() -> None:
 @pytest.mark.parametrize(
     ("seconds", "refused"), [((0.2, 0.2, 4.6), True), ((0.2, 0.2, 3.9), False), ((2.0, 2.0, 6.0), False)]
 )
-def test_slow_node_needs_override(seconds: tuple[float, ...], refused: bool) -> None:
+def test_plan_with_slow_node_needs_override(seconds: tuple[float, ...], refused: bool) -> None:
     snapshots = {name: replace(snapshot(name), seconds=item) for name, item in zip(NAMES, seconds, strict=True)}
     result = plan(CONF, snapshots)
     assert [(refusal.code, refusal.node, refusal.override) for refusal in result.refusals] == (
@@ -298,14 +298,14 @@ def test_different_node_lists_cause_warnings() -> None:
     assert not list(name_warnings(smaller, ["node3"]))
 
 
-def test_diff_hides_a_key_in_the_file() -> None:
+def test_plan_diff_redacts_encryption_key_stored_in_corosync_conf() -> None:
     secret = b"0123456789abcdef" * 9
     result = plan(CONF.replace(b"version: 2\n", b"version: 2\n    key: " + secret + b"\n", 1))
     assert "key: (" in result.nodes[0].diff
     assert secret.decode() not in str(result.to_json())
 
 
-def test_unmanaged_daemon_is_stopped_first() -> None:
+def test_corosync_started_outside_the_service_manager_is_replaced_by_a_restart() -> None:
     stray = replace(snapshot("node1", CONF, key="k"), running=1)
     snapshots = ring() | {"node1": stray}
     result = plan(CONF, snapshots)

@@ -64,7 +64,7 @@ def names_in(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.iterdir())
 
 
-async def test_published_file_reaches_every_node(running: Machines, pve: Path) -> None:
+async def test_conf_written_to_etc_pve_reaches_every_node(running: Machines, pve: Path) -> None:
     plan = await change(running)
     outcome = await running.apply(plan)
     assert outcome.status is RolloutStatus.DONE, outcome
@@ -76,7 +76,9 @@ async def test_published_file_reaches_every_node(running: Machines, pve: Path) -
     assert names_in(pve / "priv/lock") == []
 
 
-async def test_rollback_publishes_previous_file_with_higher_version(running: Machines, pve: Path) -> None:
+async def test_rollback_writes_previous_conf_to_etc_pve_with_higher_config_version(
+    running: Machines, pve: Path
+) -> None:
     plan = await change(running)
     running["node1"].write("refuses", "4321\n")
     outcome = await running.apply(plan)
@@ -87,7 +89,7 @@ async def test_rollback_publishes_previous_file_with_higher_version(running: Mac
     assert running.confs == {restored}
 
 
-async def test_change_is_rolled_back_if_node_gets_no_copy(
+async def test_proxmox_change_is_rolled_back_if_a_node_does_not_receive_the_new_conf(
     running: Machines, pve: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(proxmox, "COPY_LIMIT", 1.0)
@@ -98,7 +100,7 @@ async def test_change_is_rolled_back_if_node_gets_no_copy(
     assert b"4321" not in (pve / "corosync.conf").read_bytes()
 
 
-async def test_recover_finishes_change_interrupted_after_publishing(
+async def test_recover_finishes_change_interrupted_after_writing_to_etc_pve(
     running: Machines, pve: Path, directory: Directory
 ) -> None:
     plan = await change(running)

@@ -167,7 +167,7 @@ async def test_recover_does_not_restart_nodes_that_run_new_file(formed: Machines
 
 
 @pytest.mark.parametrize("undo", [False, True])
-async def test_recover_refuses_modified_files_and_forget_closes_rollout(
+async def test_recover_refuses_if_files_were_modified_and_forget_flag_closes_rollout(
     undo: bool, machines: Machines, directory: Directory
 ) -> None:
     crash_rollout(machines, "commit", "done", None)
@@ -197,7 +197,7 @@ async def test_recover_refuses_modified_files_and_forget_closes_rollout(
     assert (await machines.apply(plan)).status is RolloutStatus.DONE
 
 
-async def test_forget_closes_rollout_with_unreachable_node(machines: Machines, directory: Directory) -> None:
+async def test_rollout_can_be_forgotten_while_a_node_is_unreachable(machines: Machines, directory: Directory) -> None:
     crash_rollout(machines)
     shells = Shells({**machines, "node3": NodeUnreachableError("no route", node="node3", stage="connect")})
     with pytest.raises(NodeUnreachableError):
@@ -215,7 +215,7 @@ async def test_forget_closes_rollout_with_unreachable_node(machines: Machines, d
     assert not (await plan_forget(shells, directory)).title
 
 
-async def test_forget_closes_rollout_if_connection_drops(machines: Machines, directory: Directory) -> None:
+async def test_rollout_can_be_forgotten_even_if_connection_drops(machines: Machines, directory: Directory) -> None:
     crash_rollout(machines)
     machines["node3"].lost = True
     outcome = await forget(Shells(machines), directory)
@@ -224,7 +224,9 @@ async def test_forget_closes_rollout_if_connection_drops(machines: Machines, dir
     assert not machines.interrupted
 
 
-async def test_forget_closes_rollout_whose_generation_was_modified(machines: Machines, directory: Directory) -> None:
+async def test_rollout_can_be_forgotten_even_if_its_generation_was_modified(
+    machines: Machines, directory: Directory
+) -> None:
     crash_rollout(machines)
     (directory.generations_dir / "0001.conf").write_bytes(b"edited\n")
     with pytest.raises(FileError, match=r"0001\.conf"):

@@ -87,7 +87,9 @@ RUNNING = {
         ({"totem.transport": "udpu", "runtime.config.totem.interface.0.knet_ping_timeout": "1500"}, False),
     ],
 )
-def test_ping_timers_from_previous_token_are_detected(changed: dict[str, str], outdated: bool) -> None:
+def test_knet_ping_timers_derived_from_previous_token_timeout_are_detected_as_outdated(
+    changed: dict[str, str], outdated: bool
+) -> None:
     assert has_outdated_pings(RUNNING | changed) is outdated
 
 
@@ -130,7 +132,7 @@ PARTIAL = """echo Done; echo 'ERROR from reload: Failed to set knet ping timers(
 echo 'Errors in applying config, corosync.conf might not match the running system' >&2; exit 1"""
 
 
-async def test_busy_reload_with_exit_code_0_is_retried(formed: Machines) -> None:
+async def test_reload_is_retried_if_corosync_is_busy_even_though_exit_code_is_0(formed: Machines) -> None:
     stub_reloads(formed["node1"], BUSY, BUSY, "echo Done")
     await service.reload(formed["node1"])
     assert formed["node1"].log.count("cfgtool -R") == 3

@@ -92,7 +92,7 @@ def test_quorum_device_counts_only_while_voting(cast: int, expected: tuple[objec
 @pytest.mark.parametrize(
     ("answer", "votes"), [("3.1.7-qdevice-quorumtool-s", 2), ("3.1.7-qdevice-stopped-quorumtool-s", 0)]
 )
-def test_snapshot_reports_device_votes(answer: str, votes: int) -> None:
+def test_node_snapshot_reports_quorum_device_votes(answer: str, votes: int) -> None:
     assert parse_snapshot("node1", {"quorum": OutputSection(recorded(answer), 0)}).device_votes == votes
 
 
@@ -136,7 +136,7 @@ def test_report_lists_mixed_point_releases() -> None:
     assert "3.1.7 on node1, node2; 3.1.9 on node3" in found[0]
 
 
-def test_steps_are_ordered_and_complete() -> None:
+def test_plan_steps_are_in_order_and_show_command_risk_and_rollback() -> None:
     result = planned(ring_conf(after=RESTART), everywhere())
     steps = result.report.steps
     assert [(step.nodes, step.command) for step in steps] == [
@@ -195,6 +195,6 @@ def test_plan_includes_setting_that_only_one_daemon_loaded() -> None:
     assert any("totem.token" in sentence and "9000" in sentence for sentence in result.summary)
 
 
-def test_diff_compares_line_by_line() -> None:
+def test_conf_diff_shows_changed_lines_with_context() -> None:
     lines = diff(b"a\nb\nc\n", b"a\nB\nc\n").split("\n")
     assert lines[2:] == ["@@ -1,4 +1,4 @@", " a", "-b", "+B", " c", " "]

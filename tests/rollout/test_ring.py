@@ -51,7 +51,7 @@ def healthy(names: Sequence[str] = NAMES, /, **changes: Any) -> Ring:  # Any: th
     return ring_with([view(name, names, **changes) for name in names])
 
 
-def test_forecast_allows_stopping_one_of_three_nodes_but_not_two() -> None:
+def test_quorum_forecast_allows_stopping_one_of_three_nodes_but_not_two() -> None:
     one = forecast_stop(healthy(), ["node2"])
     assert one.keeps_quorum
     assert re.findall(r"\d+", one.sentence) == ["2", "3", "2"]
@@ -60,7 +60,7 @@ def test_forecast_allows_stopping_one_of_three_nodes_but_not_two() -> None:
     assert re.findall(r"\d+", two.sentence) == ["1", "3", "2"]
 
 
-def test_forecast_does_not_count_stopped_node() -> None:
+def test_quorum_forecast_does_not_count_stopped_node() -> None:
     left = ("node1", "node2")
     off = view("node3", running=False, members=(), quorate=False, links=())
     views = [view(name, members=left, total_votes=2) for name in left]
@@ -75,7 +75,7 @@ def test_two_nodes_keep_quorum_only_with_two_node_option() -> None:
     assert not forecast_stop(healthy(names, quorum=1), names).keeps_quorum
 
 
-def test_forecast_counts_device_only_while_it_votes() -> None:
+def test_quorum_forecast_counts_quorum_device_only_while_it_votes() -> None:
     names = ("a", "b")
     flags = ("Quorate", "Qdevice")
     cast = healthy(names, total_votes=3, expected_votes=3, quorum=2, flags=flags, device=DeviceView(votes=1))
@@ -84,14 +84,14 @@ def test_forecast_counts_device_only_while_it_votes() -> None:
     assert not forecast_stop(unannounced, ["a"]).keeps_quorum
 
 
-def test_forecast_does_not_rely_on_tie_breaker() -> None:
+def test_quorum_forecast_does_not_rely_on_auto_tie_breaker() -> None:
     names = ("a", "b", "c", "d")
     forecast = forecast_stop(healthy(names, flags=("Quorate", "AutoTieBreaker")), ["c", "d"])
     assert not forecast.keeps_quorum
     assert "breaker" in forecast.sentence
 
 
-def test_forecast_does_not_count_unknown_votes() -> None:
+def test_quorum_forecast_does_not_count_unknown_votes() -> None:
     unknown = [view("node1"), view("node2", reachable=False), view("node3", votes=None)]
     assert not forecast_stop(ring_with(unknown), ["node1"]).keeps_quorum
     assert not forecast_stop(ring_with([], quorate=False), ["node1"]).keeps_quorum
@@ -160,7 +160,7 @@ def test_rejoin_check_ignores_node_that_was_already_unreachable() -> None:
     assert find_rejoin_problem(before, before, ["node3"]).startswith("node3 ")
 
 
-def test_stop_is_refused_unless_plan_announced_quorum_loss() -> None:
+def test_stopping_a_node_is_refused_if_it_causes_quorum_loss_that_the_plan_did_not_predict() -> None:
     ring = healthy(("a", "b"))
     without = replace(ring, quorate=False)
 

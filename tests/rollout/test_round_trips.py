@@ -35,7 +35,7 @@ async def test_reload_runs_each_script_once_and_queries_ring_once(
     assert len(answers) == 1
 
 
-async def test_rollout_without_key_change_removes_and_reports_leftover_files(formed: Machines) -> None:
+async def test_rollout_without_authkey_change_removes_and_reports_leftover_files(formed: Machines) -> None:
     etc = formed["node2"].etc
     leftovers = [etc / "authkey.corotui-new-0123", etc / "corosync.conf.corotui-test-0123"]
     for path in leftovers:
@@ -48,7 +48,7 @@ async def test_rollout_without_key_change_removes_and_reports_leftover_files(for
     assert [note.node for note in notes if all(path.name in note.text for path in leftovers)] == ["node2"]
 
 
-async def test_rollout_without_key_change_creates_directories_and_keeps_conf_permissions(formed: Machines) -> None:
+async def test_rollout_without_authkey_change_creates_directories_and_keeps_conf_permissions(formed: Machines) -> None:
     node = formed["node2"]
     (node.etc / "corosync.conf").chmod(0o640)
     plan = await formed.plan(RELOADED)

@@ -107,7 +107,7 @@ def test_rollback_does_not_overwrite_modified_file(target: Path) -> None:
     assert target.read_text() == "by somebody else"
 
 
-def test_prepare_deletes_leftovers_and_creates_directories(target: Path, tmp_path: Path) -> None:
+def test_prepare_script_deletes_leftover_files_and_creates_directories(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "of a rollout that was killed")
     directory = tmp_path / "log" / "cluster"
@@ -117,7 +117,7 @@ def test_prepare_deletes_leftovers_and_creates_directories(target: Path, tmp_pat
 
 
 @pytest.mark.parametrize("script", [PREPARE, UNSTAGE], ids=lambda script: script.name)
-def test_partly_staged_key_is_deleted(target: Path, script: RemoteScript) -> None:
+def test_partly_staged_authkey_is_deleted(target: Path, script: RemoteScript) -> None:
     target.parent.mkdir()
     line = put_command(str(beside(target, STAGED_SUFFIX)), 128, 0o400, str(os.getuid()), str(os.getgid()))
     with subprocess.Popen(["/bin/sh", "-c", line], stdin=subprocess.PIPE, start_new_session=True) as process:
@@ -131,7 +131,7 @@ def test_partly_staged_key_is_deleted(target: Path, script: RemoteScript) -> Non
     assert list(target.parent.iterdir()) == []
 
 
-def test_new_key_directory_is_restricted_to_root(target: Path, tmp_path: Path) -> None:
+def test_new_authkey_directory_is_restricted_to_root(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     key = tmp_path / "keys" / "db" / "authkey"
     directories = [key.parent.parent, key.parent, tmp_path / "log"]
@@ -142,7 +142,7 @@ def test_new_key_directory_is_restricted_to_root(target: Path, tmp_path: Path) -
     assert sorted(path.name for path in tmp_path.iterdir()) == ["etc"]
 
 
-def test_keygen_fails_if_directory_is_missing(tmp_path: Path) -> None:
+def test_authkey_generation_fails_if_directory_is_missing(tmp_path: Path) -> None:
     assert sh(KEYGEN, ID, tmp_path / "keys" / "authkey", "random").returncode != 0
     assert list(tmp_path.iterdir()) == []
 
@@ -155,7 +155,7 @@ def test_checksum_of_special_file_is_reported_as_unreadable(tmp_path: Path) -> N
         assert file_scripts.parse_sums(done.stdout) == {str(tmp_path / name): "unreadable"}
 
 
-def test_unstage_deletes_only_what_rollout_created(target: Path, tmp_path: Path) -> None:
+def test_unstage_script_deletes_only_what_the_rollout_created(target: Path, tmp_path: Path) -> None:
     put(target, "old")
     put(beside(target, STAGED_SUFFIX), "new")
     created = tmp_path / "made"
@@ -173,7 +173,7 @@ def test_unstage_deletes_only_what_rollout_created(target: Path, tmp_path: Path)
     assert [path.name for path in target.parent.iterdir()] == [target.name]
 
 
-def test_keygen_creates_random_key_without_corosync_keygen(target: Path) -> None:
+def test_random_authkey_is_generated_without_corosync_keygen(target: Path) -> None:
     target.parent.mkdir()
     done = sh(KEYGEN, ID, target, "random")
     created = beside(target, STAGED_SUFFIX)

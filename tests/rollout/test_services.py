@@ -95,7 +95,9 @@ async def test_start_waits_until_votes_are_counted(running: Machines, monkeypatc
     assert outcome.healthy
 
 
-async def test_rolling_restart_is_refused_for_incompatible_unloaded_edit(running: Machines) -> None:
+async def test_rolling_restart_is_refused_if_conf_has_incompatible_edit_that_is_not_yet_loaded(
+    running: Machines,
+) -> None:
     """The file was edited on all nodes, and no daemon has loaded it."""
     situation = await take_situation(Shells(running), CLUSTER, CONF, FACTS)
     loaded = summarize(situation.inputs.conf, DEFAULT_RELEASE).cmap
@@ -193,7 +195,7 @@ async def test_recover_finishes_or_rolls_back_rolling_restart(running: Machines,
         assert commands(running["node2"]) == []
 
 
-async def test_rollback_of_stop_starts_nodes_again(running: Machines) -> None:
+async def test_rolling_back_a_stop_command_starts_the_nodes_again(running: Machines) -> None:
     crash = at(kill, "start", state="done", node="node3")
     result = await plan(running, "stop", "node3")
     with pytest.raises((KilledError, BaseExceptionGroup)):
@@ -227,7 +229,9 @@ def keys(machines: Machines) -> set[bytes]:
     return {(machine.etc / "authkey").read_bytes() for machine in machines.values()}
 
 
-async def test_key_rotation_installs_one_new_key_and_restarts_together(running: Machines, directory: Directory) -> None:
+async def test_authkey_rotation_installs_same_new_authkey_and_restarts_all_nodes_together(
+    running: Machines, directory: Directory
+) -> None:
     before = keys(running)
     running["node1"].write(
         "journal",
@@ -248,7 +252,7 @@ async def test_key_rotation_installs_one_new_key_and_restarts_together(running: 
     assert len(list(directory.generations_dir.iterdir())) == 1, "a key rotation adds no generation"
 
 
-async def test_key_rotation_without_override_changes_nothing(running: Machines) -> None:
+async def test_authkey_rotation_without_override_changes_nothing(running: Machines) -> None:
     before = running.files()
     result = await rotation(running)
     with pytest.raises(RefusedError, check=lambda error: error.codes == ("quorum",)):
@@ -256,7 +260,7 @@ async def test_key_rotation_without_override_changes_nothing(running: Machines) 
     assert running.files() == before
 
 
-async def test_key_rotation_restores_old_key_if_node_fails_to_start(running: Machines) -> None:
+async def test_authkey_rotation_restores_old_authkey_if_node_fails_to_start(running: Machines) -> None:
     before = running.files()
     result = await rotation(running)
     running["node3"].write("no-start")
@@ -265,7 +269,7 @@ async def test_key_rotation_restores_old_key_if_node_fails_to_start(running: Mac
     assert running.files() == before
 
 
-async def test_key_rotation_is_refused_without_encryption(running: Machines) -> None:
+async def test_authkey_rotation_is_refused_if_encryption_is_disabled(running: Machines) -> None:
     plain = b"\n".join(line for line in CONF.split(b"\n") if b"crypto_" not in line)
     for machine in running.values():
         (machine.etc / "corosync.conf").write_bytes(plain)
@@ -275,7 +279,7 @@ async def test_key_rotation_is_refused_without_encryption(running: Machines) -> 
 
 
 @pytest.mark.parametrize("stopped", [["node3"], ["node1", "node2", "node3"]])
-async def test_key_rotation_is_refused_if_any_node_is_stopped(running: Machines, stopped: list[str]) -> None:
+async def test_authkey_rotation_is_refused_if_any_node_is_stopped(running: Machines, stopped: list[str]) -> None:
     """The cluster could not become complete, so the rotation and its rollback would restart all daemons twice."""
     for name in stopped:
         shutil.rmtree(running[name].root / "proc")
@@ -288,7 +292,7 @@ async def test_key_rotation_is_refused_if_any_node_is_stopped(running: Machines,
         await running.apply(result, allow={Override.QUORUM})
 
 
-async def test_key_rotation_requires_every_node_to_be_reachable(running: Machines) -> None:
+async def test_authkey_rotation_requires_every_node_to_be_reachable(running: Machines) -> None:
     unreachable = NodeUnreachableError("no answer", node="node3", stage="connect")
     shells = Shells({**running, "node3": unreachable})
     known = {name: facts(name) for name in ("node1", "node2")}

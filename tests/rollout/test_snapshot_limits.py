@@ -26,7 +26,7 @@ def fake_node(hung: str = "", conf: bytes = b"") -> FakeShell:
     return FakeShell(answer)
 
 
-async def test_timeout_in_required_section_raises_with_tool_name() -> None:
+async def test_timeout_in_required_snapshot_section_raises_error_that_names_the_tool() -> None:
     with pytest.raises(WorkError, match=r"\btool\b"):
         await take_snapshot(fake_node("service"), key_path="/etc/corosync/authkey")
 

@@ -85,7 +85,7 @@ async def test_authkey_never_appears_in_events_commands_or_local_files(
             assert all(form not in data for data in [reported, commands, *written])
 
 
-async def test_key_of_majority_is_distributed(machines: Machines) -> None:
+async def test_authkey_held_by_majority_of_nodes_is_distributed(machines: Machines) -> None:
     for name, byte in (("node1", b"a"), ("node2", b"b"), ("node3", b"b")):
         (machines[name].etc / "authkey").write_bytes(byte * 256)
         (machines[name].etc / "authkey").chmod(0o400)
@@ -159,7 +159,7 @@ async def test_failed_first_start_is_rolled_back(machines: Machines) -> None:
     assert not any((machine.root / "enabled").exists() for machine in machines.values())
 
 
-async def test_key_only_change_leaves_no_temporary_file(formed: Machines) -> None:
+async def test_rollout_that_changes_only_the_authkey_leaves_no_temporary_file(formed: Machines) -> None:
     key = formed["node3"].etc / "authkey"
     key.chmod(0o600)
     key.write_bytes(b"x" * 256)
@@ -296,7 +296,7 @@ async def test_stop_request_during_commit_completes_change(machines: Machines) -
     assert all(machine.running for machine in machines.values())
 
 
-async def test_cancelled_rollout_continues_to_safe_point(machines: Machines) -> None:
+async def test_cancelled_rollout_continues_until_it_can_stop_safely(machines: Machines) -> None:
     plan = await machines.plan()
     before = machines.files()
     reached = asyncio.Event()

@@ -173,7 +173,9 @@ async def test_reload_failure_is_detected_in_logfile_without_syslog(machines: Ma
     assert machines.confs == {logging}
 
 
-async def test_rollback_restarts_node_that_reload_isolated(formed: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rollback_restarts_node_that_was_isolated_by_the_reload(
+    formed: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The node uses a different encryption from the others, so it does not receive their reload."""
     plan = await formed.plan(RELOADED, ring_limit=0.5)
     apart = formed["node3"]

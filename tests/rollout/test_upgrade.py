@@ -262,7 +262,7 @@ async def test_previous_packages_are_restored_on_node_that_fails_to_start(
     assert commands(running["node2"]) == []
 
 
-async def test_upgraded_node_is_not_rolled_back_if_quorum_needs_it(
+async def test_upgraded_node_is_not_rolled_back_if_its_vote_is_needed_for_quorum(
     running: Machines, swapped: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """node3 fails while node2 is upgraded. Stopping node2 for a rollback would leave node1 without quorum."""
@@ -333,7 +333,7 @@ def test_service_is_masked_while_packages_change() -> None:
     assert "/var/lib/corotui/kept/corosync.deb /var/lib/corotui/kept/libcfg7.deb" in swap.rollback_line
 
 
-async def test_package_manager_without_rollback_is_refused() -> None:
+async def test_upgrade_is_refused_if_package_manager_cannot_roll_back() -> None:
     suse = NodeFacts(node="a", taken_at=1.0, os=Os(id="sles", package_tool="zypper"))
     with pytest.raises(RefusedError, match="zypper"):
         await query_versions(suse, FakeShell(always(b""), "a"))

@@ -141,7 +141,9 @@ async def test_upload_checksum_mismatch_prevents_installation(directory: Directo
     assert not any(node.commands_with("setsid") for node in node_shells.values())
 
 
-async def test_failed_node_is_rolled_back_and_others_keep_packages(directory: Directory) -> None:
+async def test_failed_install_is_rolled_back_on_that_node_and_other_nodes_keep_new_packages(
+    directory: Directory,
+) -> None:
     snapshots = chain([STATE], repeat((0, "libc6 2.36\ncorotui-libqb 2.0.6-0corotui1\n")))
     node_shells = make_shells({"b": [failed("--reinstall"), (SNAPSHOT[0], lambda: next(snapshots))]})
     with pytest.raises(WorkError) as error:
@@ -176,7 +178,7 @@ async def test_failed_verification_reports_node_and_output(directory: Directory)
     assert error.value.node == "c"
 
 
-async def test_cancel_waits_for_package_manager_then_rolls_back(directory: Directory) -> None:
+async def test_cancelled_install_waits_for_package_manager_then_rolls_back(directory: Directory) -> None:
     node_shells = make_shells()
     gate = asyncio.Event()
     reached = {name: asyncio.Event() for name in NAMES}
@@ -385,7 +387,7 @@ def test_restore_removes_added_and_reinstalls_removed_packages() -> None:
     assert to_reinstall == {"libqb100": "2.0.6-2"}
 
 
-def test_restore_keeps_later_changes_by_others() -> None:
+def test_package_restore_keeps_changes_that_others_made_after_the_install() -> None:
     before = PackageBaseline("a", "deb", BEFORE, ("corotui-libqb",), after=AFTER)
     later = {**AFTER, "vim": "9", "libc6": "2.37"}
     del later["pacemaker"]

@@ -198,7 +198,7 @@ def test_commands_never_disable_repository_signature_checks(manager: PackageMana
         assert not any(word in line.lower() for line in lines)
 
 
-def test_error_summary_starts_with_unsigned_package() -> None:
+def test_error_summary_starts_with_the_line_about_the_unsigned_package() -> None:
     """With localpkg_gpgcheck=1, dnf rejects unsigned packages and identifies them on a line without "Error"."""
     line = "Package libqb-2.0.8-1.x86_64.rpm is not signed"
     assert error_summary(f"Downloading Packages:\n{line}\nError: GPG check FAILED\n").startswith(line)

@@ -36,7 +36,7 @@ def lines(job: Job) -> dict[str, str]:
     return {step.name: step.command for step in build_steps(job, 4)}
 
 
-def test_job_key_changes_with_every_build_input() -> None:
+def test_build_job_cache_key_changes_if_any_build_input_changes() -> None:
     libqb, _, corosync = jobs_for()
     others = [
         jobs_for(form="prefix")[0],
@@ -101,7 +101,7 @@ def test_older_release_series_get_compatibility_flags() -> None:
     assert "xmlconf" not in line
 
 
-def test_rpm_build_of_older_series_gets_fcommon() -> None:
+def test_rpm_build_of_older_release_series_uses_fcommon_compiler_flag() -> None:
     """rpmbuild runs configure again with the distribution's flags."""
     flags = "optflags %(rpm --eval %%{optflags}) -fcommon"
     assert flags in lines(jobs_for("2.4.4", "rpm")[1])["make"]

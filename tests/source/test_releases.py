@@ -32,7 +32,7 @@ def test_manifest_releases_are_complete_and_unique() -> None:
     assert len(names) == len(read_manifest().releases)
 
 
-def test_manifest_sets_refer_to_releases_with_checksums() -> None:
+def test_release_sets_in_manifest_refer_to_releases_with_checksums() -> None:
     for corosync, versions in read_manifest().sets.items():
         assert read_manifest().find("corosync", corosync) is not None
         for component, version in versions.items():
@@ -125,7 +125,7 @@ def test_user_supplied_archive_overrides_manifest() -> None:
     assert select_releases(read_manifest(), "3.1.7", [own])[-1].version == "3.1.7"
 
 
-def test_select_releases_prefers_requested_version_then_first_archive() -> None:
+def test_select_releases_prefers_requested_version_and_otherwise_first_supplied_archive() -> None:
     own = [
         own_release(f"/srv/{name}.tar.gz", SUM)
         for name in ("corosync-3.1.99", "libqb-2.0.99", "corosync-1.4.2", "libqb-2.0.1")
@@ -148,13 +148,13 @@ def test_unknown_release_error_suggests_archive_option() -> None:
     "source",
     ["corosync.tar.gz", "http://x/evil-1.0.tar.gz", "corosync-3.1.7.zip", "corosync-3.1.7.tar.gz/..", "", "3.1.7"],
 )
-def test_own_release_rejects_invalid_file_name(source: str) -> None:
+def test_user_supplied_archive_with_invalid_file_name_is_rejected(source: str) -> None:
     with pytest.raises(UsageError):
         own_release(source, SUM)
 
 
 @pytest.mark.parametrize("sum_", ["", "abc", "z" * 64, SUM + "00"])
-def test_own_release_rejects_invalid_checksum(sum_: str) -> None:
+def test_user_supplied_archive_with_invalid_checksum_is_rejected(sum_: str) -> None:
     with pytest.raises(UsageError):
         own_release("corosync-3.1.7.tar.gz", sum_)
 

@@ -127,7 +127,7 @@ async def test_password_prompt_pauses_the_start_timeout(monkeypatch: pytest.Monk
     assert (await Node(b"PROMPT", b"BEGUN", ask=Slow(sudo_passwords=["one"])).run("true", privileged=True)).ok
 
 
-async def test_accepted_sudo_password_is_kept_for_its_node() -> None:
+async def test_sudo_password_accepted_by_a_node_is_cached_for_that_node() -> None:
     operator = Operator(sudo_passwords=["one", "two"])
     node = Node(b"PROMPT", b"BEGUN" + b"PROMPT", ask=operator)
     for name in ("node1", "node2"):
@@ -167,7 +167,7 @@ def run_wrapped(run: CommandRun, shell: str = "sh", stdin: bytes = b"") -> subpr
 
 @pytest.mark.parametrize("shell", [name for name in ("sh", "dash", "bash", "zsh", "fish") if shutil.which(name)])
 @pytest.mark.parametrize("seconds", [None, 5.0])
-async def test_wrapper_works_in_every_login_shell(shell: str, seconds: float | None) -> None:
+async def test_command_wrapper_works_in_every_login_shell(shell: str, seconds: float | None) -> None:
     run = CommandRun("echo 'out  put'; cat; exit 3", False, seconds)
     done = run_wrapped(run, shell, b"input")
     assert done.returncode == 3
@@ -182,7 +182,7 @@ async def test_merged_output_keeps_its_order() -> None:
 
 @given(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=40))
 @settings(max_examples=40)
-async def test_wrapper_preserves_quoted_words(word: str) -> None:
+async def test_command_wrapper_preserves_quoted_words(word: str) -> None:
     run = CommandRun(command("printf", "%s", word), False, 9.0)
     assert run_wrapped(run).stdout == run.sentinel + b"\n" + word.encode()
 

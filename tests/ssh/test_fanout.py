@@ -90,7 +90,7 @@ async def test_gather_or_raise_cancels_the_rest_after_the_first_error() -> None:
     assert cancelled.is_set()
 
 
-async def test_repeated_cancellation_waits_for_the_safe_point() -> None:
+async def test_repeatedly_cancelled_task_still_runs_until_it_can_stop_safely() -> None:
     started, stopped, release, ended = (asyncio.Event() for _ in range(4))
 
     async def work() -> None:

@@ -80,7 +80,7 @@ def test_journal_filter_uses_only_trusted_fields() -> None:
 
 
 @pytest.mark.parametrize(("name", "answer", "code"), [("corosync", "answered", 0), ("other", "(CS_ERR_LIBRARY)", 1)])
-async def test_tool_runs_only_while_the_daemon_is_running(
+async def test_corosync_tool_is_run_only_while_the_daemon_is_running(
     proc: Path, tmp_path: Path, name: str, answer: str, code: int
 ) -> None:
     tool = tmp_path / "corosync-cmapctl"

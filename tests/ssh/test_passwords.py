@@ -126,7 +126,7 @@ async def test_password_is_cached_but_one_time_code_is_not(tmp_path: Path, accou
     assert received == ["right", "123456"] * 2
 
 
-async def test_declined_password_is_not_prompted_again_by_next_authentication_method(tmp_path: Path) -> None:
+async def test_declined_password_prompt_is_not_repeated_by_next_authentication_method(tmp_path: Path) -> None:
     operator = Operator(host_keys=True)
     connector = ShellConnector(tmp_path / "known_hosts", "none", CachedPrompts(operator))
     received: list[str] = []

@@ -56,7 +56,7 @@ async def test_concurrent_prompts_appear_one_at_a_time() -> None:
     assert {kind: kinds.count(kind) for kind in kinds} == {"password": 5, "sudo": 1, "passphrase": 1, "host key": 1}
 
 
-async def test_accepted_host_key_is_cached_and_a_different_key_prompts_again() -> None:
+async def test_accepted_host_key_is_cached_and_a_different_host_key_causes_a_new_prompt() -> None:
     operator = Operator(host_keys=True)
     prompts = CachedPrompts(operator)
     for _ in range(2):
@@ -76,7 +76,7 @@ async def test_sudo_password_is_not_sent_to_a_node_that_the_prompt_did_not_list(
     assert operator.asked == [("sudo", "n1", "eva", "n2"), ("sudo", "n3", "eva")]
 
 
-async def test_unshared_sudo_password_is_used_on_one_node_only() -> None:
+async def test_sudo_password_is_used_on_one_node_only_if_user_declines_to_share_it() -> None:
     operator = Operator(sudo_passwords=["one", "two", "three"], shares_sudo=False)
     prompts = prompts_for(operator, 3)
     assert [await sudo(prompts, node) for node in ("n1", "n2", "n3") * 2] == ["one", "two", "three"] * 2
@@ -113,7 +113,7 @@ async def test_nodes_keep_their_own_sudo_passwords() -> None:
     assert operator.asked == [("sudo", "n1", "eva", "n2"), ("sudo", "n2", "eva")]
 
 
-async def test_accepted_sudo_password_does_not_wait_for_another_prompt() -> None:
+async def test_cached_sudo_password_is_returned_while_another_prompt_is_open() -> None:
     class Away(Operator):
         async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
             asked.set()
@@ -132,7 +132,7 @@ async def test_accepted_sudo_password_does_not_wait_for_another_prompt() -> None
     question.cancel()
 
 
-async def test_mistyped_password_prompts_once_more_for_all_nodes() -> None:
+async def test_mistyped_password_causes_one_more_prompt_for_all_nodes() -> None:
     operator = Operator(sudo_passwords=["typo", "right"])
     prompts = prompts_for(operator, 4)
     names = [f"n{number}" for number in range(1, 5)]

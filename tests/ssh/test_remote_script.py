@@ -68,7 +68,7 @@ async def test_sections_are_returned_separately() -> None:
     assert re.match(rb"unset mark; mark=corotui-[0-9a-f]{16}\n", request.stdin or b"")
 
 
-async def test_output_without_sections_raises_with_that_output() -> None:
+async def test_script_output_without_sections_raises_error_that_includes_the_output() -> None:
     shell = FakeShell(always(b"This account \x1b[1mis disabled\n"))
     with pytest.raises(WorkError) as caught:
         await script("section one true").run(shell)

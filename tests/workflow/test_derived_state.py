@@ -151,7 +151,7 @@ def kind(state: WorkflowState) -> tuple[ActionKind, bool]:
     return action.kind, not action.reason
 
 
-def test_main_action_of_nodes_step_is_connect_until_connected_and_then_next() -> None:
+def test_main_action_of_nodes_step_changes_from_connect_to_next_once_nodes_are_connected() -> None:
     assert kind(workflow_state(live=False, known=False)) == (ActionKind.DISCOVER, True)
     assert main_action(workflow_state(live=False, known=False)).label == "Connect to 3 nodes"
     assert kind(workflow_state()) == (ActionKind.NEXT, True)
@@ -194,7 +194,7 @@ def test_missing_corosync_makes_install_the_main_action() -> None:
     assert kind(at(Step.SOFTWARE)) == (ActionKind.NEXT, True)
 
 
-def test_source_install_plan_lists_nodes_whose_stopped_corosync_is_replaced() -> None:
+def test_source_install_plan_lists_nodes_where_installed_corosync_will_be_replaced() -> None:
     nodes = [
         replace(node, facts=facts(node.name, corosync=version, running=running))
         for node, version, running in zip(workflow_state().nodes, ("", "3.1.7", "3.1.7"), (0, 0, 1), strict=True)
@@ -213,7 +213,7 @@ def test_main_action_of_network_step_selects_recommended_links() -> None:
     assert kind(at(Step.NETWORK, conf=b"x")) == (ActionKind.NEXT, True)
 
 
-def test_main_action_of_configuration_step_is_save_until_saved_and_then_next() -> None:
+def test_main_action_of_configuration_step_changes_from_save_to_next_once_conf_is_saved() -> None:
     assert kind(at(Step.CONFIGURATION)) == (ActionKind.SAVE_CONF, False)
     assert kind(at(Step.CONFIGURATION, proposed_conf=b"x")) == (ActionKind.SAVE_CONF, True)
     assert kind(at(Step.CONFIGURATION, conf=b"x")) == (ActionKind.NEXT, True)
@@ -221,7 +221,7 @@ def test_main_action_of_configuration_step_is_save_until_saved_and_then_next() -
     assert kind(at(Step.CONFIGURATION, conf=b"x", findings_by_step=broken)) == (ActionKind.NEXT, False)
 
 
-def test_main_action_of_rollout_step_is_apply_or_next_if_plan_is_empty() -> None:
+def test_main_action_of_rollout_step_is_apply_unless_plan_is_empty() -> None:
     written = plan(summary=("corosync.conf is written on node1.",))
     action = main_action(at(Step.ROLLOUT, conf=b"x", plan=written))
     assert (action.kind, action.reason) == (ActionKind.APPLY, "")

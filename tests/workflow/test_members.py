@@ -207,7 +207,9 @@ async def test_readded_node_gets_its_previous_nodeid(ring: Workflow, directory: 
     assert states(directory)["node3"] is MemberState.MEMBER
 
 
-async def test_adding_node_suggests_qdevice_command(ring: Workflow, directory: Directory) -> None:
+async def test_adding_node_to_cluster_with_quorum_device_suggests_qdevice_add_command(
+    ring: Workflow, directory: Directory
+) -> None:
     ring.members.propose_removal("node3")
     await rolled_out(ring)
     directory.write_conf(with_device(directory.read_conf()))

@@ -27,7 +27,7 @@ def set_node_files(*files: bytes | None, down: tuple[str, ...] = ()) -> None:
     use(connect=FakeConnections(down=down), gather_facts=gatherer(lambda name: facts(name, conf=held[name])))
 
 
-def test_pull_copies_file_exactly_and_can_be_undone(run: CommandLine, path: Path) -> None:
+def test_pull_copies_conf_from_node_exactly_and_can_be_undone(run: CommandLine, path: Path) -> None:
     set_node_files(THEIRS, THEIRS, None)  # node3 has no file yet
     output = run("pull", path.parent).out
     assert all(value in output for value in ("totem.token", "3000", "5000"))
@@ -38,7 +38,7 @@ def test_pull_copies_file_exactly_and_can_be_undone(run: CommandLine, path: Path
     assert path.read_bytes() == OURS
 
 
-def test_pull_requires_source_if_files_differ(run: CommandLine, path: Path) -> None:
+def test_pull_requires_source_node_if_conf_differs_between_nodes(run: CommandLine, path: Path) -> None:
     set_node_files(OURS, THEIRS, OURS)
     error = run("pull", path.parent, code=4).err
     assert all(value in error for value in ("node1 and node3", "node2", "--from"))

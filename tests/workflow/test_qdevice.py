@@ -82,7 +82,7 @@ async def test_stop_request_does_not_interrupt_rollback(
 
 
 @pytest.mark.parametrize("undone", [True, False])
-async def test_every_error_includes_rollback_result(
+async def test_every_error_of_failed_qdevice_change_includes_the_rollback_result(
     undone: bool, workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     errors = [WorkError("no", node="node1", next_step="Look there."), WorkError("no", node="node2")]
@@ -104,7 +104,7 @@ async def began_certificates(run: JournaledRun, *_: object) -> None:
 
 
 @pytest.mark.parametrize("undone", [True, False])
-async def test_refusal_mentions_rollback_only_if_it_failed(
+async def test_refusal_of_qdevice_change_mentions_rollback_only_if_rollback_failed(
     undone: bool, workflow: Workflow, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     refusal = RefusedError("the port is closed", changed="The cluster was not changed.", next_step="Open it.")
@@ -118,7 +118,7 @@ async def test_refusal_mentions_rollback_only_if_it_failed(
     assert caught.value.next_step == "Open it."
 
 
-async def test_failed_removal_restarts_device_while_holding_locks(
+async def test_failed_qdevice_removal_restarts_the_device_while_nodes_are_still_locked(
     workflow: Workflow, machines: dict[str, Machine], directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     locked: list[bool] = []

@@ -109,7 +109,7 @@ async def test_progress_table_updates_during_rollout(workflow: Workflow) -> None
     assert seen == {"stage", "test", "commit", "start", "ring"}
 
 
-async def test_second_setup_has_nothing_to_do(workflow: Workflow) -> None:
+async def test_running_setup_a_second_time_changes_nothing(workflow: Workflow) -> None:
     first = await planned_setup(workflow)
     assert first.proposed_conf is not None
     assert not first.is_empty
@@ -314,7 +314,9 @@ async def test_rolling_back_interrupted_restore_reverts_conf_in_directory(
     assert later.state.plan.is_empty
 
 
-async def test_follow_shows_rollout_of_another_process(workflow: Workflow, directory: Directory) -> None:
+async def test_workflow_shows_progress_of_rollout_run_by_another_process(
+    workflow: Workflow, directory: Directory
+) -> None:
     with Journal(directory) as journal:
         with directory.lock():
             run = journal.begin("Rollout to 3 nodes", {})
@@ -334,7 +336,7 @@ async def test_follow_shows_rollout_of_another_process(workflow: Workflow, direc
     assert ended.cells["stage"]["node1"].state is ProgressState.DONE
 
 
-async def test_source_install_locks_each_node_and_is_verified(
+async def test_source_install_runs_with_all_nodes_locked_and_its_result_is_verified(
     directory: Directory, machines: dict[str, Machine]
 ) -> None:
     locked: list[str] = []
@@ -458,7 +460,9 @@ async def test_nodes_stay_locked_across_all_remedies(workflow: Workflow, machine
     assert not (machines["node1"].root / "run/corotui/lock").exists(), "no remedy targets this node"
 
 
-async def test_inline_key_is_stored_only_in_private_files(workflow: Workflow, directory: Directory) -> None:
+async def test_encryption_key_in_corosync_conf_is_stored_only_in_private_files(
+    workflow: Workflow, directory: Directory
+) -> None:
     key = Secret("inline key", secrets.token_urlsafe(150).encode())
     await workflow.nodes.discover()
     conf = workflow.edit.propose_conf()
@@ -483,7 +487,7 @@ def give_different_keys(machines: dict[str, Machine]) -> None:
         (machine.etc / "authkey").chmod(0o400)
 
 
-async def test_yes_flag_does_not_authorize_replacing_keys(workflow: Workflow, machines: dict[str, Machine]) -> None:
+async def test_yes_flag_does_not_authorize_replacing_authkeys(workflow: Workflow, machines: dict[str, Machine]) -> None:
     give_different_keys(machines)
     with pytest.raises(RefusedError) as caught:
         await rolled_out(workflow)
@@ -492,7 +496,7 @@ async def test_yes_flag_does_not_authorize_replacing_keys(workflow: Workflow, ma
     assert len(on_machines(machines, "authkey")) == 3
 
 
-async def test_chosen_key_is_distributed_and_choice_applies_to_one_rollout_only(
+async def test_chosen_authkey_is_distributed_and_choice_applies_to_one_rollout_only(
     workflow: Workflow, machines: dict[str, Machine]
 ) -> None:
     give_different_keys(machines)
@@ -503,7 +507,9 @@ async def test_chosen_key_is_distributed_and_choice_applies_to_one_rollout_only(
     assert workflow.state.plan_options.key == KeyChoice(), "the choice applies to one rollout only"
 
 
-async def test_approval_is_invalid_if_key_changes(workflow: Workflow, machines: dict[str, Machine]) -> None:
+async def test_plan_approval_becomes_invalid_if_an_authkey_changes(
+    workflow: Workflow, machines: dict[str, Machine]
+) -> None:
     give_different_keys(machines)
     preview = await planned_setup(workflow)
     (machines["node3"].etc / "authkey").unlink()
@@ -514,7 +520,7 @@ async def test_approval_is_invalid_if_key_changes(workflow: Workflow, machines: 
     assert on_machines(machines, "authkey") == {b"1" * 256, b"2" * 256}
 
 
-def test_unknown_key_source_is_rejected(workflow: Workflow) -> None:
+def test_unknown_authkey_source_is_rejected(workflow: Workflow) -> None:
     with pytest.raises(UsageError, match="node9"):
         workflow.edit.set_plan_options(PlanOptions(KeyChoice("node9")))
 

@@ -37,7 +37,7 @@ def in_database(directory: Directory) -> list[object]:
     ]
 
 
-def test_undo_restores_exact_bytes_and_keeps_key_in_private_file(directory: Directory) -> None:
+def test_undo_restores_exact_conf_and_keeps_its_encryption_key_in_a_private_file(directory: Directory) -> None:
     store = SavedSession(directory)
     with closing(directory.open_database()):  # keeps the written data in the write-ahead log
         for conf in (None, CONF, b""):
@@ -68,7 +68,7 @@ def test_missing_undo_file_raises_and_next_undo_succeeds(directory: Directory) -
     assert store.pop_conf() == (True, b"1")
 
 
-def test_facts_and_journal_contain_no_key(directory: Directory) -> None:
+def test_saved_facts_and_journal_do_not_contain_the_encryption_key(directory: Directory) -> None:
     store = SavedSession(directory)
     text = CONF.decode("latin-1")
     with closing(directory.open_database()), Journal(directory) as journal:
@@ -80,7 +80,7 @@ def test_facts_and_journal_contain_no_key(directory: Directory) -> None:
         assert record.plan["nodes"][0]["conf"].startswith("totem {\r\n\tkey: (left out)\n\tversion: 2\n}")
 
 
-def test_migration_moves_stored_key_to_private_files(directory: Directory) -> None:
+def test_migration_moves_stored_encryption_key_to_private_files(directory: Directory) -> None:
     connect(directory.state_dir / "state.db", {"walk": STATE_TABLES["walk"][:1]}).close()
     with closing(sqlite3.connect(directory.state_dir / "state.db")) as database, database:
         database.execute("INSERT INTO conf_before (conf) VALUES (?)", (CONF * 50,))

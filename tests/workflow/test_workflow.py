@@ -117,7 +117,7 @@ def test_save_refuses_to_overwrite_concurrent_edit(directory: Directory) -> None
     assert workflow.state.conf == b"theirs\n"
 
 
-def test_undo_discards_proposal_before_restoring_file(workflow: Workflow) -> None:
+def test_undo_discards_proposed_conf_first_and_restores_previous_file_on_next_call(workflow: Workflow) -> None:
     workflow.edit.save_conf(b"one\n")
     workflow.edit.save_conf(b"two\n")
     workflow.update(proposed_conf=b"proposed\n")

@@ -34,7 +34,7 @@ def test_directory_without_journal_has_no_interrupted_change(directory: Director
 @pytest.mark.parametrize(
     ("state", "interrupted"), [(None, True), (RunState.OPEN, True), (RunState.DONE, False), (RunState.UNDONE, False)]
 )
-def test_interrupted_change_has_last_step_and_host(
+def test_interrupted_qdevice_change_records_its_last_step_and_qnetd_host(
     directory: Directory, state: RunState | None, interrupted: bool
 ) -> None:
     begin(directory, state=state)
@@ -51,7 +51,7 @@ def test_only_newest_change_is_reported_as_interrupted(directory: Directory) -> 
     assert interrupted_change(directory) is None
 
 
-def test_change_is_not_interrupted_while_directory_is_locked(directory: Directory) -> None:
+def test_qdevice_change_is_not_reported_as_interrupted_while_directory_is_locked(directory: Directory) -> None:
     begin(directory)
     with directory.lock():
         assert interrupted_change(directory) is None
@@ -59,7 +59,7 @@ def test_change_is_not_interrupted_while_directory_is_locked(directory: Director
     assert interrupted_change(directory) is None
 
 
-def test_change_is_not_interrupted_while_its_process_is_alive(
+def test_qdevice_change_is_not_reported_as_interrupted_while_its_process_is_alive(
     directory: Directory,
 ) -> None:
     begin(directory)

@@ -112,7 +112,9 @@ def test_incompatible_options_are_removed_or_refused() -> None:
     st.sampled_from(list(Algorithm)),
     st.sampled_from(["", "  wait_for_all: 1\n", "  # a comment\n", "  two_node: 0\n"]),
 )
-def test_adding_then_removing_device_restores_file(nodes: int, algorithm: Algorithm, quorum: str) -> None:
+def test_adding_then_removing_quorum_device_restores_original_conf(
+    nodes: int, algorithm: Algorithm, quorum: str
+) -> None:
     before = conf(nodes, quorum if nodes != 2 else "  two_node: 1\n")
     added = with_device(before, "arbiter", algorithm).data
     assert with_device(added, "arbiter", algorithm).data == added
@@ -186,7 +188,7 @@ def test_qnetd_host_is_not_mistaken_for_a_node_with_the_same_docker_or_nat_addre
     raise_if_host_refused(replace(arbiter, facts=own), nodes, "db")
 
 
-def test_steps_are_ordered_to_keep_quorum() -> None:
+def test_steps_to_add_or_remove_quorum_device_are_ordered_to_keep_quorum() -> None:
     result = with_device(conf(3), "arbiter", Algorithm.LMS)
     after = quorum_of(result.data, DEFAULT_RELEASE, 3)
     names = ("node1", "node2", "node3")

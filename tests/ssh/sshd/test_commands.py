@@ -104,7 +104,7 @@ async def test_output_of_shell_startup_files_is_ignored(factory: ConnectionFacto
 
 
 @pytest.mark.parametrize(("allowed", "sessions"), [(2, 6), (10, 30)])
-async def test_commands_wait_for_a_free_session_at_max_sessions(
+async def test_commands_wait_for_a_free_session_if_sshd_session_limit_is_reached(
     factory: ConnectionFactory, own_sshd: Sshd, allowed: int, sessions: int
 ) -> None:
     own_sshd.extra = f"MaxSessions {allowed}\n"

@@ -99,7 +99,7 @@ async def test_changed_host_key_is_refused_without_a_prompt(
     assert factory.known_hosts.read_text() == before
 
 
-async def test_different_key_type_counts_as_a_changed_key(
+async def test_host_key_of_different_type_counts_as_a_changed_host_key(
     factory: ConnectionFactory, fresh: Sshd, tmp_path: Path
 ) -> None:
     ecdsa = public(make_key(tmp_path / "ecdsa", "ecdsa"))
@@ -110,7 +110,7 @@ async def test_different_key_type_counts_as_a_changed_key(
     assert nothing_was_sent(fresh)
 
 
-async def test_known_key_type_is_preferred(factory: ConnectionFactory, tmp_path: Path) -> None:
+async def test_host_key_type_listed_in_known_hosts_is_preferred(factory: ConnectionFactory, tmp_path: Path) -> None:
     with running(Sshd(tmp_path / "two", kinds=("ed25519", "ecdsa"))) as server:
         factory.know(server.known(1))
         await factory.assert_connects(server.node())
@@ -129,7 +129,7 @@ async def test_user_known_hosts_file_is_used(factory: ConnectionFactory, sshd: S
     assert not factory.known_hosts.exists()
 
 
-async def test_different_key_for_port_22_is_not_a_changed_key(
+async def test_host_key_known_for_port_22_does_not_make_host_key_on_another_port_count_as_changed(
     factory: ConnectionFactory, sshd: Sshd, other_key: str
 ) -> None:
     factory.know(f"127.0.0.1 {other_key}")
@@ -205,7 +205,9 @@ async def test_strict_host_key_checking_refuses_without_a_prompt(factory: Connec
 
 
 @pytest.mark.parametrize("rule", ["no", "off", "accept-new", "ask"])
-async def test_lenient_host_key_settings_still_prompt(factory: ConnectionFactory, fresh: Sshd, rule: str) -> None:
+async def test_user_is_prompted_for_unknown_host_key_despite_lenient_ssh_configuration(
+    factory: ConnectionFactory, fresh: Sshd, rule: str
+) -> None:
     factory.config.write_text(f"StrictHostKeyChecking {rule}\n")
     operator = Operator()
     with pytest.raises(HostKeyError, match="not accepted"):
@@ -213,7 +215,7 @@ async def test_lenient_host_key_settings_still_prompt(factory: ConnectionFactory
     assert len(operator.asked) == 1
 
 
-async def test_certificate_from_an_unknown_ca_falls_back_to_the_plain_key(
+async def test_plain_host_key_is_checked_if_host_certificate_is_from_an_unknown_ca(
     factory: ConnectionFactory, certified: Sshd, other_key: str
 ) -> None:
     factory.know(f"@cert-authority * {other_key}", certified.known())

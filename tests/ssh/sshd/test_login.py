@@ -44,7 +44,7 @@ def authorize(sshd: Sshd, key: Path) -> Path:
     return key
 
 
-async def test_login_with_the_key_from_cluster_toml(factory: ConnectionFactory, sshd: Sshd) -> None:
+async def test_login_uses_the_ssh_key_from_cluster_toml(factory: ConnectionFactory, sshd: Sshd) -> None:
     shell = await factory.shell(sshd.node())
     assert (await shell.run("id -un")).text.strip() == USER
     assert factory.states() == ["connecting", "connected"]
@@ -89,18 +89,20 @@ async def test_editing_node_address_while_connecting_connects_to_the_new_address
     assert factory.states("a") == ["connecting", "connecting", "connected"]
 
 
-async def test_login_with_a_default_key(factory: ConnectionFactory, sshd: Sshd, tmp_path: Path) -> None:
+async def test_login_succeeds_with_a_default_ssh_key(factory: ConnectionFactory, sshd: Sshd, tmp_path: Path) -> None:
     (tmp_path / "home" / ".ssh" / "id_ed25519").symlink_to(sshd.key)
     await factory.assert_connects(sshd.node(key=None))
 
 
-async def test_wrong_passphrase_prompts_again(factory: ConnectionFactory, sshd: Sshd, locked: Path) -> None:
+async def test_user_is_prompted_again_after_wrong_passphrase(
+    factory: ConnectionFactory, sshd: Sshd, locked: Path
+) -> None:
     operator = Operator(passphrases=["wrong", "open sesame"])
     await factory.assert_connects(sshd.node(key=str(locked)), operator)
     assert operator.asked == [("passphrase", str(locked))] * 2
 
 
-async def test_login_with_a_pem_key_without_a_public_key_file(
+async def test_login_succeeds_with_a_pem_private_key_that_has_no_public_key_file(
     factory: ConnectionFactory, sshd: Sshd, tmp_path: Path
 ) -> None:
     key = authorize(sshd, make_key(tmp_path / "old", "rsa", "open sesame", form=("-m", "PEM")))
@@ -123,7 +125,9 @@ async def test_login_fails_after_three_wrong_passphrases(factory: ConnectionFact
     assert len(operator.asked) == 3
 
 
-async def test_passphrase_is_prompted_once_for_all_nodes(factory: ConnectionFactory, sshd: Sshd, locked: Path) -> None:
+async def test_user_is_prompted_for_passphrase_once_for_all_nodes(
+    factory: ConnectionFactory, sshd: Sshd, locked: Path
+) -> None:
     operator = Operator(passphrases=["open sesame"])
     nodes = [sshd.node(name, key=str(locked)) for name in "abc"]
     opened = await factory.connections(*nodes, ask=operator).open()
@@ -159,7 +163,7 @@ async def test_no_passphrase_prompt_for_a_key_that_the_node_rejects(
 
 
 @pytest.mark.parametrize("beside", [True, False])
-async def test_login_with_a_certificate(factory: ConnectionFactory, tmp_path: Path, beside: bool) -> None:
+async def test_login_succeeds_with_a_user_certificate(factory: ConnectionFactory, tmp_path: Path, beside: bool) -> None:
     authority = make_key(tmp_path / "ca")
     key = make_key(tmp_path / "certified")
     sign = ["ssh-keygen", "-q", "-s", str(authority), "-I", "eva", "-n", USER, f"{key}.pub"]
@@ -187,7 +191,9 @@ async def test_failed_login_lists_the_keys_that_were_tried(
     assert "ssh-copy-id" in error.next_step
 
 
-async def test_too_many_keys_suggests_the_key_setting(factory: ConnectionFactory, sshd: Sshd, tmp_path: Path) -> None:
+async def test_error_for_too_many_ssh_keys_suggests_selecting_one_in_cluster_toml(
+    factory: ConnectionFactory, sshd: Sshd, tmp_path: Path
+) -> None:
     keys = [make_key(tmp_path / f"k{number}") for number in range(8)]
     factory.config.write_text("".join(f"IdentityFile {key}\n" for key in keys))
     with pytest.raises(AuthenticationError, match="Too many authentication failures") as caught:
@@ -264,7 +270,7 @@ async def test_nodes_share_one_jump_host_connection(
     assert bastion.log.read_text().count("Accepted publickey") == 1
 
 
-async def test_connect_through_a_chain_of_jump_hosts(
+async def test_connection_succeeds_through_a_chain_of_jump_hosts(
     factory: ConnectionFactory, sshd: Sshd, bastion: Sshd, tmp_path: Path
 ) -> None:
     with running(Sshd(tmp_path / "second")) as second:

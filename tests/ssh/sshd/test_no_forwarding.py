@@ -58,7 +58,9 @@ def requests(server: Sshd) -> set[str]:
     return found - {"exec", "keepalive@openssh.com", "no-more-sessions@openssh.com"}
 
 
-async def test_nothing_is_forwarded_to_a_node(factory: ConnectionFactory, permissive: Sshd, tmp_path: Path) -> None:
+async def test_ssh_forwarding_is_disabled_for_nodes(
+    factory: ConnectionFactory, permissive: Sshd, tmp_path: Path
+) -> None:
     factory.know(permissive.known())
     shell = await factory.shell(permissive.node())
     environment = (await shell.run("env; tty")).text
@@ -71,7 +73,7 @@ async def test_nothing_is_forwarded_to_a_node(factory: ConnectionFactory, permis
     assert not (tmp_path / "control").exists()
 
 
-async def test_nothing_is_forwarded_to_a_jump_host(
+async def test_ssh_forwarding_is_disabled_for_jump_hosts(
     factory: ConnectionFactory, permissive: Sshd, sshd: Sshd, tmp_path: Path
 ) -> None:
     with running(Sshd(tmp_path / "behind", ACCEPT_ALL)) as behind:
@@ -86,7 +88,7 @@ async def test_nothing_is_forwarded_to_a_jump_host(
         assert not REQUESTS.search(log.replace("rtype keepalive@openssh.com", ""))
 
 
-async def test_openssh_client_does_forward_with_the_same_configuration(
+async def test_openssh_client_forwards_agent_and_environment_with_the_same_ssh_configuration(
     permissive: Sshd, factory: ConnectionFactory
 ) -> None:
     """Control case: the tests above would also pass with a configuration that forwards nothing."""

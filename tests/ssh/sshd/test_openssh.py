@@ -138,7 +138,9 @@ def values(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ACCEPTED)
-async def test_corotui_connects_if_ssh_does(factory: ConnectionFactory, values: dict[str, object], name: str) -> None:
+async def test_corotui_can_connect_whenever_the_openssh_client_can_connect(
+    factory: ConnectionFactory, values: dict[str, object], name: str
+) -> None:
     config, known = (text.format(**values) for text in ACCEPTED[name])
     factory.config.write_text(config)
     factory.user_known_hosts.write_text(known)
@@ -148,7 +150,7 @@ async def test_corotui_connects_if_ssh_does(factory: ConnectionFactory, values: 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", REJECTED)
-async def test_host_key_rejected_by_ssh_is_rejected(
+async def test_host_key_rejected_by_openssh_is_also_rejected_by_corotui(
     factory: ConnectionFactory, values: dict[str, object], name: str
 ) -> None:
     config, known = (text.format(**values) for text in REJECTED[name])

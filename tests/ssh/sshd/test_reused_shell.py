@@ -52,14 +52,16 @@ async def test_commands_share_one_shell_but_no_state(shell: Shell) -> None:
     assert await shell_pid(shell) == pid
 
 
-async def test_unread_input_is_never_run(shell: Shell, tmp_path: Path) -> None:
+async def test_input_that_a_command_does_not_read_is_never_executed_by_the_shell(shell: Shell, tmp_path: Path) -> None:
     assert (await run(shell, "true", stdin=f"'\ntouch {tmp_path}/ran\n".encode() * 100)).ok
     assert (await run(shell, "cat; echo end")).text == "end\n"
     assert not (tmp_path / "ran").exists()
 
 
 @pytest.mark.parametrize("data", [b"a\0b", "é".encode(), b"x" * 300_000], ids=["NUL", "UTF-8", "large"])
-async def test_input_that_does_not_fit_on_a_line_arrives_unchanged(shell: Shell, data: bytes) -> None:
+async def test_reused_shell_passes_input_unchanged_even_if_it_does_not_fit_on_one_line(
+    shell: Shell, data: bytes
+) -> None:
     assert (await run(shell, "cat", stdin=data)).stdout == data
 
 
