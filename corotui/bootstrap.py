@@ -23,16 +23,19 @@ from corotui.cluster.text import outgoing_text
 CHECKOUT = Path(__file__).resolve().parent.parent
 VENV = CHECKOUT / ".venv"
 SMALL_LIBRARY = "asyncssh"
-"""A small dependency that local wheel directories rarely have. Downloading it tests whether a registry is reachable."""
+"""A small Python dependency that corotui downloads to test whether a package registry is reachable.
+
+Local wheel directories rarely contain this dependency.
+"""
 _PIP = ("-m", "pip", "--disable-pip-version-check")
 
 
 def run_in_venv(module: str, arguments: Sequence[str], *, extra: str = "", packages: Sequence[str] = ()) -> NoReturn:
     """Create or update the checkout's .venv, then replace this process with `python -m MODULE ARGUMENTS` in it.
 
-    `extra` is an optional dependency group of pyproject.toml. `packages` are required Debian packages. Missing ones
-    are listed and installed after one confirmation, which --yes in `arguments` skips. Exits with 1 if an installation
-    fails and with 4 if the user declines.
+    `extra` is an optional dependency group of pyproject.toml. `packages` are required Debian packages. Missing packages
+    are listed, and installed after the user confirms. --yes in `arguments` skips the confirmation. Exits with 1 if an
+    installation fails and with 4 if the user declines.
     """
     if not (CHECKOUT / "pyproject.toml").exists():
         _exit(1, f"Libraries that corotui needs are missing for Python {sys.version.split()[0]}. Reinstall corotui.")

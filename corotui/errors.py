@@ -28,7 +28,7 @@ NOTHING_CHANGED = "Nothing was changed."
 UNRESPONSIVE_ADVICE = (
     "Try again. If the node still does not respond, check its power and network, and that sshd is running."
 )
-"""Advice for a node that stopped responding, either because the connection broke or because the node failed."""
+"""The advice shown when a node stops responding because the connection broke or the node failed."""
 
 E = TypeVar("E", bound=BaseException)
 
@@ -74,7 +74,7 @@ class CorotuiError(Exception):
 
 
 class WorkError(CorotuiError):
-    """An operation started and failed. `changed` describes how far it got."""
+    """An operation started and failed. `changed` describes what was changed before the failure."""
 
 
 class CommandError(WorkError):
@@ -96,7 +96,7 @@ class CommandError(WorkError):
 class CommandStoppedError(WorkError):
     """corotui terminated a command.
 
-    `stdout` is the output so far, or empty if the output is secret. It is never included in a message.
+    `stdout` is the output so far, or empty if the output is secret. `stdout` is never included in a message.
     """
 
     def __init__(self, what: str, *, node: str, command: str, stdout: bytes = b"") -> None:
@@ -123,7 +123,7 @@ class OutputLimitError(CommandStoppedError):
 
 
 class UsageError(CorotuiError):
-    """Invalid arguments."""
+    """The command-line arguments are invalid."""
 
     exit_code = 2
 
@@ -213,7 +213,7 @@ class UntrustedFileError(RefusedError):
 
 
 def leaves(group: BaseExceptionGroup[E]) -> Iterator[E]:
-    """Yield the exceptions in a group and its nested groups, in order."""
+    """Yield the exceptions in an exception group and its nested groups, in order."""
     for error in group.exceptions:
         if isinstance(error, BaseExceptionGroup):
             yield from leaves(error)
@@ -222,7 +222,10 @@ def leaves(group: BaseExceptionGroup[E]) -> Iterator[E]:
 
 
 def is_known_error(error: BaseException) -> bool:
-    """True for a CorotuiError, or a group of only those. Any other exception is a bug in corotui."""
+    """Return True for a CorotuiError or a group that contains only CorotuiErrors.
+
+    Any other exception is a bug in corotui.
+    """
     found = leaves(error) if isinstance(error, BaseExceptionGroup) else [error]
     return all(isinstance(leaf, CorotuiError) for leaf in found)
 
@@ -234,7 +237,10 @@ def known_errors(error: BaseException) -> list[CorotuiError]:
 
 
 def raise_all(errors: Iterable[CorotuiError]) -> None:
-    """Raise a single error directly, or several as an ExceptionGroup. Do nothing if there are none."""
+    """Raise the given errors: a single error directly, or several as an ExceptionGroup.
+
+    Do nothing if there are no errors.
+    """
     raised = list(errors)
     if len(raised) == 1:
         raise raised[0]

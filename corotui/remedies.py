@@ -1,4 +1,7 @@
-"""Runs remedies: safe ones on all nodes in parallel, and those that may disrupt a member one node at a time."""
+"""Run remedies on the nodes of a cluster.
+
+Safe remedies run on all nodes in parallel. Remedies that may disrupt a cluster member run on one node at a time.
+"""
 
 from __future__ import annotations
 
@@ -100,11 +103,11 @@ class _FixRun:
     shells: Shells
     report: EventSink
     stop: StopRequest
-    """The request to stop, which is checked before each remedy is started."""
+    """The operator's request to stop the run. The request is checked before each remedy is started."""
     conf: bytes | None
     """The cluster directory's corosync.conf, or None if it does not exist."""
     lock: ClusterLock | None
-    """The locks on the nodes, or None if no locks are needed because no other operator can change the nodes."""
+    """The locks held on the nodes, or None if locking is unnecessary because no other operator can change the nodes."""
 
     async def run_on_node(self, node: str, remedies: Sequence[Remedy]) -> list[FixResult]:
         results: list[FixResult] = []
@@ -194,11 +197,11 @@ async def _run_command(shell: Shell, line: str, *, privileged: bool) -> None:
 
 
 async def _replace_file(target: Shell, path: str, data: bytes, token: str) -> None:
-    """Replace the target's authkey or corosync.conf, provided that `token` still holds the node's lock.
+    """Replace the authkey or corosync.conf on a node, provided that `token` still holds the node's lock.
 
     A new corosync.conf keeps the owner of the old file and never gets a more permissive mode. The old configuration is
-    kept as a backup; the old key is not. The staged file is always removed, even on cancellation. Raises WorkError if
-    corosync on the node rejects the file.
+    kept as a backup; the old authkey is not. The staged file is always removed, even on cancellation. Raises WorkError
+    if corosync on the node rejects the file.
     """
     file_id = file_scripts.new_file_id()
     staged = file_scripts.staged_path(path, file_id)
@@ -222,9 +225,10 @@ async def _replace_file(target: Shell, path: str, data: bytes, token: str) -> No
 
 
 async def _test_conf(target: Shell, path: str) -> None:
-    """Raise WorkError if corosync on the node rejects the file. Releases before 2.4 are not tested.
+    """Raise WorkError if corosync on the node rejects the configuration file at `path`.
 
-    A missing authkey is ignored, because a separate remedy installs it.
+    The test is skipped for corosync releases before 2.4. A missing authkey is ignored, because a separate remedy
+    installs it.
     """
     result = await _TEST_CONF.run(target, path)
     output = list(lines_of(result.text))

@@ -39,8 +39,9 @@ KeyPath = tuple[str | int, ...]
 TomlTable = Mapping[str, Any]  # Any: what TOML can hold
 
 _MAX_LISTED_NODES = 2_000
-"""Files with more nodes are rejected. The limit is above corosync's, so that corotui can still open and correct a file
-that has somewhat too many nodes.
+"""The maximum number of nodes in cluster.toml. A file that lists more nodes is rejected.
+
+This limit is higher than corosync's, so that corotui can still open and correct a file with too many nodes.
 """
 
 
@@ -75,7 +76,7 @@ _KEYS: Mapping[str, Mapping[str, tuple[type, Callable[[Any], str]]]] = {
     },
     "archive": {"url": (str, path_fault), "sha256": (str, sha256_fault)},
 }
-"""For each table and key, the type of the value and its validator."""
+"""The type and validator of each setting in cluster.toml, by table name and setting name."""
 _TYPE_NAMES: Mapping[type, str] = {
     str: "a quoted string",
     bool: "true or false",
@@ -88,7 +89,7 @@ _TABLE_HEADERS: Mapping[type, str] = {list: "[[{}]]", dict: "[{}]"}
 
 
 class _InvalidValue(Exception):
-    """The value at the key path `where` is invalid."""
+    """A value in cluster.toml is invalid. `where` is the path of TOML keys that leads to the value."""
 
     def __init__(self, where: KeyPath, what: str) -> None:
         super().__init__(what)
@@ -99,7 +100,8 @@ class _InvalidValue(Exception):
 def parse_cluster(data: bytes, path: str) -> Cluster:
     """Parse the content of a cluster.toml. The cluster may have no nodes.
 
-    `path` is used in messages, and a relative `key` is resolved against its directory. Raises FileError.
+    `path` is used in messages, and a relative path in the `key` setting is resolved against the directory of `path`.
+    Raises FileError.
     """
     root = parse_toml(data, path)
     nodes = root.get("node")
@@ -144,7 +146,7 @@ def _nodes(tables: list[TomlTable], defaults: Ssh, path: str) -> tuple[Node, ...
 
 
 def _check(where: KeyPath, table: object, section: str) -> None:
-    """Raise _InvalidValue for an unknown key or an invalid value."""
+    """Raise _InvalidValue if a table in cluster.toml has an unknown setting or an invalid value."""
     if not isinstance(table, dict):
         raise _InvalidValue(where, "must be a table, not a single value")
     known = _KEYS[section]
@@ -179,7 +181,10 @@ def _ssh(table: TomlTable, defaults: Ssh, path: str) -> Ssh:
 
 
 def resolve_key(key: str, path: str) -> str | None:
-    """Resolve the `key` setting of the cluster.toml at `path` to a file path. Return None if it is empty."""
+    """Return the path of the ssh key that the `key` setting specifies, or None if the setting is empty.
+
+    `path` is the path of cluster.toml.
+    """
     if not key:
         return None
     return str(PurePath(path).parent / os.path.expanduser(key))  # noqa: PTH111 - Path raises for an unknown ~user
@@ -207,7 +212,7 @@ def _install(table: TomlTable, names: list[str]) -> Install:
 
 
 def _line_of(where: KeyPath, text: str) -> int:
-    """Return the line number of a key or table, or of its parent table if it is missing.
+    """Return the line number of a key or table in cluster.toml. If it is missing, use the line of its parent table.
 
     tomllib does not report line numbers. This function replaces the value with a marker (or appends the marker to the
     table header), serializes the document with tomlkit, and searches for the marker.

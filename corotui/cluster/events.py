@@ -65,7 +65,10 @@ class CommandStarted(_BaseEvent):
     command: str
     """The command as shown in the activity log."""
     run: int
-    """Identifies this execution of the command. Its CommandOutput and CommandEnded events have the same number."""
+    """The number that identifies this execution of the command.
+
+    The matching CommandOutput and CommandEnded events have the same number.
+    """
     script: str = ""
     """The script passed to `sh -s`. Empty for other commands, and if the script contains a secret."""
     purpose: Purpose = Purpose.WORK
@@ -126,7 +129,7 @@ class NodeState(_BaseEvent):
     node: str
     state: Connection
     detail: str = ""
-    """The error message, if any."""
+    """The message of the connection error, or "" if there was no error."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,10 +12,10 @@ from corotui.conf.diagnostic import Severity as Severity
 
 @dataclass(frozen=True, slots=True)
 class CopyAuthkey:
-    """Copy the authkey from another node to the remedy's node. The key passes through memory only."""
+    """Copy the authkey from another node to the remedy's node. The authkey is transferred in memory only."""
 
     source: str
-    """Name of the node that has the correct key."""
+    """Name of the node that has the correct authkey."""
 
     def to_json(self) -> str:
         """Return the action as it appears in JSON output."""
@@ -27,7 +27,7 @@ class CopyConf:
     """Copy a corosync.conf to the remedy's node."""
 
     source: str | None
-    """Name of the node that has the correct file, or None for the file in the cluster directory."""
+    """Name of the node that has the correct corosync.conf, or None to use the file in the cluster directory."""
 
     def to_json(self) -> str:
         """Return the action as it appears in JSON output."""
@@ -51,7 +51,7 @@ NODE_UNREACHABLE = "node-unreachable"
 COROSYNC_MISSING = "corosync-missing"
 """Code of the finding that corosync is not installed on a node."""
 RESPONSE_PENDING = "not-answered-yet"
-"""Code of the finding that the doctor is still waiting for a node or a network probe, in a preliminary result."""
+"""Code of the finding, in a preliminary diagnosis, that a node or a network probe has not responded yet."""
 UNEXPLAINED = "unknown"
 """Code of the finding for a fault that matches no known cause."""
 SETTLING = "settling"
@@ -63,7 +63,7 @@ OUTPUT_TOO_LARGE = "answer-too-large"
 TOOL_HUNG = "tool-hung"
 """Code of the finding that a command on a node timed out, so its output is missing."""
 NAMES_ALIKE = "names-alike"
-"""Code of the finding that two names are easily confused."""
+"""Code of the finding that two names look so similar that they are easily confused."""
 SIMILAR_NAMES_EXPLANATION = "An operator could confuse the two names and change the wrong node or cluster."
 """The explanation shared by all `names-alike` findings."""
 OUTPUT_UNUSABLE = "answer-unusable"
@@ -75,7 +75,7 @@ TRANSIENT_CODES = frozenset({UNEXPLAINED, SETTLING, OUTPUT_UNUSABLE, VIEWS_DISAG
 
 
 class Risk(StrEnum):
-    """The worst effect that a remedy can have, in ascending order. `Remedy.consequence` describes it for the user."""
+    """Levels of risk for a remedy, in ascending order. `Remedy.consequence` describes the risk to the user."""
 
     NONE = "none"  # read-only, or does not affect anything that is in use
     NODE = "node"  # the node may leave the cluster temporarily
@@ -87,9 +87,9 @@ class Remedy:
     """A fix for a finding: either an action and commands that corotui runs, or instructions for the operator."""
 
     title: str
-    """An imperative phrase, such as "open UDP 5405 on node3"."""
+    """The title of the remedy as an imperative phrase, such as "open UDP 5405 on node3"."""
     node: str | None = None
-    """Name of the node that the remedy changes. None if it can run on any node or affects all nodes."""
+    """Name of the node that the remedy changes. None if the remedy can run on any node or affects all nodes."""
     commands: tuple[str, ...] = ()
     """Complete sh command lines, which run on `node` in this order."""
     privileged: bool = True
@@ -97,7 +97,7 @@ class Remedy:
     risk: Risk = Risk.NONE
     """The worst effect that running the remedy can have."""
     consequence: str = ""
-    """Description of the impact on the cluster. Empty if there is no impact."""
+    """A description of the remedy's impact on the cluster. Empty if there is no impact."""
     manual: str = ""
     """Instructions for a fix that corotui cannot apply, such as editing a security group. `commands` is then empty."""
     verify: str = ""
@@ -124,7 +124,7 @@ class Evidence:
     text: str
     """A description of the observation, or a quoted line of output."""
     node: str | None = None
-    """Name of the node where it was observed, or None for the whole cluster."""
+    """Name of the node on which the observation was made, or None if it concerns the whole cluster."""
     source: str = ""
     """The command, or the file and line ("corosync.conf:12"), that the observation comes from."""
 
@@ -138,13 +138,13 @@ class Finding:
     code: str
     """Stable kebab-case identifier of the kind of finding, such as "host-firewall"."""
     what: str
-    """A short summary, without the code and without an "Error:" prefix."""
+    """A short summary of the finding, without the finding code and without an "Error:" prefix."""
     node: str | None = None
     """Name of the affected node, or None for the whole cluster."""
     place: str = ""
-    """Location on the node or in a file, such as "eth0" or "corosync.conf:12"."""
+    """The location of the problem on the node or in a file, such as "eth0" or "corosync.conf:12"."""
     why: str = ""
-    """An explanation of the cause or the consequences."""
+    """An explanation of the problem's cause or consequences."""
     evidence: tuple[Evidence, ...] = ()
     """The observations that support the finding."""
     remedies: tuple[Remedy, ...] = ()

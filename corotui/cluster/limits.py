@@ -24,7 +24,7 @@ MAX_LINES: Final = 20_000
 MAX_NAME: Final = 255
 """Maximum characters in a node name. A host name has at most 255 bytes (RFC 1035)."""
 MAX_LISTED: Final = 32
-"""Maximum names listed in one message, and maximum findings of one kind. The rest are only counted."""
+"""The maximum number of names listed in one message, and of findings of one kind. Further items are only counted."""
 
 
 def check_size(data: bytes, limit: int, path: str) -> None:
@@ -61,7 +61,7 @@ def joined(names: Sequence[str], separator: str = ", ", most: int = MAX_LISTED) 
 
 
 def beyond_limits(node: str, sentences: Iterable[str]) -> list[Finding]:
-    """Return findings for output that exceeds what a real node can produce."""
+    """Return findings that report that a node's output is larger than a real node can produce."""
     why = "The excess was not checked. So much output is unusual, and may come from a broken or replaced tool."
     return _incomplete(OUTPUT_TOO_LARGE, node, sentences, why)
 

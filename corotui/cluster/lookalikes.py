@@ -65,7 +65,7 @@ def alike(names: Iterable[str]) -> list[tuple[str, ...]]:
 
 
 def lookalike_messages(names: Iterable[str], what: str) -> list[str]:
-    """Return a message for each group of lookalike names, with the code points in which they differ.
+    """Return a message for each group of names that look alike, listing the code points in which the names differ.
 
     Names that differ only in case count as equal, as host names do. `what` is a plural noun, such as "Node names".
     """

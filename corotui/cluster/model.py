@@ -32,7 +32,7 @@ class Ssh:
     user: str | None = None
     port: int | None = None
     sudo: bool = False
-    """True if privileged commands run through sudo. Not needed if the user is root."""
+    """True if privileged commands run through sudo. sudo is not needed if the login user is root."""
     jump: str | None = None
     """Jump hosts, in the format of `ssh -J`."""
     key: str | None = None
@@ -57,9 +57,9 @@ class Archive:
     """A release archive that the operator provides."""
 
     url: str
-    """URL or path."""
+    """The URL or path of the release archive."""
     sha256: str
-    """The checksum that the operator trusts, as 64 hexadecimal digits."""
+    """The SHA-256 checksum that the release archive must have, as 64 hexadecimal digits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,13 +68,13 @@ class Install:
 
     method: InstallMethod = InstallMethod.PACKAGE
     version: str = ""
-    """The version to build from source, or "" for the newest."""
+    """The corosync version to build from source, or "" for the newest version."""
     build_node: str = ""
     """The name of the node that builds corosync, or "" for the first node."""
     mirror: str = ""
     """The URL or path of a directory with release archives, tried before the upstream sites. May be empty."""
     archives: tuple[Archive, ...] = ()
-    """Releases that are not in corotui's built-in list."""
+    """The archives of corosync releases that are not in corotui's built-in list."""
     pacemaker: bool = False
     """True if the distribution's Pacemaker is also installed, and started with the cluster."""
 
@@ -95,7 +95,7 @@ class Cluster:
         return {node.name: node for node in self.nodes}[name]
 
     def with_replaced(self, name: str, *nodes: Node) -> Cluster:
-        """Return a copy of the cluster in which `nodes` (possibly none) replace the node `name`.
+        """Return a copy of the cluster in which the node `name` is replaced by `nodes`, or removed if `nodes` is empty.
 
         If the replaced node was the build node, the first of `nodes` becomes the build node.
         """
@@ -122,7 +122,7 @@ def name_fault(name: str) -> str:
 
 
 def name_from_host(host: str) -> str:
-    """Derive a node name from a host, replacing the characters of an IPv6 address that a name cannot contain."""
+    """Derive a node name from a host name or address, replacing the IPv6 characters that are not allowed in a name."""
     return host.replace(":", "-").replace("%", "-").lstrip("-")
 
 

@@ -24,7 +24,7 @@ def format_count(number: int, noun: str) -> str:
 
 
 def format_list(items: Sequence[str], *, most: int | None = None) -> str:
-    """Format a list as "a", "a and b" or "a, b and c". Items beyond the first `most` are only counted."""
+    """Format a list as "a", "a and b" or "a, b and c". Items after the first `most` are replaced by their count."""
     if most is not None and len(items) > most:
         items = [*items[:most], f"{len(items) - most} more"]
     if len(items) < 2:

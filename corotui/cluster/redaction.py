@@ -62,11 +62,14 @@ _PREFIXED_SECRETS = (
 )
 """Patterns that match a prefix (group 1) followed by a secret. All run in linear time."""
 _SECRET_KEYWORD = re.compile("key|token|pass|pve|://", re.IGNORECASE)
-"""In text shorter than 64 characters, every secret is preceded by one of these keywords."""
+"""Matches the keywords that can precede a secret.
+
+Text shorter than 64 characters cannot contain a secret unless it contains one of these keywords.
+"""
 
 
 def redact(text: str) -> str:
-    """Remove corosync keys, private keys, tokens, password assignments and URL credentials from a text."""
+    """Remove corosync authkeys, private keys, tokens, password assignments and URL credentials from a text."""
     if len(text) < 64 and not _SECRET_KEYWORD.search(text):
         return text  # fast path for most of the thousands of strings in a node's facts
     text = _PEM.sub(r"(\1 left out)", text)
@@ -83,7 +86,10 @@ def without_login(url: str) -> str:
 
 
 def redact_option(key: str, value: str) -> str:
-    """Return the value of an option for display. `key` is the cmap name, such as "totem.key"."""
+    """Return the value of a corosync option for display, redacted if secret.
+
+    `key` is the option's cmap name, such as "totem.key".
+    """
     return REDACTED if key in _SECRET_OPTIONS else redact(value)
 
 

@@ -103,7 +103,7 @@ def visible_bytes(data: bytes) -> str:
 
 
 def same_length(text: str) -> str:
-    """Replace each character that is not plain, except tabs, with U+FFFD.
+    """Replace each character for which `is_plain` is False, except tabs, with U+FFFD.
 
     The length does not change, so the result suits an editor, where character positions matter.
     """

@@ -1,4 +1,4 @@
-"""state.db, which stores persistent state such as the rollout journal and the current workflow step."""
+"""Access to state.db, which stores persistent state such as the rollout journal and the current workflow step."""
 
 from __future__ import annotations
 
@@ -55,19 +55,19 @@ class StateDatabase:
     """A connection to state.db that redacts every value before storing it.
 
     Pass objects and lists as they are; they are stored as JSON with each string redacted. JSON that is already
-    serialized would be redacted as one line and could lose its end. Bytes cannot be searched for secrets, so store them
+    serialized would be redacted as one line and could be truncated. Bytes cannot be searched for secrets, so store them
     in a file. As a context manager, the connection commits, or rolls back on an exception. A full disk raises
     WorkError.
 
     If the file is not writable or has an older schema, reads use a migrated copy in memory. The first `with` block then
     opens the real file, backs it up and migrates it. As a result, read-only commands work on a read-only mount and
-    leave the file usable by the older corotui.
+    leave the file usable by the older version of corotui that wrote it.
     """
 
     def __init__(
         self, path: Path, tables: Tables, *, durable: bool, read_from: sqlite3.Connection | None = None
     ) -> None:
-        """Open the file for writing, or read from `read_from` until the first change.
+        """Open the database file for writing. If `read_from` is given, read from it until the first change is made.
 
         Do not call this directly; use `connect`.
         """
@@ -98,23 +98,26 @@ class StateDatabase:
             self._connection = copy
 
     def execute(self, sql: str, values: Sequence[object] = ()) -> sqlite3.Cursor:
-        """Run one statement. A change is only guaranteed to reach the file inside a `with` block."""
+        """Run one SQL statement.
+
+        A change is guaranteed to reach the database file only if it is made in a `with` block.
+        """
         with _translate_errors(self._path):
             self._leave_unwritable_file()
             return self._connection.execute(sql, _row(values))
 
     def executemany(self, sql: str, rows: Iterable[Sequence[object]]) -> sqlite3.Cursor:
-        """Run one statement for each row."""
+        """Run one SQL statement for each row of parameters."""
         with _translate_errors(self._path):
             self._leave_unwritable_file()
             return self._connection.executemany(sql, map(_row, rows))
 
     @contextmanager
     def unsynced_transaction(self) -> Iterator[None]:
-        """Run a transaction without waiting for the disk. It survives a process crash, but may not survive a power
-        loss.
+        """Run a transaction without syncing it to disk.
 
-        The next normal transaction makes it durable. It is lost if the database is a copy in memory.
+        The transaction survives a process crash, but may not survive a power loss. The next normal transaction makes it
+        durable. It is lost if the database is a copy in memory.
         """
         self.execute("PRAGMA synchronous=NORMAL")
         self._in_transaction = True
@@ -128,8 +131,8 @@ class StateDatabase:
     def close(self) -> None:
         """Close the database.
 
-        The last connection to close checkpoints the write-ahead log, unless that connection is read-only. The reader is
-        therefore closed last if the file must not be written.
+        The last connection to close checkpoints the write-ahead log, unless that connection is read-only. The read-only
+        connection is therefore closed last if the file must not be written.
         """
         reader = self._reader
         self._reader = None
@@ -186,8 +189,8 @@ def connect(path: Path, tables: Tables, *, durable: bool = True, report: EventSi
     Pending migration scripts from `tables` run in one transaction. The `room` table records how many scripts have run
     for each component.
 
-    With `durable`, every commit is synced to disk and survives a power failure. Without it, a power failure may lose
-    the last few seconds, and a file with an older schema is migrated immediately, without a backup. In both modes,
+    With `durable`, every commit is synced to disk and survives a power failure. Without `durable`, a power failure may
+    lose the last few seconds, and a file with an older schema is migrated immediately, without a backup. In both modes,
     killing the process loses nothing that was committed.
 
     A corrupt file is renamed to state.db.damaged-<time>, reported in a Note, and replaced with a new file. A file that
@@ -270,7 +273,10 @@ def _open_reader(path: Path) -> sqlite3.Connection:
 
 
 def _create(path: Path) -> None:
-    """Create the directory and an empty file if they are missing. SQLite would use the umask for the file's mode."""
+    """Create the directory and an empty database file if they are missing.
+
+    If SQLite created the file, the file's mode would depend on the umask.
+    """
     make_folder(path.parent, mode=0o700)
     if not _check_files(path):
         os.close(open_file(path, os.O_RDWR | os.O_CREAT))
@@ -300,7 +306,7 @@ def _migrate_copy(copy: sqlite3.Connection, path: Path, tables: Tables) -> None:
 
 
 def _open_migrated(path: Path, tables: Tables, *, durable: bool) -> sqlite3.Connection:
-    """Open the file and run its pending migrations. If `durable`, a file with an older schema is backed up first."""
+    """Open the database and run pending migrations. If `durable` is True, an older database is backed up first."""
     database = sqlite3.connect(path, timeout=BUSY_SECONDS, check_same_thread=False)
     try:
         database.execute("PRAGMA journal_mode=WAL")

@@ -33,7 +33,7 @@ class Directory:
     """
 
     def __init__(self, path: Path) -> None:
-        """Store the path without checking it. Use `open` or `create` to check it."""
+        """Store the directory's path without checking the directory. `open` and `create` perform the checks."""
         self.path = path.absolute()
         self.state_dir = self.path / STATE_DIR
         self.cluster_toml = self.path / "cluster.toml"
@@ -97,8 +97,9 @@ class Directory:
         return data
 
     def write_conf(self, data: bytes) -> None:
-        """Replace corosync.conf atomically. The mode is kept, except that a file with a key becomes private.
+        """Replace corosync.conf atomically.
 
+        The file keeps its mode, unless it contains an encryption key, in which case it becomes private to its owner.
         Raises FileError for content that is too large to be read again.
         """
         check_conf_size(data, str(self.corosync_conf))
@@ -119,9 +120,10 @@ class Directory:
             self.write_conf(data)
 
     def text_of(self, cluster: Cluster, data: bytes | None = None) -> bytes:
-        """Return the text of cluster.toml (or `data`), updated with the nodes and installation settings of `cluster`.
+        """Return the text of cluster.toml, updated with the nodes and installation settings of `cluster`.
 
-        Comments and layout are preserved. Raises UsageError if the result would be invalid.
+        If `data` is given, it is used instead of the file's current content. Comments and layout are preserved. Raises
+        UsageError if the result would be invalid.
         """
         path = str(self.cluster_toml)
         data = self.read_cluster_toml() if data is None else data
@@ -156,7 +158,10 @@ class Directory:
 
     @property
     def lock_holder(self) -> LockHolder | None:
-        """The process recorded in the lock file, or None. If `is_locked` is false, it may have been killed."""
+        """The process recorded in the lock file, or None.
+
+        If `is_locked` is false, that process may have been killed.
+        """
         return LockHolder.parse(read_optional(self.state_dir / "lock") or b"")
 
     def open_database(self, *, report: EventSink = ignore_event) -> StateDatabase:

@@ -156,9 +156,9 @@ def append_file(path: Path, data: bytes) -> None:
 
 
 def open_file(path: Path, flags: int) -> int:
-    """Open a trusted file like open(2) and return its descriptor, which the caller must close.
+    """Open a file like open(2), after checking that no other user can control it, and return its descriptor.
 
-    A new file gets mode 0600. Raises OSError or UntrustedFileError.
+    The caller must close the descriptor. A new file gets mode 0600. Raises OSError or UntrustedFileError.
     """
     check_folder(path.parent)
     is_new = check_file(path) is None

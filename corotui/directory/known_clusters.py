@@ -24,7 +24,7 @@ _MAX_ENTRIES = 1000  # per searched directory
 
 
 def remember_cluster(directory: Path) -> None:
-    """Record the path of a cluster directory. Errors are ignored, since they only leave it out of the list."""
+    """Add a cluster directory to the list of known clusters. Errors are ignored, because the list is not essential."""
     path = str(directory.absolute())
     folder = _entries()
     entry = folder / hashlib.sha256(os.fsencode(path)).hexdigest()[:32]

@@ -29,26 +29,26 @@ class LockHolder:
     """A corotui process that is changing a cluster."""
 
     operator: str
-    """The user and machine that run the process, as user@host."""
+    """The user who runs the process and the machine on which it runs, as user@host."""
     directory: str
     """The cluster directory that the process uses."""
     pid: int
-    """The process ID on that machine."""
+    """The process ID of the lock holder, on the machine where it runs."""
     since: float
-    """When the lock was acquired, as a Unix timestamp from that machine's clock."""
+    """When the lock was acquired, as a Unix timestamp from the clock of the lock holder's machine."""
     step: str = ""
-    """The current step, or "" if the process has not reported one."""
+    """The step that the lock holder is performing, or "" if the holder has not reported a step."""
     boot: str = ""
-    """The boot ID of that machine, or "" if it has none."""
+    """The boot ID of the lock holder's machine, or "" if the boot ID is unavailable."""
 
     @classmethod
     def this_process(cls, directory: Path, step: str = "") -> Self:
-        """Describe this process as the holder of a lock acquired now."""
+        """Return a LockHolder that describes this process, with the current time as the time of acquisition."""
         return cls(f"{_operator()}@{socket.gethostname()}", str(directory), os.getpid(), time.time(), step, boot_id())
 
     @classmethod
     def parse(cls, text: str | bytes) -> Self | None:
-        """Parse the output of `to_text`. Return None if the text is invalid."""
+        """Parse a lock holder that was serialized by `to_text`. Return None if the text is invalid."""
         try:
             fields = json.loads(text)
             strings = {
@@ -59,17 +59,17 @@ class LockHolder:
             return None
 
     def to_text(self) -> str:
-        """Serialize the holder as one line of JSON."""
+        """Serialize the lock holder as one line of JSON."""
         return json.dumps(asdict(self))
 
     @property
     def is_other_local_process(self) -> bool:
-        """True if the holder is known to be another running process on this machine."""
+        """True if the lock holder is known to be another running process on this machine."""
         return self.boot == boot_id() and self.pid != os.getpid() and process_exists(self.pid)
 
     @property
     def sentence(self) -> str:
-        """A sentence, without a final period, that gives the holder's user, directory, start time and step."""
+        """A sentence, without a final period, that gives the lock holder's user, directory, start time and step."""
         operator = self.operator or "an unknown user"
         since = format_datetime(self.since)
         step = f" and is at step {self.step}" if self.step else ""
@@ -140,8 +140,8 @@ class HeldLock:
 def acquire_lock(path: Path, step: str = "", report: EventSink = ignore_event) -> Iterator[HeldLock]:
     """Hold the lock file `path`, and record this process and `step` in it.
 
-    Reports a Note if the previous holder was killed without clearing the file. Raises LockedError with the holder and
-    its start time, or WorkError if the file cannot be written.
+    Reports a Note if the previous holder was killed without clearing the file. Raises LockedError, which identifies the
+    holder and its start time, if the lock is busy, and WorkError if the file cannot be written.
     """
     try:
         handle = lock_with_retry(path)
@@ -181,7 +181,8 @@ def _stale_lock_message(holder: LockHolder) -> str:
 def lock_with_retry(path: Path, seconds: float = _RETRY_SECONDS) -> int:
     """Like `lock_file`, but retry once after `seconds`, because the lock may be held only briefly.
 
-    `is_locked` in another process holds it briefly. So does the child of a killed holder, until the child calls exec.
+    Another process holds the lock briefly when it calls `is_locked`. The child of a killed lock holder also holds the
+    lock until the child calls exec.
     """
     with suppress(BlockingIOError):
         return lock_file(path)

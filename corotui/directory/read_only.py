@@ -23,7 +23,10 @@ def is_writable(path: Path) -> bool:
 
 
 def copy_into(memory: sqlite3.Connection, path: Path) -> None:
-    """Copy the database at `path` into `memory`, with the transactions in its log. Raises OSError and sqlite3.Error."""
+    """Copy the database at `path` into `memory`, including the transactions in the write-ahead log.
+
+    Raises OSError or sqlite3.Error.
+    """
     log = Path(f"{path}-wal")
     if not log.exists() or log.stat().st_size == 0:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as source:

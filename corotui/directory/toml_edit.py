@@ -38,7 +38,7 @@ def new_cluster_toml(name: str) -> bytes:
 
 
 def describe(data: bytes, before: Cluster, now: Cluster) -> bytes:
-    """Return the cluster.toml text `data`, updated with the nodes and installation settings of `now`.
+    """Return the cluster.toml text in `data`, updated with the nodes and installation settings of the cluster `now`.
 
     `before` is the cluster that `data` currently describes. A node that replaces another node reuses its table.
     Unchanged settings keep their formatting.
@@ -86,7 +86,7 @@ def _node_keys(node: Node, defaults: Ssh) -> dict[str, object]:
 
 
 def _apply(parent: Any, name: str | int, before: Mapping[str, object], now: Mapping[str, object]) -> None:
-    """Update the keys of a table that differ between `before` and `now`. A missing table is created."""
+    """Update the settings in a TOML table that differ between `before` and `now`. A missing table is created."""
     changed = {key: now.get(key) for key in (*before, *now) if before.get(key) != now.get(key)}
     if not changed:
         return

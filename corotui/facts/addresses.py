@@ -119,9 +119,10 @@ def parse_count(text: str) -> int | None:
 
 
 def with_hardware(interfaces: Sequence[Interface], text: str) -> tuple[Interface, ...]:
-    """Add the hardware details from the `links` section. Values that it lacks are kept from `ip`.
+    """Return the interfaces with the hardware details from the `links` section of the facts script.
 
-    The speed of veth and tun interfaces is ignored because the kernel reports a constant.
+    If the section lacks a value, the value reported by `ip` is kept. The speed of veth and tun interfaces is ignored
+    because the kernel reports a constant.
     """
     found = {(name, key): value for name, key, value in re.findall(r"^(\S+) (\S+) (.+)$", text, re.MULTILINE)}
     return tuple(

@@ -1,4 +1,7 @@
-"""Parse the `cloud` section: the provider detected from the firmware, and its metadata service's responses."""
+"""Parse the `cloud` section of the facts script: the cloud provider and the responses of its metadata service.
+
+The provider is detected from the firmware.
+"""
 
 from __future__ import annotations
 
@@ -177,7 +180,7 @@ _PARSERS: Mapping[str, Callable[[Mapping[str, str]], Cloud]] = {
 
 
 def _addresses(texts: Iterable[str]) -> tuple[IpAddress, ...]:
-    """Return the texts that are IP addresses, skipping others (an alias may be an entire network)."""
+    """Parse strings as IP addresses, skipping invalid ones. For example, an alias may be an entire network."""
     found: list[IpAddress] = []
     for text in texts:
         with suppress(ValueError):

@@ -14,7 +14,10 @@ from corotui.cluster.text import lines_of, one_line
 _ACTIVE_STATES = ("active", "activating", "reloading")
 _ENABLED_STATES = ("enabled", "enabled-runtime", "static", "alias", "")
 _STOPS_WITH_COROSYNC = 5_000_000
-"""If Pacemaker stopped at most this many microseconds before corosync, one command is assumed to have stopped both."""
+"""A threshold, in microseconds, for deciding whether Pacemaker was stopped together with corosync.
+
+If Pacemaker stopped at most this long before corosync, one command is assumed to have stopped both.
+"""
 _PROCESS = re.compile(
     r"(?P<name>[a-z]+) (?P<pid>[0-9]{1,10})(?: (?P<state>[A-Za-z]) (?P<parent>[0-9]{1,10}))?"
     r"(?: since=(?P<since>[0-9]{1,12}) policy=(?P<policy>[0-9]?) in=(?P<container>\S*))? ?(?P<command>.*)"
@@ -26,19 +29,25 @@ class Service:
     """The state of the corosync service. SysV states are translated to systemd's terms."""
 
     load: str = ""
-    """Load state, such as "loaded", "not-found" or "masked". Empty if there is no service manager."""
+    """The service's load state, such as "loaded", "not-found" or "masked". Empty if there is no service manager."""
     active: str = ""
-    """Active state, such as "active", "inactive", "failed" or "activating"."""
+    """The service's active state, such as "active", "inactive", "failed" or "activating"."""
     sub: str = ""
-    """Sub-state, such as "running" or "dead". Empty with SysV."""
+    """The service's systemd sub-state, such as "running" or "dead". Empty on a node that uses SysV init."""
     enabled: str = ""
-    """Unit file state, such as "enabled" or "disabled"."""
+    """The service's unit file state, such as "enabled" or "disabled"."""
     exit_status: int | None = None
-    """Exit code of the last run (exec/util.h), or the number of the signal that terminated it. None with SysV."""
+    """The exit code of corosync's last run (exec/util.h), or the number of the signal that terminated corosync.
+
+    None on a node that uses SysV init.
+    """
     result: str = ""
-    """Result of the last run: success, exit-code, signal, timeout, core-dump or oom-kill. Empty with SysV."""
+    """The result of the service's last run: success, exit-code, signal, timeout, core-dump or oom-kill.
+
+    Empty on a node that uses SysV init.
+    """
     main_pid: int = 0
-    """PID of the main process, or 0 if it is not running."""
+    """The PID of the service's main process, or 0 if the service is not running."""
     is_queued: bool = False
     """True if a start or stop job is pending, for example while a booting node waits for the network."""
     is_frozen: bool = False
@@ -51,12 +60,12 @@ class Service:
 
     @property
     def is_enabled(self) -> bool:
-        """True if corosync starts at boot, or if the service manager does not report this."""
+        """True if corosync starts at boot, or if the service manager does not report whether corosync is enabled."""
         return self.enabled in _ENABLED_STATES
 
     @property
     def exit_code(self) -> int | None:
-        """Exit code of the last run, or None if a signal terminated it."""
+        """The exit code of corosync's last run, or None if a signal terminated corosync."""
         return None if self.result in ("signal", "core-dump", "oom-kill") else self.exit_status
 
     @property
@@ -66,7 +75,7 @@ class Service:
 
     @property
     def has_failed(self) -> bool:
-        """True if the last run failed."""
+        """True if the service's last run failed."""
         return self.active == "failed" or (self.active != "active" and self.result not in ("", "success"))
 
 
@@ -76,15 +85,15 @@ class DaemonProcess:
 
     pid: int
     state: str = ""
-    """State letter from /proc/PID/status: R, S, D, T (stopped by a signal) or t (traced). F means frozen."""
+    """The process state from /proc/PID/status: R, S, D, T (stopped by a signal) or t (traced). F means frozen."""
     parent: int = 0
     """PID of the parent process."""
     command: str = ""
     """The command line."""
     container: str = ""
-    """The unit or container of a process that sees a different file system than the node. Otherwise empty."""
+    """The process's unit or container if the process sees a different file system than the node, otherwise ""."""
     started: int | None = None
-    """Start time in Unix seconds by the node's clock, or None if unknown."""
+    """The start time of the process as a Unix timestamp from the node's clock, or None if unknown."""
     scheduling_policy: int | None = None
     """Scheduling policy from sched(7), such as 0 (normal) or 2 (real-time). None if unknown."""
 
@@ -113,7 +122,7 @@ def service(text: str) -> Service:
 def pacemaker_follows(text: str) -> bool:
     """Return True if Pacemaker should be started together with corosync.
 
-    This is the case if Pacemaker has run on the node before, and it is enabled at boot or stopped together with
+    This is the case if Pacemaker has run on the node before, and is either enabled at boot or was stopped together with
     corosync. `systemctl stop corosync` stops both, but `systemctl start corosync` starts only corosync.
     """
     corosync = _values(text)

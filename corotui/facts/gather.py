@@ -24,9 +24,12 @@ _TOOLS = ("corosync-cmapctl", "corosync-cfgtool", "corosync-quorumtool", "corosy
 
 PROXMOX = "proxmox"
 PROXMOX_HA = "proxmox-ha"
-"""Marks a Proxmox VE node with HA resources configured. Such a node resets itself if it loses quorum."""
+"""The entry in `NodeFacts.managers` for a Proxmox VE node that has HA resources configured.
+
+A node with HA resources resets itself if it loses quorum.
+"""
 MANAGERS = (PROXMOX, PROXMOX_HA, "pcsd", "crmsh")
-"""Other cluster management tools, as reported by the facts script."""
+"""The names of the other cluster management tools that the facts script can detect."""
 
 
 def parse_facts(
@@ -114,7 +117,10 @@ def _corosync(
 
 
 def _is_sample(conf: bytes, text: str) -> bool:
-    """Return True if the file matches dpkg's checksum, given in `text` as a `packaged MD5` line."""
+    """Return True if corosync.conf is the package's unmodified default file.
+
+    The file is compared with dpkg's checksum, which `text` contains as a `packaged MD5` line.
+    """
     packaged = dict(machine.key_values(text)).get("packaged", "")
     return packaged[:32] == hashlib.md5(conf, usedforsecurity=False).hexdigest()
 

@@ -32,9 +32,9 @@ _TUNNEL_KINDS = frozenset(
 
 
 def bridge_purpose(interface: Interface) -> str:
-    """Describe an interface created for containers or guests, such as "docker bridge". Return "" for any other.
+    """Describe an interface created for containers or guests, such as "docker bridge". Return "" for other interfaces.
 
-    Such a bridge can reach other nodes only if one of its ports leads out of the host.
+    A bridge for containers or guests can reach other nodes only if one of its ports leads out of the host.
     """
     return next((purpose for pattern, purpose in _PURPOSES if pattern.fullmatch(interface.name)), "")
 
@@ -50,14 +50,14 @@ def is_host_internal(interface: Interface) -> bool:
 
 
 def is_tunnel(interface: Interface) -> bool:
-    """Return True if the interface is a tunnel, which fails when its underlying network does."""
+    """Return True if the interface is a tunnel. A tunnel fails when its underlying network fails."""
     return interface.kind in _TUNNEL_KINDS
 
 
 _NO_WIRE = frozenset({"dummy", "ifb", "nlmon", "loopback"})
 """Interface kinds that never send packets off the host."""
 _OVS_SWITCH = "ovs-system"
-"""The master that the kernel reports for every Open vSwitch port."""
+"""The name of the master interface that the kernel reports for every Open vSwitch port."""
 _KIND_NAMES = {"vlan": "VLAN", "bond": "bond", "team": "team", "bridge": "bridge", "openvswitch": "Open vSwitch bridge"}
 
 
@@ -67,7 +67,10 @@ class InterfaceStack:
 
     interfaces: tuple[Interface, ...]
     default: str = ""
-    """The default route's interface, or "". A tunnel with no known lower interface is assumed to use it."""
+    """The interface of the default route, or "" if there is no default route.
+
+    A tunnel with no known lower interface is assumed to use this interface.
+    """
 
     @cached_property
     def by_name(self) -> Mapping[str, Interface]:
@@ -105,9 +108,10 @@ class InterfaceStack:
         return (self.default,) if self.default in self.by_name and self.default != tunnel.name else ()
 
     def wires(self, name: str) -> frozenset[str]:
-        """Return the lowest interfaces under `name`, which lead out of the node. Empty for a host-internal interface.
+        """Return the lowest interfaces below the interface `name`, through which its traffic leaves the node.
 
-        Two links that share one of these interfaces ("wires") fail together.
+        The result is empty for a host-internal interface. Two links that share one of these interfaces ("wires") fail
+        together.
         """
         return self._wires(name, frozenset())
 
@@ -123,10 +127,10 @@ class InterfaceStack:
         return frozenset({name})
 
     def speed(self, name: str) -> int | None:
-        """Return the speed in Mbit/s, or None if unknown. A stacked interface has the speed of its slowest member.
+        """Return the speed of an interface in Mbit/s, or None if unknown.
 
-        Bonds and teams report their own speed. For other stacked interfaces the kernel repeats the lower interface's
-        value, which may be meaningless.
+        A stacked interface has the speed of its slowest member. Bonds and teams report their own speed. For other
+        stacked interfaces the kernel repeats the lower interface's value, which may be meaningless.
         """
         return self._speed(name, frozenset())
 
@@ -142,7 +146,7 @@ class InterfaceStack:
         return min(known) if len(known) == len(speeds) else None
 
     def cards(self, name: str) -> frozenset[str]:
-        """Return the known bus addresses of the network cards under `name`, without the port number."""
+        """Return the known bus addresses of the network cards that the interface `name` uses, without port numbers."""
         return frozenset(
             device.rpartition(".")[0] or device
             for wire in self.wires(name)
@@ -180,7 +184,7 @@ def stack_of(facts: NodeFacts) -> InterfaceStack:
 
 
 def default_interface(facts: NodeFacts, version: int = 0) -> str:
-    """Return the interface of the first default route, or "". With `version` 0, IPv4 is preferred over IPv6."""
+    """Return the interface of the first default route, or "". If `version` is 0, IPv4 is preferred over IPv6."""
     routes = (route for route in facts.routes if route.is_default and version in (0, route.network.version))
     return next((route.interface for route in routes), "")
 

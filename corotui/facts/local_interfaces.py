@@ -15,9 +15,9 @@ _INET, _INET6 = netifaces.InterfaceType.AF_INET, netifaces.InterfaceType.AF_INET
 
 
 def with_local_interfaces(facts: NodeFacts) -> NodeFacts:
-    """Return the facts with the interfaces and addresses that netifaces reports.
+    """Return the node's facts, updated with the interfaces and addresses that netifaces reports.
 
-    Details that the facts script collected about them are kept.
+    Details that the facts script collected about these interfaces are kept.
     """
     collected = {interface.name: interface for interface in facts.interfaces}
     names = sorted(netifaces.interfaces())

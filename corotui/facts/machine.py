@@ -17,7 +17,7 @@ from corotui.facts.model import Clock, Disk, File, Firewall, IpAddress, Os, Port
 _FAMILIES = dict.fromkeys(("debian", "ubuntu"), "debian") | dict.fromkeys(("suse", "opensuse", "sles"), "suse")
 _FAMILIES |= dict.fromkeys(("rhel", "centos", "fedora", "rocky", "almalinux", "ol", "amzn", "scientific"), "rhel")
 _OLD_NAMES = {"red": "rhel", "amazon": "amzn", "oracle": "ol", "suse": "sles"}
-"""Maps the first word of a legacy release file to the os-release ID, if they differ."""
+"""Maps the first word of a legacy release file to the os-release ID, for systems on which the two differ."""
 _PACKAGE_TOOLS = {"apt-get": "apt", "zypper": "zypper", "dnf": "dnf", "yum": "yum"}
 
 
@@ -120,13 +120,16 @@ def crypto_models(text: str) -> tuple[str, ...] | None:
 
 
 def corosync_features(text: str) -> tuple[str, ...]:
-    """Return the known FEATURES from a line such as `Built-in features: dbus without_udpu pie`."""
+    """Return the features listed in a line such as `Built-in features: dbus without_udpu pie` that are in FEATURES."""
     line = re.search(r"^Built-in features:([^\n]*)$", text, re.MULTILINE)
     return tuple(word for word in line[1].split() if word in FEATURES) if line else ()
 
 
 def corosync_version(text: str) -> tuple[str, str]:
-    """Return corosync's version and path. Both are "" if it is not installed; the version is "" if it cannot run."""
+    """Return corosync's version and path.
+
+    Both are "" if corosync is not installed. The version is "" if corosync is installed but cannot run.
+    """
     path = re.match(r"path (\S+)", text)
     version = re.search(r"version '([^']{1,60})'", text)
     return version[1] if version else "", path[1] if path else ""
@@ -159,7 +162,7 @@ def parse_ports(text: str, daemons: Collection[str]) -> tuple[PortUse, ...]:
 
 
 def _holder(line: str, daemons: Collection[str]) -> tuple[str, int | None]:
-    """Return `PortUse.process` and `PortUse.lookalike_pid` for a line of `ss`."""
+    """Return the process that owns the socket in a line of `ss` output, as (`PortUse.process`, `lookalike_pid`)."""
     holders: list[tuple[str, str]] = _PROCESS.findall(line)
     if any(name == "corosync" and pid in daemons for name, pid in holders):
         return "corosync", None
@@ -170,7 +173,10 @@ def _holder(line: str, daemons: Collection[str]) -> tuple[str, int | None]:
 
 
 MAX_ROUTES = 1_000
-"""Maximum number of routes kept per node. script.sh has the same limit, but a node's output is not trusted."""
+"""The maximum number of routes kept per node.
+
+script.sh applies the same limit, but the parser enforces it again because a node's output is not trusted.
+"""
 
 
 def parse_routes(text: str) -> tuple[Route, ...]:
@@ -211,7 +217,7 @@ _FIREWALLS = {
     "iptables": ("^# rc 0", r"^:\w+ DROP\b|-j (DROP|REJECT)\b"),
     "ip6tables": ("^# rc 0", r"^:\w+ DROP\b|-j (DROP|REJECT)\b"),
 }
-"""For each tool, a pattern that shows it ran successfully and a pattern that shows it filters packets."""
+"""Two patterns for each firewall tool's output: one matches if the tool ran, the other if packets are filtered."""
 
 
 def parse_firewalls(texts: Mapping[str, str]) -> tuple[Firewall, ...]:

@@ -43,7 +43,7 @@ class Address:
     peer: IpAddress | None = None
     """The remote end of a point-to-point address, otherwise None."""
     dynamic: bool = False
-    """True if the address is reported to expire, as addresses from DHCP and router advertisements do."""
+    """True if the node reports that the address expires, which is the case for DHCP and router advertisements."""
     label: str = ""
     """The address label, such as "eth0:vip", if it differs from the interface name."""
 
@@ -77,13 +77,13 @@ class Interface:
     """A network interface of the node."""
 
     name: str
-    """Name, such as "eth0"."""
+    """The interface name, such as "eth0"."""
     mac: str = ""
     """MAC address in lower case, or "" if there is none."""
     mtu: int | None = None
     """MTU in bytes, or None if unknown."""
     up: bool | None = None
-    """True if the operstate is UP, or UNKNOWN with LOWER_UP. None if not reported."""
+    """True if the interface's operstate is UP, or is UNKNOWN with the LOWER_UP flag. None if no state was reported."""
     loopback: bool = False
     addresses: tuple[Address, ...] = ()
     """The addresses in the order that the node lists them."""
@@ -98,13 +98,13 @@ class Interface:
     carrier_changes: int = 0
     """Number of carrier changes since boot, or 0 if unknown."""
     speed: int | None = None
-    """Speed in Mbit/s. None if unknown, as for most virtual interfaces."""
+    """The link speed in Mbit/s, or None if unknown, as it is for most virtual interfaces."""
     master: str = ""
     """The bond, bridge, team or VRF that this interface belongs to, or ""."""
     source: IpAddress | None = None
-    """A tunnel's fixed local address, otherwise None."""
+    """The fixed local address of a tunnel interface, or None if the interface has no such address."""
     device: str = ""
-    """Bus address, such as "0000:03:00.1". Empty for a virtual interface or if unknown."""
+    """The network card's bus address, such as "0000:03:00.1". Empty for a virtual interface or if unknown."""
     switch: str = ""
     """The connected switch, identified by its LLDP name or the kernel's switch ID. Empty if unknown."""
 
@@ -149,9 +149,9 @@ class CloudInterface:
     addresses: tuple[IpAddress, ...] = ()
     """The interface's primary addresses."""
     secondary_addresses: tuple[IpAddress, ...] = ()
-    """Additional addresses routed to the interface. They can be moved to another instance."""
+    """Additional addresses routed to the interface. These addresses can be moved to another instance."""
     security_groups: tuple[str, ...] = ()
-    """Security group IDs."""
+    """The IDs of the interface's security groups."""
     mtu: int | None = None
     """MTU in bytes, or None if the metadata does not include it."""
 
@@ -166,7 +166,7 @@ class Cloud:
     instance_type: str = ""
     region: str = ""
     security_groups: tuple[str, ...] = ()
-    """Security group names."""
+    """The names of the instance's security groups."""
     interfaces: tuple[CloudInterface, ...] = ()
     """The instance's network interfaces. Empty if the metadata service did not respond."""
 
@@ -180,11 +180,11 @@ class Os:
     version: str = ""
     """VERSION_ID from os-release, such as "12"."""
     name: str = ""
-    """Display name, such as "Debian GNU/Linux 12 (bookworm)"."""
+    """The operating system's display name, such as "Debian GNU/Linux 12 (bookworm)"."""
     family: str = ""
-    """One of "debian", "rhel", "suse", or "" for any other."""
+    """The distribution family: "debian", "rhel", "suse", or "" for any other distribution."""
     package_tool: str = ""
-    """One of "apt", "dnf", "yum", "zypper", or "" if none is installed."""
+    """The node's package manager: "apt", "dnf", "yum", "zypper", or "" if none of these is installed."""
     arch: str = ""
     """Machine type as `uname -m` prints it."""
     kernel: str = ""
@@ -196,17 +196,17 @@ class File:
     """Metadata of a file on the node."""
 
     path: str
-    """Absolute path."""
+    """The absolute path of the file."""
     size: int
-    """Size in bytes."""
+    """The size of the file in bytes."""
     mode: int
-    """Permission bits."""
+    """The file's permission bits."""
     owner: str
-    """Owner name, or "UNKNOWN" if the UID has no name."""
+    """The name of the file's owner, or "UNKNOWN" if the UID has no name."""
     group: str
-    """Group name, or "UNKNOWN" if the GID has no name."""
+    """The name of the file's group, or "UNKNOWN" if the GID has no name."""
     sha256: str = ""
-    """SHA-256 in hex digits, "" if the file is unreadable."""
+    """The file's SHA-256 checksum in hexadecimal, or "" if the file is unreadable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,13 +214,13 @@ class Corosync:
     """The corosync installation on a node: executable, service, files and tools."""
 
     version: str = ""
-    """Version as `corosync -v` prints it, "" if corosync is not installed."""
+    """The version that `corosync -v` prints, or "" if corosync is not installed."""
     path: str = ""
-    """Path of the executable, or "" if it is not installed."""
+    """The path of the corosync executable, or "" if corosync is not installed."""
     running: int = 0
     """Number of corosync daemon processes that belong to this node."""
     processes: tuple[DaemonProcess, ...] = ()
-    """The processes that `running` counts."""
+    """The corosync daemon processes that belong to this node. `running` is their number."""
     service: Service = field(default_factory=Service)
     """State of the corosync service."""
     conf: str | None = None
@@ -230,11 +230,11 @@ class Corosync:
     authkey: File | None = None
     """Metadata of the authkey, or None if it does not exist."""
     tools: tuple[str, ...] = ()
-    """Which of corosync-cmapctl, -cfgtool, -quorumtool, -keygen and -objctl are installed."""
+    """The corosync tools that are installed, among corosync-cmapctl, -cfgtool, -quorumtool, -keygen and -objctl."""
     sample: bool = False
     """True if corosync.conf is the package's unmodified single-node default, as shipped by Debian."""
     crypto: tuple[str, ...] | None = None
-    """Crypto models that `corosync -v` lists; None if it prints no such line (before 3.0)."""
+    """The crypto models that `corosync -v` lists, or None if it lists none, as in releases before 3.0."""
     features: tuple[str, ...] = ()
     """Encryption and transport features from `corosync -v`, named as in `conf.version.FEATURES`."""
 
@@ -255,11 +255,11 @@ class Firewall:
     """A firewall on the node."""
 
     tool: str
-    """One of "firewalld", "ufw", "nftables", "iptables" or "ip6tables"."""
+    """The firewall tool: "firewalld", "ufw", "nftables", "iptables" or "ip6tables"."""
     active: bool | None
     """True if the firewall filters packets. None if unknown."""
     rules: str = ""
-    """The rules as printed by the tool, up to 64 KiB."""
+    """The firewall rules as printed by the firewall tool, truncated to 64 KiB."""
     is_whole: bool = True
     """False if `rules` was truncated."""
 
@@ -269,17 +269,17 @@ class PortUse:
     """A UDP socket or a listening TCP socket."""
 
     protocol: str
-    """One of "udp" or "tcp"."""
+    """The socket's protocol: "udp" or "tcp"."""
     address: str
-    """Local address, as the node prints it."""
+    """The socket's local address, as the node prints it."""
     port: int
-    """Local port."""
+    """The socket's local port."""
     process: str = ""
-    """Name of the process, "" if unknown."""
+    """The name of the process that owns the socket, or "" if unknown."""
     user: str = ""
     """Name of the socket's owner, or the UID if it has no name. Empty if unknown."""
     lookalike_pid: int | None = None
-    """PID of the process if it is named corosync but was not recognized as the daemon."""
+    """The PID of the socket's process if that process is named corosync but is not the corosync daemon, else None."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -287,7 +287,7 @@ class Disk:
     """Space on a file system."""
 
     path: str
-    """A directory on that file system."""
+    """The path of a directory on the file system whose space was measured."""
     free: int
     """Free space in bytes."""
     total: int
@@ -297,10 +297,10 @@ class Disk:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """The node's clock compared with the operator's."""
+    """The node's clock compared with the clock of the operator's machine."""
 
     offset: float
-    """The node's clock minus the operator's, in ms."""
+    """The time on the node minus the time on the operator's machine, in ms."""
     uncertainty: float
     """Maximum error of `offset` in ms, which is half the round-trip time."""
     synchronised: bool | None = None
@@ -314,7 +314,7 @@ class NodeFacts:
     node: str
     """Name of the node in cluster.toml."""
     taken_at: float
-    """Local Unix time at which the response arrived."""
+    """The Unix time, by the local clock, at which the facts were received from the node."""
     hostname: str = ""
     fqdn: str = ""
     """Fully qualified host name according to the node's resolver, or ""."""
@@ -323,7 +323,7 @@ class NodeFacts:
     uid: int | None = None
     """UID of the login user."""
     root: bool = False
-    """True if the script ran as root."""
+    """True if the facts script ran as root."""
     os: Os = field(default_factory=Os)
     service_manager: ServiceManager = ServiceManager.UNKNOWN
     corosync: Corosync = field(default_factory=Corosync)
@@ -332,11 +332,11 @@ class NodeFacts:
     pacemaker_follows: bool = False
     """True if Pacemaker has run on this node before and should be started together with corosync."""
     interfaces: tuple[Interface, ...] = ()
-    """Network interfaces, in the node's order."""
+    """The network interfaces, in the order in which the node lists them."""
     default_route: str = ""
     """Gateway and device of the first default route ("10.0.0.1 dev eth0"), or ""."""
     routes: tuple[Route, ...] = ()
-    """All IPv4 routes and the IPv6 default routes of the main table. Default routes come first, by metric."""
+    """All IPv4 routes and the IPv6 default routes of the main table. Default routes come first, sorted by metric."""
     own_name: tuple[IpAddress, ...] = ()
     """The addresses that the node's own host name resolves to on the node."""
     resolves: Mapping[str, tuple[IpAddress, ...]] = field(default_factory=dict)
@@ -346,30 +346,33 @@ class NodeFacts:
     firewalls: tuple[Firewall, ...] = ()
     """The firewalls that are installed."""
     ports: tuple[PortUse, ...] = ()
-    """Ports in use."""
+    """The network ports that are in use on the node."""
     disks: tuple[Disk, ...] = ()
     """Free space in the directories that corosync and source builds write to."""
     cloud: Cloud | None = None
     """The cloud that the node runs in, or None if none was detected."""
     commands: tuple[str, ...] = ()
-    """The installed programs, among those that the script checks for."""
+    """The programs that the facts script checked for and found installed."""
     packages: Mapping[str, str] = field(default_factory=dict)
-    """The version of each installed package, among those that the script checks for."""
+    """The version of each package that the facts script checked for and found installed."""
     managers: tuple[str, ...] = ()
     """Other cluster management tools on the node: "proxmox", "proxmox-ha", "pcsd" or "crmsh"."""
     selinux: str = ""
-    """One of "enforcing", "permissive", or "" if SELinux is off or absent."""
+    """The SELinux mode: "enforcing", "permissive", or "" if SELinux is disabled or not installed."""
     directories: tuple[str, ...] = ()
-    """Which of /var/lib/corosync, /var/log/corosync and /var/log/cluster exist."""
+    """The directories that exist on the node, among /var/lib/corosync, /var/log/corosync and /var/log/cluster."""
     not_understood: Mapping[str, str] = field(default_factory=dict)
-    """Sanitized output that could not be parsed, by script section."""
+    """The output of the facts script that could not be parsed, sanitized and keyed by section name."""
     hung: tuple[str, ...] = ()
-    """One message for each tool that timed out. Its output is missing from the facts."""
+    """One message for each tool that timed out. The output of these tools is missing from the facts."""
     left_out: tuple[str, ...] = ()
     """One message for each output that exceeded the size limit and was truncated."""
 
     def addresses(self) -> tuple[tuple[Interface, Address], ...]:
-        """Return (interface, address) for all but loopback addresses. Includes link-local and routed `lo` addresses."""
+        """Return an (interface, address) pair for each of the node's addresses, except loopback addresses.
+
+        Link-local addresses and routed addresses on `lo` are included.
+        """
         return tuple(
             (interface, address)
             for interface in self.interfaces

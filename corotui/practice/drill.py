@@ -41,7 +41,10 @@ DRILL_FAULTS = (
     "already-running",
     "unit-masked",
 )
-"""Faults that affect one node, are visible in the cluster, and can be distinguished from each other."""
+"""The faults that a drill can inject.
+
+Each fault affects one node, has a visible effect on the cluster, and can be distinguished from the others.
+"""
 _CHOICES = 6  # number of faults offered as possible answers
 _JOIN_LIMIT = 30.0  # seconds to wait for a node to join the cluster after booting
 
@@ -52,7 +55,7 @@ class Answer:
 
     drill: Drill
     seconds: float
-    """Time since the drill began."""
+    """Seconds since the drill began."""
     right_fault: bool
     """True if the user identified the correct fault."""
     right_node: bool

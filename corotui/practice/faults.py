@@ -34,7 +34,7 @@ class NodeScope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FaultStep:
-    """A shell script that runs as root."""
+    """A shell script that runs as root on practice nodes to inject or heal a fault."""
 
     scope: NodeScope
     script: str
@@ -43,12 +43,12 @@ class FaultStep:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault, with the steps that inject and heal it."""
+    """A fault that can be simulated in a practice cluster, with the steps that inject and heal the fault."""
 
     name: str
-    """Name in kebab-case."""
+    """The name of the fault, in kebab case."""
     title: str
-    """A description in the form of a lowercase clause, such as "the node is powered off"."""
+    """A description of the fault as a lowercase clause, such as "the node is powered off"."""
     inject_steps: tuple[FaultStep, ...] = ()
     heal_steps: tuple[FaultStep, ...] = ()
     """Scripts that heal the fault. They run after the edited files are restored.
@@ -61,9 +61,9 @@ class Fault:
     They are backed up first. Healing restores each file unless it was modified after the fault was injected.
     """
     edited_nodes: NodeScope = NodeScope.NODE
-    """The nodes on which the files are edited."""
+    """The nodes on which the fault edits `edited_files`."""
     restarted_nodes: NodeScope = NodeScope.NONE
-    """The nodes on which healing restarts corosync."""
+    """The nodes on which corosync is restarted when the fault is healed."""
     nft_table: tuple[str, str] | None = None
     """The family and body of an nft table on the host, which filters traffic outside the nodes.
 
@@ -72,7 +72,7 @@ class Fault:
     needs_corosync: bool = True
     """True if the fault can be injected only while corosync is running on the node."""
     needs_file: str = ""
-    """The path of a file that must exist on the node before the fault can be injected, or ""."""
+    """The path of a file that must exist on the node before the fault can be injected. Empty if none is required."""
     needs_links: int = 1
     """The minimum number of links that a cluster needs for this fault."""
     needs_nodes: int = 1
@@ -80,7 +80,7 @@ class Fault:
     powers_off: bool = False
     """Whether the fault powers off the node."""
     needs_unit: str = ""
-    """A systemd unit that must be active on the node before the fault can be injected, or ""."""
+    """The systemd unit that must be active on the node before the fault can be injected. Empty if none is required."""
 
 
 def on_node(script: str) -> tuple[FaultStep, ...]:
@@ -134,7 +134,7 @@ RELOAD = "corosync-cfgtool -R >/dev/null || true\n"
 
 
 def add_firewall(hook: str) -> str:
-    """Return a script that drops corosync's ports in the "input" or "output" hook of the node's firewall."""
+    """Return a script that drops traffic to corosync's ports in the "input" or "output" hook of the node's firewall."""
     return (
         "nft add table inet host_firewall\n"
         f"nft add chain inet host_firewall {hook}"
@@ -144,7 +144,7 @@ def add_firewall(hook: str) -> str:
 
 
 def remove_firewall(hook: str) -> str:
-    """Return a script that reverts `add_firewall`."""
+    """Return a script that removes the firewall rules added by `add_firewall`."""
     return (
         f"nft delete chain inet host_firewall {hook} 2>/dev/null || true\n"
         "nft list table inet host_firewall 2>/dev/null | grep -q chain ||"
@@ -161,7 +161,7 @@ def add_table(name: str, chains: str, hook: str, rules: str) -> str:
 
 
 def remove_table(name: str) -> str:
-    """Return a script that reverts `add_table`."""
+    """Return a script that removes the nft table added by `add_table`."""
     return f"nft delete table inet practice_{name} 2>/dev/null || true\n"
 
 
@@ -192,7 +192,10 @@ END {{ if (!seen) print "{section} {{\n\t{key}: {value}\n}}" }}"""
 
 
 def fill_disk(path: str) -> str:
-    """Return a script that mounts a small, full tmpfs with the same files over a directory."""
+    """Return a script that simulates a full disk by mounting a small, full tmpfs over a directory.
+
+    The tmpfs contains the same files as the directory.
+    """
     return (
         f"cp -a {path} $KEEP/copy\nmount -t tmpfs -o size=256k,mode=755 practice {path}\n"
         f"cp -a $KEEP/copy/. {path}/ || true\nhead -c 1m /dev/zero >{path}/filler 2>/dev/null || true\n"

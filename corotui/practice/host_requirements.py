@@ -59,7 +59,7 @@ def obstacles() -> list[str]:
 
 
 def find_program(program: str) -> str | None:
-    """Return the path of a local program, also searching the sbin directories, or None."""
+    """Return the path of a local program, or None if it is not found. The sbin directories are also searched."""
     return shutil.which(program, path=search_path(os.environ.get("PATH", "")))
 
 
@@ -79,7 +79,7 @@ def unmet_requirements() -> list[str]:
 def ensure_requirements(*, confirm: Callable[[str], bool], report: EventSink = ignore_event) -> None:
     """Check that practice nodes can run here, and install missing packages if `confirm` returns True.
 
-    Raises RefusedError if practice nodes cannot run or if the packages may not be installed.
+    Raises RefusedError if practice nodes cannot run or if installing the packages is not permitted.
     """
     instances.root()  # fail first with the error that shows the sudo command
     if reasons := obstacles():

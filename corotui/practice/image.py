@@ -41,12 +41,15 @@ class AptArchive:
     """Space-separated archive components."""
 
     def line(self, release: str) -> str:
-        """Return the sources.list line for a release."""
+        """Return this archive's sources.list line for an OS release."""
         return f"deb {self.uri} {release}{self.pocket and '-'}{self.pocket} {self.components}\n"
 
 
 def distribution_archives() -> list[AptArchive]:
-    """Return the distribution archives that the host's apt uses. Third-party archives are excluded by their suite."""
+    """Return the distribution archives that the host's apt uses.
+
+    Third-party archives, recognized by their suite name, are excluded.
+    """
     words = "$(SITE) $(RELEASE) $(CODENAME) $(COMPONENT)"
     listed = run(["apt-get", "indextargets", "--format", words, "Created-By: Packages"]).stdout.decode()
     components: dict[tuple[str, str], list[str]] = {}
@@ -83,7 +86,7 @@ class ImageSpec:
     """All inputs that determine the base image."""
 
     release: str
-    """Codename of the release."""
+    """The codename of the OS release that the image contains."""
     mirror: str
     """URI of the archive that debootstrap reads."""
     files: dict[str, bytes]
@@ -104,7 +107,10 @@ class ImageSpec:
 
 
 def releases() -> tuple[str, ...]:
-    """Return the releases available for nodes, default first. A host other than Debian offers only its own release."""
+    """Return the OS releases available for practice nodes, starting with the default.
+
+    If the host does not run Debian, only the host's own release is available.
+    """
     return _DEBIAN if _os_release("ID") == "debian" else (_os_release("VERSION_CODENAME"),)
 
 
@@ -298,7 +304,7 @@ def _build_base(image_spec: ImageSpec, report: EventSink) -> Path:
 
 
 def _login_environment(mirror: str, home: Path) -> dict[str, str]:
-    """Return environment variables that pass the mirror's credentials to debootstrap's wget.
+    """Return environment variables that pass the mirror's credentials to wget, which debootstrap uses for downloads.
 
     Command-line arguments are visible to all local users, so the credentials go into `.netrc` in the private directory
     `home`.
@@ -328,7 +334,7 @@ def _build_installed(base: Path, packages: Sequence[str]) -> Path:
 
 
 def run_in_image(image: Path, words: list[str], *, attempts: int = 1) -> None:
-    """Run a program as root in an image that is not in use yet. Try up to `attempts` times until it succeeds."""
+    """Run a program as root in an image that is not in use yet. The program is tried up to `attempts` times."""
     proc = f"--mount-proc={image / 'proc'}"
     arguments = [proc if word == "--mount-proc" else word for word in die_with_parent(["chroot", str(image), *words])]
     for attempt in range(1, attempts + 1):

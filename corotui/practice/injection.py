@@ -39,9 +39,9 @@ class RingView:
     ring: str = ""
     """The ring ID, or "" if corosync does not respond."""
     disconnected_links: int = 0
-    """Number of links that are not connected."""
+    """The number of the node's corosync links that are not connected."""
     token_late: bool = False
-    """True if the token has not arrived for more than half of the token timeout."""
+    """True if the corosync token has not arrived for more than half of the token timeout."""
 
 
 def parse(text: str) -> RingView:
@@ -60,7 +60,7 @@ def parse(text: str) -> RingView:
 def ring_restored(before: Mapping[str, int], now: dict[str, RingView]) -> bool:
     """True if the membership is stable and every node sees at least as many members as it did `before`.
 
-    Nodes that saw all running nodes before must share one ring ID again and have all their links connected.
+    Nodes that could reach all running nodes before the fault must again share one ring ID and have all links connected.
     """
     running = sum(1 for members in before.values() if members)
     in_full_ring = {name for name, members in before.items() if members == running}
@@ -91,7 +91,7 @@ def inject(
     report: EventSink = ignore_event,
     choices: tuple[str, ...] = (),
 ) -> None:
-    """Inject a fault into a node. Passing `choices` starts a drill with these possible answers.
+    """Inject a fault into a node. If `choices` is given, also start a drill that offers those faults as answers.
 
     Raises RefusedError if the fault is already active or the cluster does not meet its requirements, and UsageError for
     an unknown fault.
@@ -129,7 +129,7 @@ def inject(
 
 
 def heal(*, name: str = DEFAULT_NAME, report: EventSink = ignore_event) -> tuple[ActiveFault, ...]:
-    """Heal all faults in reverse order, wait until the previous membership is restored, and return the faults.
+    """Heal all active faults, newest first, wait until the previous membership is restored, and return the faults.
 
     Files that were modified while a fault was active are not restored.
     """
@@ -325,8 +325,6 @@ def _query_ring_view(record: InstanceRecord, node: str) -> RingView:
 
 def _wait_for_ring(record: InstanceRecord) -> None:
     """Wait until the cluster has the same membership as before the first fault was injected.
-
-    Raises WorkError after _RING_LIMIT seconds.
 
     Raises WorkError after _RING_LIMIT seconds.
     """

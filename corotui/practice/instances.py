@@ -99,7 +99,7 @@ class NodeProcess:
     node: str
     pid: int
     start: int
-    """Start time in clock ticks since boot: field 22 of /proc/PID/stat."""
+    """The start time of the process, in clock ticks since boot (field 22 of /proc/PID/stat)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,17 +108,17 @@ class NodeResources:
 
     node: str
     namespace: str
-    """The name of the network namespace."""
+    """The name of the node's network namespace."""
     veths: tuple[str, ...]
     """The host ends of the node's veth pairs."""
     root: str
-    """The path of the root directory."""
+    """The path of the node's root directory."""
     cgroups: tuple[str, ...]
-    """The paths of the control groups."""
+    """The paths of the node's control groups."""
     machine: str
     """The machine name passed to systemd-nspawn."""
     console: str
-    """The path of the console log."""
+    """The path of the node's console log."""
     image: str = ""
     """The path of the node's image."""
 
@@ -141,7 +141,7 @@ class Drill:
     choices: tuple[str, ...]
     """The names of the faults offered as answers, in display order."""
     began: float
-    """The Unix time of the injection."""
+    """The Unix time at which the drill's fault was injected."""
     wrong_answers: int = 0
 
 
@@ -151,14 +151,14 @@ class InstanceRecord:
 
     name: str
     slot: int
-    """The number from which the network addresses and interface names are derived."""
+    """The number from which the practice cluster's network addresses and interface names are derived."""
     shape: Shape
     boot: str
     """The host's boot ID, used to detect a reboot. A reboot removes all of the cluster's resources except its files."""
     directory: str
     """Path of the cluster directory."""
     given: bool
-    """True if the user chose the directory. `down` then removes only the files that corotui created."""
+    """True if the user chose the cluster directory. `down` then removes only the files that corotui created."""
     key: str
     """Path of the private ssh key."""
     bridges: tuple[str, ...]
@@ -175,14 +175,14 @@ class InstanceRecord:
     faults: tuple[ActiveFault, ...] = ()
     """The active faults, oldest first."""
     drill: Drill | None = None
-    """The drill in progress. Its fault is included in `faults`."""
+    """The drill in progress, if any. The drill's hidden fault is included in `faults`."""
     before: Mapping[str, int] = field(default_factory=dict)
     """The number of cluster members that each node reported before the first active fault was injected.
 
     If corosync was not running on a node at that time, its count is recorded when a later fault is injected.
     """
     password: str = field(default="", repr=False)
-    """The user's password if `password_sudo` is set, otherwise ""."""
+    """The SSH user's password if sudo on the nodes requires one (`password_sudo`), otherwise ""."""
     complete: bool = False
     """True if `up` finished creating the cluster."""
     qnetd: PracticeNode | None = None
@@ -190,7 +190,7 @@ class InstanceRecord:
 
     @property
     def machines(self) -> tuple[PracticeNode, ...]:
-        """The nodes, and the qnetd host if there is one."""
+        """All machines of the practice cluster: the nodes, and the qnetd host if there is one."""
         return (*self.nodes, self.qnetd) if self.qnetd else self.nodes
 
     def to_practice(self) -> PracticeCluster:
@@ -223,7 +223,7 @@ def record_path(name: str) -> Path:
 
 
 def save(record: InstanceRecord) -> None:
-    """Replace the record file atomically, with fsync."""
+    """Save the record of a practice cluster, replacing the record file atomically and syncing it to disk."""
     record_path(record.name).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     text = json.dumps({"format": _FORMAT, **asdict(record)}, indent=1)
     write_atomic(record_path(record.name), text.encode(), mode=0o600)
@@ -279,7 +279,7 @@ def boot_id() -> str:
 
 
 def _record(data: dict[str, Any]) -> InstanceRecord:  # Any: JSON written by `save`; `load` handles wrong types
-    """Decode a record. Fields that a newer version added are ignored."""
+    """Decode the stored record of a practice cluster. Fields added by a newer version of corotui are ignored."""
     if data["format"] != _FORMAT:
         raise ValueError("unknown format")
     # Older versions recorded one image for the whole cluster.
@@ -289,7 +289,7 @@ def _record(data: dict[str, Any]) -> InstanceRecord:  # Any: JSON written by `sa
 
 
 def place_file(image: Path, path: str, data: bytes, mode: int = 0o644, *, uid: int = 0, gid: int = 0) -> None:
-    """Write a file into a root directory. An existing symbolic link is replaced, not followed."""
+    """Write a file into the root directory of a node or image. An existing symbolic link is replaced, not followed."""
     target = image / path.lstrip("/")
     target.parent.mkdir(parents=True, exist_ok=True)
     if target.is_symlink():

@@ -30,7 +30,10 @@ _CREATED = ("cluster.toml", "corosync.conf", _KEY, f"{_KEY}.pub", _PASSWORD)
 
 
 def refuse_occupied(directory: Path) -> None:
-    """Raise RefusedError if the chosen directory is not empty, and UsageError if its parent does not exist."""
+    """Check the cluster directory that the user chose.
+
+    Raises RefusedError if the directory is not empty, and UsageError if its parent does not exist.
+    """
     if not directory.absolute().parent.is_dir():
         raise UsageError(
             f"Cannot create {directory.name}, because {directory.absolute().parent} is not a directory.", changed=""
@@ -155,7 +158,7 @@ class PracticeStatus:
     nodes: tuple[NodeActivity, ...]
     """The state of each machine, in cluster order."""
     faults: tuple[ActiveFault, ...]
-    """The active faults, oldest first, without the hidden fault of a drill."""
+    """The active faults, oldest first, excluding the hidden fault of a drill."""
     drill_began: float | None = None
     """The Unix time at which the current drill began, or None."""
 
@@ -367,13 +370,13 @@ def _boot(record: InstanceRecord, machines: Sequence[PracticeNode]) -> InstanceR
 
 
 def _raise_limits(extra_nodes: int = 0) -> None:
-    """Raise the host's kernel limits so that they suffice for all existing practice nodes and `extra_nodes` more."""
+    """Raise the host's kernel limits to suffice for the existing practice nodes plus `extra_nodes` new nodes."""
     with instances.lock("instances"):
         network.raise_limits(extra_nodes + sum(record.shape.machines for record in instances.readable_records()))
 
 
 def _take_down(record: InstanceRecord) -> None:
-    """Remove all resources of the cluster in dependency order, and the record last."""
+    """Remove all host resources of a practice cluster in dependency order, and then remove the cluster's record."""
     if record.boot == instances.boot_id():
         processes.kill_all((), record.processes, "")  # the fence device process is not in any node's control group
         nspawn.stop(record, [node.name for node in record.machines])
@@ -421,7 +424,7 @@ def run_in_node(
 def execute(
     name: str, node: str, argv: Sequence[str], *, stdin: str | bytes = b"", timeout: float = 60.0
 ) -> subprocess.CompletedProcess[bytes]:
-    """Call `run_in_node` for the practice cluster with this name."""
+    """Run a program on a node of the named practice cluster. See `run_in_node`."""
     return run_in_node(load_running(name), node, argv, stdin=stdin, timeout=timeout)
 
 

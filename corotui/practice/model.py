@@ -1,4 +1,4 @@
-"""Types that describe a requested practice cluster (its shape) and a running one."""
+"""Types that describe a running practice cluster, and the size and setup (`Shape`) requested for a new cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _USER = re.compile(r"[a-z_][a-z0-9_-]{0,30}")
 
 
 def validate_name(name: str) -> str:
-    """Return the name. Raises UsageError if it cannot be used in namespace and machine names."""
+    """Return `name` if it is a valid name for a practice cluster.
+
+    Raises UsageError if the name cannot be used in namespace and machine names.
+    """
     if not _NAME.fullmatch(name):
         raise UsageError(
             f"Invalid practice cluster name {name!r}. "
@@ -59,7 +62,7 @@ class Shape:
     """Whether the cluster runs Pacemaker, with two resources and a fence device."""
 
     def validated(self) -> Shape:
-        """Return self. Raises UsageError if the shape is invalid."""
+        """Return this Shape unchanged. Raises UsageError if the requested size or setup is invalid."""
         if not 1 <= self.nodes <= MAX_NODES:
             raise UsageError(f"--nodes must be between 1 and {MAX_NODES}, not {self.nodes}.", changed="")
         if not 1 <= self.links <= MAX_LINKS:
@@ -71,7 +74,7 @@ class Shape:
         return self
 
     def describe(self) -> str:
-        """Return a description such as "3 bare nodes, 1 link, user ec2-user"."""
+        """Return a description of the practice cluster's setup, such as "3 bare nodes, 1 link, user ec2-user"."""
         if self.pacemaker:
             nodes = format_count(self.nodes, "Pacemaker node")
         elif self.installed:
@@ -97,7 +100,7 @@ class PracticeNode:
 
     name: str
     addresses: tuple[str, ...]
-    """One IPv4 address per link."""
+    """The node's IPv4 addresses, one per link."""
     user: str
     """The SSH login user."""
     release: str = ""
@@ -110,7 +113,7 @@ class PracticeNode:
 
     @property
     def number(self) -> int:
-        """The last octet of the node's addresses. It does not change when nodes are added."""
+        """The last octet of the node's addresses. The octet does not change when other nodes are added."""
         return int(self.host.rpartition(".")[2])
 
     def to_json(self) -> dict[str, object]:
@@ -135,7 +138,7 @@ class PracticeCluster:
     key: Path
     """The private SSH key for the nodes."""
     password: str = ""
-    """The user's password if `password_sudo` is set, otherwise "". It is omitted from the repr."""
+    """The SSH user's password if sudo requires one (`password_sudo`), otherwise "". It is omitted from the repr."""
     qnetd: PracticeNode | None = None
     """The corosync-qnetd host, if any. It is not a cluster member."""
 

@@ -26,7 +26,10 @@ _FAMILIES = ("ip", "inet")
 
 
 def allow_forwarding(bridges: str, comment: str) -> None:
-    """Accept forwarded packets on the bridges. `bridges` is an interface pattern such as `cptb0l*`."""
+    """Add host firewall rules that accept forwarded packets on the bridges of a practice cluster.
+
+    `bridges` is an interface pattern such as `cptb0l*`.
+    """
     rules = []
     for chain in _chains():
         if chain.get("policy") == "drop":
@@ -40,7 +43,7 @@ def allow_forwarding(bridges: str, comment: str) -> None:
 
 
 def remove_forwarding(comment: str) -> None:
-    """Remove the rules with this comment."""
+    """Remove the host's nft forwarding rules that are marked with `comment`."""
     for chain in _chains():
         arguments = ["list", "chain", chain["family"], chain["table"], chain["name"]]
         # The chain may disappear if another practice cluster is being removed at the same time.
@@ -95,7 +98,7 @@ def bridge(slot: int, link: int) -> str:
 
 
 def veth(slot: int, number: int, link: int) -> str:
-    """Return the name of the host end of a node's link. The kernel limits it to 15 characters."""
+    """Return the interface name of the host end of a node's veth pair. The kernel limits the name to 15 characters."""
     return f"cptv{slot}n{number}l{link}"
 
 
@@ -122,7 +125,7 @@ def free_slot(taken: Iterable[int], *, first: int) -> int:
 def refuse_existing(record: InstanceRecord) -> None:
     """Raise RefusedError if an interface or namespace that the cluster needs already exists on the host.
 
-    corotui did not create it and must not reuse it.
+    corotui must not reuse an interface or namespace that it did not create.
     """
     interfaces = {path.name for path in Path("/sys/class/net").iterdir()}
     wanted = {*record.bridges, *(name for resources in record.things for name in resources.veths)}
@@ -136,7 +139,7 @@ def refuse_existing(record: InstanceRecord) -> None:
 
 
 def create_network(record: InstanceRecord) -> None:
-    """Create the bridges and nft rules, and connect all machines. The record must already be saved."""
+    """Create the bridges and nft rules, and connect all machines. The cluster's record must already be saved."""
     run(["ip", "-batch", "-"], stdin=_bridge_commands(record))
     connect(record, record.machines)
     run(["nft", "-f", "-"], stdin=_rules(record))
@@ -178,7 +181,8 @@ def disconnect(record: InstanceRecord, machines: Iterable[PracticeNode]) -> None
 def switch_links(resources: NodeResources, state: Literal["up", "down"]) -> None:
     """Set the host ends of a machine's links up or down, ignoring links that do not exist.
 
-    The namespace outlives a stopped machine. With the links up, it would still answer pings and reject connections.
+    The namespace outlives a stopped machine. With the links up, the namespace would still answer pings and reject
+    connections.
     """
     lines = [f"link set {veth} {state}\n" for veth in resources.veths]
     run(["ip", "-force", "-batch", "-"], stdin="".join(lines), check=False)
@@ -266,14 +270,17 @@ def raise_limits(nodes: int) -> None:
 
     `nodes` is the total number of nodes in all practice clusters.
 
-    The caller must hold the "instances" lock. The same applies to `restore_limits`.
+    Callers of this function and of `restore_limits` must hold the "instances" lock.
     """
     _raise_setting(FORWARD, 1)
     _raise_setting(INOTIFY, _SPARE_INSTANCES + nodes * _INSTANCES_PER_NODE)
 
 
 def restore_limits() -> None:
-    """Restore the kernel settings after the last cluster is removed. Keep values that others have changed since."""
+    """Restore the host's kernel settings after the last practice cluster is removed.
+
+    A setting that was changed outside corotui in the meantime keeps its value.
+    """
     for path, (original, set_to) in _saved_settings().items():
         with suppress(OSError):
             if Path(path).read_text().strip() == str(set_to):

@@ -81,7 +81,7 @@ def _unmount_below(directories: Iterable[str]) -> None:
 def start(cluster: InstanceRecord, names: Iterable[str]) -> InstanceRecord:
     """Boot the nodes, which keep running after this process exits.
 
-    Each node's process is saved in the cluster's record before it is allowed to run.
+    Each node's process is saved in the cluster's record before the process is allowed to run.
     """
     for name in names:
         resources = cluster.resources_of(name)
@@ -113,7 +113,7 @@ def is_running(cluster: InstanceRecord, name: str) -> bool:
 
 
 def has_lost_supervisor(cluster: InstanceRecord, name: str) -> bool:
-    """True if the node's systemd-nspawn has exited but its init or another of its processes is still running."""
+    """True if the node's systemd-nspawn has exited but a process of the node, such as init, is still running."""
     return not is_running(cluster, name) and bool(cgroup_pids(cluster.resources_of(name).cgroups))
 
 

@@ -126,7 +126,7 @@ def device_folder(cluster: InstanceRecord) -> Path:
 def start_fence_device(cluster: InstanceRecord) -> InstanceRecord:
     """Start the host process that powers off nodes when Pacemaker fences them.
 
-    It keeps running after this process exits.
+    The new process keeps running after corotui exits.
     """
     folder = device_folder(cluster)
     folder.mkdir()

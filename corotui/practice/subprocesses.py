@@ -47,7 +47,7 @@ def run(
 def run_streaming(
     arguments: Sequence[str], on_line: Callable[[str, float], None], *, environment: dict[str, str]
 ) -> None:
-    """Run a long program, calling `on_line` at most every 10 s with the latest output line and the elapsed seconds.
+    """Run a slow program, calling `on_line` at most every 10 s with the latest output line and the elapsed seconds.
 
     Raises WorkError if the exit code is not 0.
     """
@@ -83,9 +83,9 @@ def search_path(path: str) -> str:
 
 
 def die_with_parent(arguments: Sequence[str]) -> list[str]:
-    """Return a command that runs a program in private namespaces and kills it when this process exits.
+    """Return a command that runs a program in private namespaces and kills the program when corotui exits.
 
-    The program's mounts and child processes are removed with it, even if this process is killed with SIGKILL.
+    The program's mounts and child processes are also removed, even if corotui is killed with SIGKILL.
     """
     private = ["unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc"]
     return ["setpriv", "--pdeathsig", "KILL", *private, "--", *arguments]

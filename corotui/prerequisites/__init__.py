@@ -1,4 +1,7 @@
-"""Check node facts against the prerequisites for a cluster, and build the commands that fix problems. No I/O."""
+"""Check node facts against the prerequisites for a cluster, and build the commands that fix problems.
+
+This package performs no I/O.
+"""
 
 from __future__ import annotations
 

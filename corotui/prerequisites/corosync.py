@@ -197,7 +197,10 @@ def _present(node: str, facts: NodeFacts) -> Iterator[Finding]:
 
 
 def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
-    """Report a missing log directory in the node's corosync.conf, which makes corosync exit with code 7."""
+    """Report that the log directory specified in the node's corosync.conf does not exist.
+
+    A missing log directory makes corosync exit with code 7.
+    """
     corosync = facts.corosync
     if corosync.sample or corosync.conf is None:
         return
@@ -223,7 +226,10 @@ def _log_directory(node: str, facts: NodeFacts) -> Iterator[Finding]:
 
 
 def _conf_value(conf: str | None, key: str) -> str:
-    """Return the last value of `key` in any section. This is accurate enough for a hint."""
+    """Return the last value of the option `key` in any section of corosync.conf, or "" if the option is not set.
+
+    Ignoring the sections is accurate enough for a hint.
+    """
     found = re.findall(rf"^[ \t]*{key}[ \t]*:[ \t]*([^\n]*)$", conf or "", re.MULTILINE)
     return excerpt(str(found[-1]).strip(), 2000) if found else ""
 

@@ -19,23 +19,23 @@ from corotui.facts.model import IpAddress, IpNetwork
 
 @dataclass(frozen=True, slots=True)
 class Packet:
-    """A UDP packet between a peer and a cluster port."""
+    """A UDP packet sent between two nodes to one of the cluster's ports."""
 
     port: int
     """Destination port."""
     sources: tuple[IpAddress, ...] = ()
-    """Possible source addresses. Empty if unknown, which means any address."""
+    """The packet's possible source addresses. Empty if they are unknown, in which case any address is possible."""
     destinations: tuple[IpAddress, ...] = ()
-    """Possible destination addresses; empty if none is known."""
+    """The packet's possible destination addresses. Empty if they are unknown."""
     interfaces: frozenset[str] = frozenset()
     """The interfaces that the packet may pass through."""
     outgoing: bool = False
-    """True if this node sends the packet, in which case `sources` are its own addresses."""
+    """True if this node sends the packet, in which case `sources` are this node's addresses."""
     is_reply: bool = False
-    """True if the packet answers one sent the other way between the same ports, so a stateful filter accepts it."""
+    """True if the packet is a reply to a packet between the same two ports. A stateful firewall accepts replies."""
 
     def is_seen_by(self, family: str) -> bool:
-        """Return True if this nftables family, or iptables tool, filters the packet's IP version."""
+        """Return True if `family`, an nftables family or iptables tool, filters packets of this packet's IP version."""
         addresses = (*self.sources, *self.destinations)
         return not addresses or any(family in _FAMILIES[ip.version] for ip in addresses)
 
@@ -45,17 +45,17 @@ _PROTOCOLS = {4: "ip", 6: "ip6"}
 
 
 class Condition(NamedTuple):
-    """A match condition of a rule, in nft's terms."""
+    """A match condition of a firewall rule, expressed in nft syntax."""
 
     what: str
-    """The field that is compared, or "" if the condition is not recognized."""
+    """The packet field that is compared, or "" if the condition is not recognized."""
     values: tuple[str, ...] = ()
     """The values that the packet's field is compared with. The condition matches if the field has one of them."""
     is_inverted: bool = False
     """True if the condition is negated, so that the field must have none of `values`."""
 
     def holds(self, packet: Packet) -> bool | None:
-        """Return whether the packet matches, or None if that is unknown or depends on the peer."""
+        """Return whether the packet matches the condition, or None if the result is unknown or depends on the peer."""
         with suppress(ValueError):  # a name in place of a number, or a range of addresses
             holds = self._has_value(packet)
             return holds if holds is None else holds is not self.is_inverted
@@ -90,14 +90,17 @@ class Condition(NamedTuple):
 
 
 def _common(results: Iterable[bool]) -> bool | None:
-    """Return the common value of `results`, or None if they differ or there are none."""
+    """Return the value shared by all `results`, or None if the results differ or there are no results."""
     found = {*results}
     return found.pop() if len(found) == 1 else None
 
 
 @lru_cache(maxsize=4096)
 def _network(text: str) -> IpNetwork:
-    """Parse a network in a rule. Cached because each rule is evaluated for several packets."""
+    """Parse a network address in a firewall rule.
+
+    The result is cached because each rule is evaluated for several packets.
+    """
     return ip_network(text, strict=False)
 
 
@@ -106,7 +109,7 @@ _SERVICES = {"netsupport": "5405", "hpoms-dps-lstn": "5404"}
 
 
 def _ports(text: str) -> range:
-    """Parse "5405", "5404-5412" or "5404:5412". Raises ValueError for an unknown service name."""
+    """Parse a port or range: "5405", "5404-5412" or "5404:5412". Raises ValueError for an unknown service name."""
     first, _, last = _SERVICES.get(text, text).replace(":", "-").partition("-")
     return range(int(first), int(last or first) + 1)
 
@@ -118,17 +121,20 @@ def _matches_name(name: str, pattern: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class FilterRule:
-    """One rule of a chain."""
+    """One rule of a firewall chain."""
 
     conditions: tuple[Condition, ...]
     """The conditions that a packet must match."""
     verdict: str
-    """One of accept, drop, return, "jump NAME" or "goto NAME". "jump ?" means that the effect is unknown."""
+    """The rule's verdict: accept, drop, return, "jump NAME" or "goto NAME".
+
+    "jump ?" means that the effect is unknown.
+    """
     text: str
-    """The rule as the tool prints it."""
+    """The rule as the firewall tool prints it."""
 
     def matches(self, packet: Packet) -> bool | None:
-        """Return whether the packet matches all conditions, or None if unknown."""
+        """Return whether the packet matches all of the rule's conditions, or None if this cannot be determined."""
         results = {condition.holds(packet) for condition in self.conditions}
         if False in results:
             return False
@@ -142,7 +148,7 @@ class Chain:
     path: tuple[str, ...]
     """The path of the chain, such as ("inet", "filter", "input") or ("INPUT",)."""
     hook: str = ""
-    """The netfilter hook of a base chain that filters this node's traffic, otherwise ""."""
+    """The netfilter hook if this is a base chain that filters the node's traffic, otherwise ""."""
     policy: str = "accept"
     """The default verdict of a base chain."""
     devices: frozenset[str] = frozenset()
@@ -156,7 +162,7 @@ class RefusingRule(NamedTuple):
     chain: tuple[str, ...]
     """The `Chain.path` of the rule's chain."""
     rule: str
-    """The rule as the tool prints it, or "policy drop"."""
+    """The firewall rule as the firewall tool prints it, or "policy drop" if the chain's policy drops the packet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,7 +237,7 @@ def read_tables(tool: str, text: str) -> tuple[tuple[str, Mapping[str, Chain]], 
 
 @lru_cache(maxsize=4096)
 def read_rules(tool: str, line: str) -> tuple[FilterRule, ...]:
-    """Parse one rule line. The result is empty if the line has no verdict."""
+    """Parse one line of firewall rules. The result is empty if the line has no verdict."""
     return tuple(_nft_rules(line) if tool == "nftables" else _iptables_rules(line))
 
 
@@ -279,7 +285,10 @@ _OTHER_PACKETS = frozenset(
 
 
 def _nft_rules(line: str) -> Iterator[FilterRule]:
-    """Yield the rule on a line, or one rule per entry of a verdict map (`ct state vmap { established : accept }`)."""
+    """Yield the nft rule on a line.
+
+    For a verdict map, such as `ct state vmap { established : accept }`, yield one rule per entry.
+    """
     tokens = _TOKEN.findall(line)
     if "vmap" in tokens:
         at = tokens.index("vmap")
@@ -297,7 +306,10 @@ def _nft_rules(line: str) -> Iterator[FilterRule]:
 
 
 def _nft_conditions(tokens: list[str]) -> Iterator[Condition]:
-    """Yield each `key [op] value` condition before the verdict. Parsing stops at the first unrecognized one."""
+    """Yield each `field [operator] value` condition that precedes the verdict of an nft rule.
+
+    Parsing stops at the first unrecognized condition.
+    """
     rest = [token.strip('"') for token in tokens]
     while rest:
         match rest:
@@ -357,7 +369,7 @@ _COMMENT = re.compile(r' --comment (?:"(?:\\.|[^"\\])*"|\S+)')
 
 
 def _read_iptables(tool: str, text: str) -> Mapping[str, Chain]:
-    """Parse the chains of the `filter` table."""
+    """Parse the chains of the `filter` table from `iptables-save` output."""
     chains: dict[str, Chain] = {}
     for line in text.partition("*filter\n")[2].partition("\nCOMMIT")[0].split("\n"):
         match line.split(" ", 2):
@@ -370,7 +382,7 @@ def _read_iptables(tool: str, text: str) -> Mapping[str, Chain]:
 
 
 def _iptables_rules(line: str) -> Iterator[FilterRule]:
-    """Yield the rule on a line, if it has a verdict."""
+    """Yield the iptables rule on a line, unless the rule has no verdict."""
     if rule := re.fullmatch(r"-A \S+(.*?) -([jg]) (\S+).*", _COMMENT.sub("", line)):
         options, jump, target = rule.groups()
         if verdict := _TARGETS.get(target, f"{'jump' if jump == 'j' else 'goto'} {target}"):

@@ -1,4 +1,7 @@
-"""Detect host firewalls that block cluster traffic, and build commands that open them immediately and persistently."""
+"""Detect host firewalls that block cluster traffic, and build commands that allow the traffic.
+
+The commands take effect immediately and are persistent.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +25,15 @@ It opens UDP 5404-5412, plus TCP 2224, 3121, 5403 and 21064 (pcsd, pacemaker_rem
 """
 
 FRONT_ENDS = {"firewalld": "firewalld", "ufw": "filter"}
-"""The nftables table that each front end manages. A rule added to it directly is lost at the next reload."""
+"""The nftables table that each firewall front end manages.
+
+A rule added directly to one of these tables is lost when the front end is reloaded.
+"""
 _ZONE = re.compile(r"(?:filter_)?IN_([\w-]+?)(?:_(?:pre|deny|allow|post))?")
 """Matches the name of a firewalld zone chain."""
 
 PortRange = tuple[int, int]
-"""First and last UDP port."""
+"""A range of UDP ports, as the first and the last port."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,26 +41,27 @@ class FirewallBlock:
     """A chain, or a front end such as ufw, that drops cluster traffic."""
 
     location: str
-    """The chain or front end, for display."""
+    """The name of the firewall chain or front end (such as ufw) that drops the traffic, for use in messages."""
     rule: str
     """The rule that drops the packets."""
     certain: bool
-    """True if the packets are definitely dropped, False if they may be."""
+    """True if the packets are definitely dropped, or False if the rules may or may not drop them."""
     replies_pass: bool
     """True if the firewall is stateful and accepts replies between the same two ports."""
     remedy: Remedy | None
     """The remedy that allows the packets, or None if no command is known."""
     incoming: bool = True
-    """True if incoming packets are dropped, False if outgoing."""
+    """True if the firewall drops incoming packets, or False if it drops outgoing packets."""
     ports: tuple[int, ...] = (BASE_PORT,)
     """The cluster ports that are blocked."""
 
 
 def findings(facts: Mapping[str, NodeFacts], ports: Sequence[int] = (BASE_PORT,)) -> Iterator[Finding]:
-    """Yield `host-firewall` for each node whose firewall blocks a cluster port. It is an error if the node cannot join.
+    """Yield a `host-firewall` finding for each node whose firewall blocks a cluster port.
 
-    knet sends from its listening port, so two nodes open each other's stateful firewall. A corosync 3 cluster (verified
-    with 3.1.7) therefore forms even with a drop policy on all nodes. udpu in 1.x and 2.x sends from other ports.
+    The finding is an error if the firewall prevents the node from joining the cluster. knet sends from its listening
+    port, so two nodes open each other's stateful firewall. A corosync 3 cluster (verified with 3.1.7) therefore forms
+    even with a drop policy on all nodes. udpu in 1.x and 2.x sends from other ports.
     """
     for node, node_facts in facts.items():
         release = node_facts.corosync.release
@@ -94,7 +101,10 @@ def find_blocks(
 
 
 def _blocks_of_port(node: str, facts: Mapping[str, NodeFacts], port: int, opened: PortRange) -> Iterator[FirewallBlock]:
-    """Yield the chains that drop `port` in every cluster network. `opened` is the range that the remedies open."""
+    """Yield the firewall chains that drop packets to `port` in every cluster network.
+
+    `opened` is the range of ports that the remedies open.
+    """
     networks = shared_networks(node, facts)
     incoming = _packets(node, facts, networks, port)
     outgoing = [
@@ -120,7 +130,7 @@ def _blocks_of_port(node: str, facts: Mapping[str, NodeFacts], port: int, opened
 
 
 def _outcomes(firewall: Firewall, packets: Iterable[Packet]) -> Mapping[tuple[str, ...], list[FilterOutcome]]:
-    """Return the outcomes for the packets, grouped by chain."""
+    """Return the firewall's outcome for each packet, grouped by chain."""
     by_chain: dict[tuple[str, ...], list[FilterOutcome]] = {}
     for packet in packets:
         for outcome in filter_packet(firewall.tool, firewall.rules, packet):
@@ -129,7 +139,7 @@ def _outcomes(firewall: Firewall, packets: Iterable[Packet]) -> Mapping[tuple[st
 
 
 def shared_networks(node: str, facts: Mapping[str, NodeFacts]) -> tuple[IpNetwork, ...]:
-    """Return the node's networks that at least one other node is also in."""
+    """Return the networks that the node shares with at least one other node."""
     others = {address.network for name in facts if name != node for _, address in _cluster_addresses(facts[name])}
     return tuple(
         dict.fromkeys(address.network for _, address in _cluster_addresses(facts[node]) if address.network in others)
@@ -141,9 +151,10 @@ def _cluster_addresses(facts: NodeFacts) -> list[tuple[Interface, Address]]:
 
 
 def _packets(node: str, facts: Mapping[str, NodeFacts], networks: Sequence[IpNetwork], port: int) -> tuple[Packet, ...]:
-    """Return one incoming packet per shared network or, if there is none, one from any address of the other nodes.
+    """Return sample incoming packets for testing a node's firewall: one for each network shared with other nodes.
 
-    Hosts with routed addresses on `lo` get an additional packet between those addresses.
+    If no network is shared, return one packet that may come from any address of the other nodes. Hosts with routed
+    addresses on `lo` get an additional packet between those addresses.
     """
     own = _cluster_addresses(facts[node])
     others = [
@@ -169,8 +180,9 @@ def _packets(node: str, facts: Mapping[str, NodeFacts], networks: Sequence[IpNet
 
 
 def port_range(ports: Sequence[int], port: int) -> PortRange:
-    """Return the range to open for `port`: the default range if it covers all cluster `ports`, otherwise
-    only `port`.
+    """Return the range of ports to open in the firewall for `port`.
+
+    This is the default range if that range covers all cluster `ports`, and otherwise only `port`.
     """
     usual = all(BASE_PORT_RANGE[0] <= number <= BASE_PORT_RANGE[1] for number in ports)
     return BASE_PORT_RANGE if usual else (port, port)
@@ -183,13 +195,13 @@ def _span(ports: PortRange, between: str = "-") -> str:
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """A firewall chain that drops cluster traffic. It can build the remedy that allows the traffic."""
+    """A firewall chain that drops cluster traffic, with a method that builds a remedy to allow the traffic."""
 
     node: str
-    """Name of the node."""
+    """Name of the node whose firewall contains the chain."""
     facts: NodeFacts
     tool: str
-    """The tool that lists the chain."""
+    """The firewall tool whose output contains the chain."""
     chain: tuple[str, ...]
     """The path of the chain, as in `Chain.path`."""
     incoming: bool = True
@@ -197,7 +209,7 @@ class Opening:
 
     @property
     def front_end(self) -> str:
-        """The front end that manages the chain: "firewalld", "ufw" or ""."""
+        """The firewall front end that manages the chain ("firewalld" or "ufw"), or "" if no front end manages it."""
         active = [firewall.tool for firewall in self.facts.firewalls if firewall.active]
         tables = [table for table in FRONT_ENDS if table in active]
         return next((name for name in tables if self.tool != "nftables" or FRONT_ENDS[name] == self.chain[1]), "")
@@ -210,7 +222,7 @@ class Opening:
 
     @property
     def location(self) -> str:
-        """The chain or its front end, for display."""
+        """The name of the firewall chain, or of the front end that manages the chain, for use in messages."""
         zone = f" zone {self.zone}" if self.zone else ""
         return f"{self.front_end}{zone}" if self.front_end else f"{self.tool} chain {' '.join(self.chain)}"
 
@@ -301,7 +313,7 @@ def chain_remedy(
 
 
 def _persist_command(path: tuple[str, ...], rules: Sequence[str]) -> str:
-    """Return an idempotent command that backs up the file loaded by nftables.service and appends the rules to it."""
+    """Return an idempotent command that backs up the rules file of nftables.service and appends rules to that file."""
     lines = [f"insert rule {' '.join(path)} {rule}" for rule in rules]
     return (
         "for file in /etc/nftables.conf /etc/sysconfig/nftables.conf; do "

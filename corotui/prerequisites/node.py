@@ -21,7 +21,8 @@ FREE_SPACE_LIMITS: Mapping[str, tuple[int, int]] = {
 }
 """Two free space thresholds in bytes for each directory.
 
-Below the first, corosync fails now. Below the second, it may fail later as its buffers, blackbox and log grow.
+Below the first threshold, corosync fails immediately. Below the second threshold, corosync may fail later as its
+buffers, blackbox and log grow.
 """
 
 MAX_CLOCK_OFFSET_MS = 1000.0
@@ -223,7 +224,10 @@ def _clocks(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
 
 
 def _clock(node: str, off: float, uncertainty: float) -> Finding:
-    """Report a clock offset. The remedy is manual: chrony needs a time source and would replace the current service."""
+    """Report a node's clock offset.
+
+    The remedy is manual, because chrony needs a time source and would replace the current time service.
+    """
     how = f"{abs(off) / 1000:.1f} s {'ahead of' if off > 0 else 'behind'} the other nodes"
     return Finding(
         Severity.WARNING,

@@ -30,8 +30,8 @@ _HIGH_AVAILABILITY = (
 def update_apt(package: str) -> str:
     """Return a command that updates apt's package lists until they include `package`.
 
-    It retries because another apt process may hold the lock or a mirror may fail. After the last attempt it succeeds if
-    the package is known, because an unrelated repository may be permanently broken.
+    The command retries because another apt process may hold the lock or a mirror may fail. After the last attempt, the
+    command still succeeds if the package is known, because an unrelated repository may be permanently broken.
     """
     update = command("apt-get", "-q", *_APT_FETCH_OPTIONS, "update")
     known = f"{command('apt-cache', 'show', package)} >/dev/null 2>&1"
@@ -43,7 +43,7 @@ def zypper(*words: str) -> str:
     """Return a zypper command that fails only if the operation failed.
 
     zypper also exits with 102 or 103 if a restart is needed, 106 if a repository was skipped, and 107 if a
-    post-installation script failed (zypper(8)). ZYPP_LOCK_TIMEOUT makes it wait for PackageKit's lock.
+    post-installation script failed (zypper(8)). ZYPP_LOCK_TIMEOUT makes zypper wait for PackageKit's lock.
     """
     line = f"ZYPP_LOCK_TIMEOUT=120 {command('zypper', '--non-interactive', *words)}"
     return f"{line} || {{ code=$?; case $code in 102|103|106|107) ;; *) (exit $code) ;; esac; }}"
@@ -65,10 +65,11 @@ _SERVICES = "corosync.service pacemaker.service"
 
 
 def install_service(facts: NodeFacts, name: str = "corosync") -> tuple[str, ...]:
-    """Return the commands that install the corosync or pacemaker package without starting it. Empty if unavailable.
+    """Return the commands that install the corosync or pacemaker package without starting the service.
 
-    Debian's packages start their services during installation. With systemd, a temporary mask prevents this and is
-    always removed. With SysV, invoke-rc.d starts nothing in runlevel 1.
+    The result is empty if the package cannot be installed on the node. Debian's packages start their services during
+    installation. With systemd, a temporary mask prevents this and is always removed. With SysV, invoke-rc.d starts
+    nothing in runlevel 1.
     """
     if facts.os.id in WITHOUT_COROSYNC_PACKAGE:
         return ()
@@ -91,7 +92,7 @@ def install_service(facts: NodeFacts, name: str = "corosync") -> tuple[str, ...]
 
 
 def reinstall_corosync(facts: NodeFacts) -> tuple[str, ...]:
-    """Return the commands that reinstall the corosync package, or none if corosync was not installed from one."""
+    """Return the commands that reinstall the corosync package, or () if corosync was not installed from a package."""
     if "corosync" not in facts.packages:
         return ()
     match facts.os.package_tool:
@@ -139,14 +140,14 @@ def _with_high_availability(tool: str, name: str) -> str:
 
 
 def manual_install_hint(facts: NodeFacts) -> str:
-    """Return instructions for a node on which `install_service` has no command."""
+    """Return instructions for installing corosync on a node on which corotui cannot install the package."""
     if facts.os.id in WITHOUT_COROSYNC_PACKAGE:
         return 'Set method = "source" under [install] in cluster.toml to build corosync from source.'
     return 'Install corosync manually, or set method = "source" under [install] in cluster.toml.'
 
 
 def repository_hint(facts: NodeFacts) -> str:
-    """Return how to enable the separate repository that contains corosync, or "" if none is needed."""
+    """Return instructions for enabling the repository that contains corosync, or "" if this is not necessary."""
     major = facts.os.version.partition(".")[0]
     match facts.os.id:
         case "rhel":
@@ -172,20 +173,20 @@ class BuildDependency:
     """A tool or a library that a build needs."""
 
     name: str
-    """Name in build_packages.toml."""
+    """The name of the dependency in build_packages.toml."""
     packages: Mapping[str, tuple[str, ...]]
-    """Package names by distribution family (or "amzn2")."""
+    """The names of the packages that provide the dependency, by distribution family (or "amzn2" for Amazon Linux 2)."""
     programs: tuple[str, ...] = ()
-    """Programs in those packages."""
+    """The programs that the dependency's packages provide."""
     headers: tuple[str, ...] = ()
-    """Header files in those packages, as written in #include."""
+    """The header files that the dependency's packages provide, as written in #include."""
     pkgconfig: tuple[str, ...] = ()
-    """Names of their pkg-config modules."""
+    """The pkg-config modules that the dependency's packages provide."""
     libraries: tuple[str, ...] = ()
-    """Library names, as passed to the linker's -l option."""
+    """The libraries that the dependency's packages provide, named as for the linker's -l option."""
 
     def packages_for(self, os: Os) -> tuple[str, ...]:
-        """Return the package names for this system, or () if its family is unknown."""
+        """Return the dependency's package names for a distribution, or () if the distribution family is unknown."""
         if os.id == "amzn" and os.version.split(".")[0] == "2" and "amzn2" in self.packages:
             return self.packages["amzn2"]
         return self.packages.get(os.family, ())
@@ -252,7 +253,10 @@ def _is_installed(package: str, dependency: BuildDependency, facts: NodeFacts) -
 
 
 def findings(facts: Mapping[str, NodeFacts], install: Install) -> Iterator[Finding]:
-    """Yield `build-package-missing`, `build-family-unknown` or `build-system-too-old` for the build node."""
+    """Yield the findings about the node that builds corosync.
+
+    The finding codes are `build-package-missing`, `build-family-unknown` and `build-system-too-old`.
+    """
     node = choose_build_node(facts, install)
     if not node:
         return

@@ -44,7 +44,10 @@ from corotui.ssh.remote_script import new_sentinel, without_sentinels
 from corotui.ssh.shell import CommandResult
 
 MAX_OUTPUT = 16 << 20
-"""A command is terminated after printing this many bytes. A corosync build prints about 1 MiB."""
+"""The maximum number of bytes that a command may print before it is terminated.
+
+For comparison, a corosync build prints about 1 MiB.
+"""
 START_TIMEOUT = 20.0
 """Seconds allowed for a command to start, excluding password prompts. The command's own timeout begins afterwards."""
 CHANNELS = 8
@@ -81,7 +84,7 @@ class Process(ABC):
         self.stderr = stderr
 
     async def write(self, data: bytes | bytearray) -> None:
-        """Write to stdin as fast as the process reads. Short data, such as a password, is passed on without a copy."""
+        """Write to the process's stdin as fast as the process reads. Short data, such as a password, is not copied."""
         with suppress(*self.lost):
             for start in range(0, len(data), CHUNK):
                 self.stdin.write(data[start : start + CHUNK] if len(data) > CHUNK else data)
@@ -107,7 +110,7 @@ class Process(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Release the streams. This does not terminate a process on a node."""
+        """Release the process's streams. A process that runs on a node is not terminated."""
 
 
 @dataclass(slots=True, eq=False)
@@ -115,11 +118,11 @@ class CommandRun:
     """The state of one execution of a command."""
 
     line: str
-    """The command line without the wrapper."""
+    """The command line, without the wrapper script that corotui adds to run it."""
     privileged: bool
     """True if the command runs as root."""
     seconds: float | None = None
-    """The timeout, or None for no timeout."""
+    """The command's timeout in seconds, or None for no timeout."""
     merge_stderr: bool = False
     """True if stderr is redirected to stdout."""
     may_prompt: bool = True
@@ -132,9 +135,12 @@ class CommandRun:
     text: str = ""
     """The command as shown to the operator. Empty until the command is reported."""
     token: str = field(default_factory=new_sentinel)
-    """A random word in the sentinel and the sudo prompt, so that neither can appear in output by chance."""
+    """A random word included in the start marker and the sudo prompt, so that no output matches them by chance."""
     clock: asyncio.Timeout = field(default_factory=lambda: asyncio.timeout(None))
-    """The timeout, first for startup and then for the command. It is paused during prompts."""
+    """The timeout that applies first to startup and then to the command.
+
+    It is paused while the operator is prompted.
+    """
     process: Process | None = None
     exited: asyncio.Future[int | None] = field(default_factory=lambda: asyncio.get_running_loop().create_future())
     """A future for the exit code, which is None if the command was killed by a signal.
@@ -142,7 +148,7 @@ class CommandRun:
     It raises ConnectionError if the connection was lost before the command exited.
     """
     groups: set[int] = field(default_factory=set)
-    """The process ID and process group ID. Empty until the command has started."""
+    """The command's process ID and process group ID. Empty until the command has started."""
     startup_output: bytearray = field(default_factory=bytearray)
     """What the login shell and sudo printed before the command started."""
     out: bytearray = field(default_factory=bytearray)
@@ -164,7 +170,7 @@ class CommandRun:
 
     @property
     def public_stdout(self) -> bytes:
-        """The command's stdout for use in an error, or nothing if the command's output is secret."""
+        """The command's stdout for use in an error, or an empty value if the command's output is secret."""
         return b"" if self.purpose is Purpose.SECRET else bytes(self.out)
 
     def keep(self, buffer: bytearray, chunk: bytes) -> None:
@@ -190,7 +196,7 @@ class CommandReporter:
         self.command = command
         """The command as shown to the operator."""
         self.exit_code: int | None = None
-        """None until the command exits, and if it was killed by a signal."""
+        """The command's exit code, or None if the command has not exited yet or was killed by a signal."""
         self.error = "stopped by corotui"
         """Why the command was interrupted. Empty if it exited normally."""
         text = without_sentinels(f"{command}\n{script}").encode("utf-8", "replace")
@@ -207,7 +213,7 @@ class CommandReporter:
 
     @property
     def seconds(self) -> float:
-        """Seconds since the start."""
+        """Seconds since the command started."""
         return time.monotonic() - self._start
 
     def line(self, text: str) -> None:
@@ -316,7 +322,7 @@ class CommandShell(ABC):
                 await asyncio.wait({run.exited}, timeout=_SESSION_END)
 
     async def _run(self, command: CommandRun, stdin: bytes | None) -> CommandResult:
-        """Start a command, send its input, collect its output, and report it according to its purpose."""
+        """Start a command, send its input, collect its output, and log the command as its `Purpose` specifies."""
 
         async def feed(process: Process) -> None:
             await process.write(stdin or b"")
@@ -391,7 +397,8 @@ class CommandShell(ABC):
     async def _end(self, command: CommandRun) -> None:
         """Kill a command if it is still running, and release its streams.
 
-        After _KILL_WAIT the kill continues in the background, because a node that is busy with a build can be slow.
+        If killing takes longer than _KILL_WAIT seconds, it continues in the background, because a node that is busy
+        with a build can be slow.
         """
         assert command.process
         if not command.exited.done():
@@ -452,7 +459,7 @@ class CommandShell(ABC):
             reading.cancel()
 
     async def _stdout(self, command: CommandRun, max_bytes: float = MAX_OUTPUT) -> AsyncGenerator[bytes, None]:
-        """Yield the command's stdout, which is everything after the sentinel."""
+        """Yield the command's stdout, skipping everything up to and including the start marker."""
         assert command.process
         mark = command.sentinel + b"\n"
         early = b""
@@ -515,7 +522,7 @@ class CommandShell(ABC):
         return await self._spawn(wrap(command, sudo=command.privileged and self._sudo))
 
     async def _wait_for_start(self, command: CommandRun, process: Process) -> None:
-        """Read stderr up to the sentinel, answering any sudo prompts."""
+        """Read stderr until the command's start marker appears, answering any sudo prompts."""
         answers: list[Secret] = []  # cleared at the end, so that a retained traceback cannot hold a password
         begun = re.compile(re.escape(command.sentinel) + rb" (\d{1,10}) (\d{1,10})\n")
         total = 0
@@ -538,7 +545,7 @@ class CommandShell(ABC):
             answers.clear()
 
     async def _answer_sudo(self, command: CommandRun, process: Process, answers: list[Secret]) -> None:
-        """Send the next password to sudo. Raises AuthenticationError if there is none."""
+        """Send a password to sudo. Raises AuthenticationError if no password is available."""
         with paused(command.clock):
             answer = await self._prompts.sudo_password(
                 self.node, self._user, wrong=answers[-1] if answers else None, may_prompt=command.may_prompt
@@ -638,7 +645,7 @@ async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, Non
 
 
 def restart_clock(command: CommandRun) -> None:
-    """Reset the command's timeout, so that it has START_TIMEOUT seconds from now to start."""
+    """Reset the timeout so that the command must start within START_TIMEOUT seconds from now."""
     command.clock.reschedule(asyncio.get_running_loop().time() + START_TIMEOUT)
 
 
@@ -670,17 +677,20 @@ def connection_lost(node: str, error: ConnectionError) -> NodeUnreachableError:
 _PATHS = "/usr/local/sbin:/usr/sbin:/sbin"
 _QUOTED = re.compile(r"""'[^']*'|"[^"$`\\]*"|\\.""").sub
 _SHELL_SYNTAX = re.compile(r"[;&|<>()$`\n]|^\s*(?:!|\w+=)").search
-"""Finds shell syntax that makes a line more than one simple command. Remove quoted text before using it."""
+"""Matches shell syntax that makes a line more than one simple command.
+
+Remove quoted text from the line before matching.
+"""
 
 
 def wrap(command: CommandRun, *, sudo: bool) -> str:
-    """Return the complete line to send to the login shell."""
+    """Return the complete line that is sent to the login shell to run a command."""
     prefix = ["sudo", "-S", "-k", "-p", command.prompt.decode(), "--"] if sudo else []
     return command_line("env", "LC_ALL=C", *prefix, "sh", "-c", wrapper_script(command))
 
 
 def wrapper_script(command: CommandRun) -> str:
-    """Return the sh script that prints the sentinels and then runs the command with its timeout."""
+    """Return the sh script that prints the start markers and then runs the command with its timeout."""
     begun = command.sentinel.decode()
     limit = "if command -v timeout >/dev/null; then exec timeout -s KILL"
     parts = [
@@ -702,7 +712,7 @@ def stdin_script(command: str, stdin: bytes) -> str:
 
 
 def display_text(command: str, *, privileged: bool) -> str:
-    """Return the command without the wrapper, in a form that the operator can read and run.
+    """Return the command without corotui's wrapper script, in a form that the operator can read and run.
 
     A script passed as an argument is omitted. A compound command is wrapped in `sh -c`, because sudo would otherwise
     run only its first part as root.

@@ -66,13 +66,13 @@ _NO_LOCAL_DEFAULTS: dict[str, object] = {
     "gss_auth": False,
     "x509_trusted_certs": None,
 }
-"""Arguments that stop asyncssh from using local configuration and credentials, so that it forwards nothing."""
+"""Arguments that stop asyncssh from using local configuration and credentials or forwarding anything to a node."""
 PORT_TIMEOUT = 5.0
-"""Seconds allowed for the TCP connection. TCP retransmits the SYN after 1 and 3 s."""
+"""Seconds allowed for opening the TCP connection. TCP retransmits the SYN after 1 and 3 s."""
 _CLOSE_TIMEOUT = 2.0  # seconds allowed for a clean disconnect
 _MAX_FIRST_CONTACTS = 3  # maximum host key prompts per connection attempt
 _NO_ROUTE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
-"""Errors that may have a local cause, such as an IPv6 address on a machine without IPv6."""
+"""Socket error numbers that may have a local cause, such as an IPv6 address on a machine without IPv6."""
 
 
 class ShellConnector:
@@ -205,7 +205,7 @@ class Connector:
     async def _handshake(
         self, known: HostKeys, *, certificates: bool
     ) -> asyncssh.SSHClientConnection | tuple[LoginClient, Exception]:
-        """Attempt one ssh handshake. Return the connection on success, or the login client and the error on failure.
+        """Attempt one ssh handshake. Return the connection on success, or the LoginClient and the error on failure.
 
         Raises NodeUnreachableError if the TCP connection cannot be opened.
         """
@@ -280,7 +280,10 @@ class Connector:
         return sock
 
     async def _verify_host_key(self, login: LoginClient, known: HostKeys, error: Exception) -> None:
-        """Prompt for an unknown host key, and raise HostKeyError unless it is accepted. Runs before the login."""
+        """Prompt the operator to accept an unknown host key before logging in.
+
+        Raises HostKeyError if it is not accepted.
+        """
         target = self.target
         key = login.presented
         shown = f"{fingerprint(key)} ({key.partition(' ')[0]})" if key else ""
@@ -385,7 +388,10 @@ def _arguments(target: SshTarget) -> dict[str, Any]:
 
 
 def _offered_algorithms(allowed: str, supported: Sequence[bytes]) -> list[str]:
-    """Return the allowed algorithms that asyncssh supports, with _FAST_CIPHERS first. asyncssh rejects other names."""
+    """Return the algorithms that the ssh configuration allows and asyncssh supports, with _FAST_CIPHERS first.
+
+    asyncssh rejects the names of algorithms that it does not support.
+    """
     names = [name for name in allowed.split(",") if name.encode("utf-8", "replace") in supported]
     return sorted(names, key=lambda name: name not in _FAST_CIPHERS)
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 _GRACE_FRACTION = 0.25
-"""How long to wait for slow nodes, as a fraction of the time elapsed so far."""
+"""How long to wait for the slowest nodes, as a fraction of the time that the operation has taken so far."""
 _GRACE_AFTER_FAILURES = 1.0
 """Seconds to wait for slow nodes if all other nodes failed."""
 
@@ -46,9 +46,10 @@ class Connections:
         report: EventSink = ignore_event,
         ssh_config: str | None = None,
     ) -> None:
-        """`known_hosts` is the file in the cluster directory to which accepted keys are added.
+        """Initialize the connection pool.
 
-        `ssh_config` is the ssh configuration file to read, or None for ssh's default files.
+        `known_hosts` is the file in the cluster directory to which accepted host keys are added. `ssh_config` is the
+        ssh configuration file to read, or None for ssh's default files.
         """
         self._nodes = {node.name: node for node in cluster.nodes}
         self._report = report
@@ -93,7 +94,7 @@ class Connections:
         raise UsageError(f"There is no node {name!r} in this cluster.")
 
     async def use_nodes(self, nodes: Iterable[Node]) -> None:
-        """Switch to these nodes. Connections to unchanged nodes stay open, and the others are closed.
+        """Replace the list of nodes. Connections to unchanged nodes stay open, and all other connections are closed.
 
         The cached sudo password of a changed node is discarded, because its name may now refer to another machine.
         """
@@ -119,7 +120,7 @@ class Connections:
             self._prompts.close()
 
     def _is_current(self, node: Node) -> bool:
-        """True if the node's name still refers to the same machine."""
+        """True if the node has not been removed or changed since the caller obtained it."""
         return self._nodes.get(node.name) == node
 
     def _local_shell(self, node: Node) -> Shell:
@@ -156,7 +157,7 @@ class Connections:
         return shell
 
     async def _load_connector(self) -> ShellConnector:
-        """Return the connector. The first call imports asyncssh."""
+        """Return the ShellConnector. The first call imports asyncssh."""
         if self._shell_connector is None:
             module = await asyncio.to_thread(importlib.import_module, "corotui.ssh.connect")
             self._shell_connector = self._shell_connector or module.ShellConnector(*self._files, self._prompts)

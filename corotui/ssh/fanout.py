@@ -25,7 +25,7 @@ class NodeResults(Generic[T]):
 
     @property
     def ok(self) -> dict[str, T]:
-        """The values of the nodes that succeeded."""
+        """The values returned for the nodes on which the operation succeeded."""
         return {node: result for node, result in self.by_node.items() if not isinstance(result, CorotuiError)}
 
     @property
@@ -44,7 +44,7 @@ class NodeResults(Generic[T]):
             raise error
 
     def raise_all(self) -> None:
-        """Raise a single error directly, or several as an ExceptionGroup. Do nothing if there are none."""
+        """Raise the errors of the failed nodes, if any: a single error directly, or several as an ExceptionGroup."""
         raise_all(self.errors.values())
 
 
@@ -60,7 +60,7 @@ class Shells(NodeResults[Shell]):
         return shell
 
     def for_nodes(self, nodes: Iterable[str]) -> Self:
-        """Return the connections to exactly these nodes. A node that was never connected has a NodeUnreachableError."""
+        """Return the connections to the given nodes. A node that was never connected maps to a NodeUnreachableError."""
         return type(self)({node: self._connection(node) for node in nodes})
 
     def _connection(self, node: str) -> Shell | CorotuiError:
@@ -70,7 +70,8 @@ class Shells(NodeResults[Shell]):
 async def on_nodes(shells: Shells, operation: Callable[[Shell], Awaitable[T]]) -> NodeResults[T]:
     """Run an operation on all nodes in parallel. The result for an unconnected node is its connection error.
 
-    A CorotuiError on one node does not affect the others. Any other exception cancels them and is raised in a group.
+    A CorotuiError on one node does not affect the others. Any other exception cancels the operation on all nodes and is
+    raised in an ExceptionGroup.
     """
     return await on_each(shells.by_node, lambda node: operation(shells.shell(node)))
 
@@ -90,7 +91,7 @@ async def on_each(nodes: Iterable[str], operation: Callable[[str], Awaitable[T]]
 
 
 class SharedAttempts(Generic[K]):
-    """Serializes concurrent attempts with the same key, such as attempts to connect to one node."""
+    """Serializes concurrent attempts at the same task, such as connecting to one node. A key identifies each task."""
 
     def __init__(self) -> None:
         self._locks: dict[K, asyncio.Lock] = {}
@@ -98,10 +99,10 @@ class SharedAttempts(Generic[K]):
 
     @asynccontextmanager
     async def turn(self, key: K) -> AsyncIterator[None]:
-        """Wait for any attempt with this key that is in progress, then run the caller's block.
+        """Wait for any attempt in progress that has the same `key`, then run the body of the `async with` statement.
 
-        If that attempt fails, raise its error instead. The block should first check whether the previous attempt has
-        already produced the result.
+        If the earlier attempt fails, raise its error instead. The body should first check whether the previous attempt
+        has already produced the result.
         """
         called_at = time.monotonic()
         async with self._locks.setdefault(key, asyncio.Lock()):
@@ -153,7 +154,10 @@ async def attempts(seconds: float, pause: float) -> AsyncIterator[None]:
 
 
 class StopRequest:
-    """A request to stop, triggered by a key, a signal or a lost terminal. Operations check it at safe points."""
+    """A request to stop, triggered by a key press, a signal or a lost terminal.
+
+    Operations check for the request at points where they can stop safely.
+    """
 
     def __init__(self) -> None:
         self._event = asyncio.Event()

@@ -1,10 +1,10 @@
-"""Idempotent scripts that replace files on nodes, including the cluster key, as part of a transaction.
+"""Idempotent scripts that replace files on nodes, including the authkey, as part of a transaction.
 
 During a rollout, up to three files exist next to each target: `.corotui-new-ID` (the staged file), `.corotui-test-ID`
-(the configuration to test, which refers to the staged key) and `.corotui-previous` (the target before the commit). ID
-is unique to the rollout, so two rollouts never write the same staged file. It is the first argument of each script.
+(the configuration to test, which refers to the staged authkey) and `.corotui-previous` (the target before the commit).
+ID is unique to the rollout, so two rollouts never write the same staged file. It is the first argument of each script.
 
-A key is copied from one node to the others through memory only.
+An authkey is copied from one node to the others through memory only.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ print_sums "$1$new"
     timeout=TIMEOUT,
     name="keygen",
 )
-"""A script that generates a key next to the target file. Usage: `keygen ID TARGET tool|random`.
+"""A script that generates an authkey next to the target file. Usage: `keygen ID TARGET tool|random`.
 
 It uses `corosync-keygen -l`, which does not wait for entropy, if the last argument is "tool".
 """
@@ -182,7 +182,7 @@ It also removes each PATH, which is a test log or an empty directory.
 DROP_PREVIOUS = RemoteScript(PREAMBLE + 'for t; do rm -f "$t$previous"; done\n', timeout=TIMEOUT, name="forget")
 """A script that removes the `.corotui-previous` backup of each target file. Usage: `forget ID TARGET …`.
 
-An old key is not needed once the cluster uses the new key.
+The old authkey is not needed once the cluster uses the new authkey.
 """
 
 
@@ -192,12 +192,12 @@ def new_file_id() -> str:
 
 
 def staged_path(path: str, file_id: str) -> str:
-    """Return the path of the staged file for a target."""
+    """Return the temporary path at which the new content of a target file is staged."""
     return f"{path}{_STAGED_SUFFIX}{'-' if file_id else ''}{file_id}"
 
 
 def expect_done(result: CommandResult) -> CommandResult:
-    """Return the result of COMMIT or ROLL_BACK if the script succeeded.
+    """Return the result of the COMMIT or ROLL_BACK script if the script succeeded.
 
     Raises WorkError if a file was changed externally or the lock was lost, and CommandError for any other failure.
     """
@@ -218,24 +218,27 @@ class FileOwner:
     """Mode and owner of a file."""
 
     mode: int
-    """Permission bits."""
+    """The file's permission bits."""
     uid: int
     gid: int
 
 
 def parse_owner(output: str) -> FileOwner | None:
-    """Parse `MODE UID GID`. Return None for any other output."""
+    """Parse a `MODE UID GID` line into a FileOwner. Return None if the text has any other format."""
     match = re.fullmatch(r"([0-7]{1,4}) ([0-9]{1,10}) ([0-9]{1,10})", output.strip())
     return None if match is None else FileOwner(int(match[1], 8), int(match[2]), int(match[3]))
 
 
 def parse_sums(output: str) -> dict[str, str]:
-    """Return the checksum ("-" for a missing file) by path from "sum PATH SHA256" lines. Other lines are ignored."""
+    """Parse "sum PATH SHA256" lines into a mapping from path to checksum, ignoring other lines.
+
+    The checksum of a missing file is "-".
+    """
     return dict(re.findall(r"(?m)^sum ([^ \n]*) ([^ \n]*)$", output))
 
 
 async def make_key(shell: Shell, key_path: str, file_id: str, release: Version | None) -> None:
-    """Generate a key on the node as the staged file of `key_path`, for the rollout `file_id`.
+    """Generate an authkey on the node and stage it for installation at `key_path` by the rollout `file_id`.
 
     Before 3.0, corosync-keygen may write directly to /etc/corosync/authkey and wait for entropy, and in 1.4 it has no
     options. For those releases, the 128 bytes that they expect are read from /dev/urandom (tools/corosync-keygen.c).
@@ -245,7 +248,10 @@ async def make_key(shell: Shell, key_path: str, file_id: str, release: Version |
 
 
 async def fetch_key(shell: Shell, path: str) -> bytes:
-    """Read a key from a node. Keep the result in memory only. Raises WorkError if the file is not a usable key."""
+    """Read an authkey from a node. The caller must keep the authkey in memory only.
+
+    Raises WorkError if the file is not a usable authkey.
+    """
     result = await shell.run(command("cat", path), privileged=True, limit=2 * MAX_KEY_SIZE, purpose=Purpose.SECRET)
     # Never include stdout in the error, because it may contain the key.
     if not result.ok or result.truncated or not MIN_KEY_SIZE <= len(result.stdout) <= MAX_KEY_SIZE:
@@ -254,5 +260,8 @@ async def fetch_key(shell: Shell, path: str) -> bytes:
 
 
 def sha256_of(content: bytes) -> str:
-    """Return the hexadecimal SHA-256 checksum. Files are compared by checksum, so a key need not leave its node."""
+    """Return the hexadecimal SHA-256 checksum of the data.
+
+    Files are compared by checksum, so that an authkey does not have to leave its node.
+    """
     return hashlib.sha256(content).hexdigest()

@@ -24,7 +24,7 @@ from corotui.ssh.shell import LineSession, Shell
 LEASE = 20
 """Seconds without a heartbeat after which the node releases its lock."""
 BUSY_WAIT_SECONDS = 1
-"""Seconds to wait for a busy lock before giving up. This gives a killed holder time to exit."""
+"""Seconds to wait for a busy lock before giving up. A killed lock holder can exit in this time."""
 
 HEARTBEAT_SECONDS = 2.0
 """Seconds between heartbeats."""
@@ -81,16 +81,16 @@ exit 0
 def hold_command() -> str:
     """Return the command that holds a node's lock.
 
-    It prints "node MACHINE-ID NAME" and then reads requests. It answers "take TOKEN TEXT" with "held", or prints "busy
-    TEXT" with the other holder's text and exits. It answers "hold TOKEN TEXT" with "held". "error REASON" means that
-    locking is not possible on this node.
+    The command prints "node MACHINE-ID NAME" and then reads requests. It answers "take TOKEN TEXT" with "held", or
+    prints "busy TEXT" with the other holder's text and exits. It answers "hold TOKEN TEXT" with "held". "error REASON"
+    means that locking is not possible on this node.
     """
     # bash and busybox support `read -t`, but dash does not.
     return f'exec "$(command -v bash || command -v sh)" {command("-c", _HOLD, "corotui-lock")}'
 
 
 class NodeLock:
-    """The lock on one node. Call `open`, then `take`, and always `release`."""
+    """The lock on one node. Call `open`, then `take`, and always call `release` at the end."""
 
     def __init__(self, shell: Shell, token: str) -> None:
         """Initialize the lock. `token` identifies this lock holder to the scripts that run on the node."""
@@ -111,7 +111,7 @@ class NodeLock:
 
     @property
     def is_held(self) -> bool:
-        """True if the node has confirmed the lock recently enough to rely on it."""
+        """True if the node has confirmed the lock recently enough for the lock to be considered held."""
         recent = self._confirmed is not None and time.clock_gettime(_CLOCK) - self._confirmed < HELD_FOR
         return recent and not self.lost
 
@@ -141,9 +141,9 @@ class NodeLock:
             raise _lock_error(self.node, response)
 
     def show_step(self, holder: LockHolder) -> None:
-        """Set the step that the node's lock file shows to other operators.
+        """Set the description of the current step, which other operators can read in the node's lock file.
 
-        The next heartbeat sends it to the node, within HEARTBEAT_SECONDS seconds.
+        The next heartbeat sends the description to the node, within HEARTBEAT_SECONDS seconds.
         """
         self._text = holder.to_text()
 
@@ -174,7 +174,7 @@ class NodeLock:
             self._end(WorkError("the lock's ssh channel closed", node=self.node))
 
     def _end(self, error: CorotuiError) -> None:
-        """Record that the channel closed with an error. Only the first error is kept."""
+        """Record that the lock's ssh channel closed with an error. Only the first error is kept."""
         if not self._released.is_set():
             self.lost = self.lost or error.what
         if not self._opened.done():
@@ -232,9 +232,9 @@ class ClusterLock:
             await self._take(lock)
 
     async def ensure(self, node: str) -> bool:
-        """Reacquire a node's lock if it was lost. Return True if that was necessary.
+        """Reacquire a node's lock if it was lost. Return True if the lock had to be reacquired.
 
-        Raises LockedError if another process now holds it, and the other errors of `take_all`.
+        Raises LockedError if another process now holds the lock, and the other errors of `take_all`.
         """
         lock = self._locks.get(node)
         if lock is not None and lock.is_held:

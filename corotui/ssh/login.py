@@ -62,7 +62,7 @@ class LoginClient(asyncssh.SSHClient):
         self.presented = ""
         """The host key or certificate that the node sent, as type and base64. Empty until it is received."""
         self.revoked_because = ""
-        """Why the host key must be rejected. Empty if it is not revoked."""
+        """Why the host key must be rejected. Empty if the host key has not been revoked."""
         self.refused_because = ""
         """Any message that sshd sent after authentication began, for example that the account has expired."""
         self.was_prompted = False
@@ -75,7 +75,7 @@ class LoginClient(asyncssh.SSHClient):
 
     @property
     def tried(self) -> str:
-        """A description of the credentials that were offered, and of the keys that could not be used."""
+        """A description of the credentials that were offered, and of the ssh keys that could not be used."""
         tried = ", ".join([*self._client_keys.tried, *self._methods]) or "nothing (no key, no password)"
         return "; ".join([tried, *self._client_keys.notes])
 
@@ -203,28 +203,32 @@ class LoginClient(asyncssh.SSHClient):
 
 
 class ClientKeys:
-    """The key pairs for one target, in the order in which ssh offers them.
+    """The ssh key pairs for logging in to one host, in the order in which ssh offers them.
 
     Agent keys that are listed in the configuration come first, then other agent keys, then key files. Encrypted key
     files come last.
     """
 
     def __init__(self, target: SshTarget, passphrase: Callable[[str, Secret | None], Awaitable[Secret | None]]) -> None:
-        """`passphrase` prompts for a key file's passphrase, given its path and the last wrong answer.
+        """Initialize the list of ssh keys.
 
-        It returns None if the operator declines.
+        `passphrase` is a callback that prompts for a key file's passphrase, given the file's path and the last wrong
+        answer. The callback returns None if the operator declines.
         """
         self._target = target
         self._passphrase = passphrase
         self.notes: list[str] = []
-        """Messages about keys that could not be used."""
+        """Messages about ssh keys that could not be used."""
         self.tried: list[str] = []
-        """The keys that were offered to the node."""
+        """The ssh keys that were offered to the node."""
         self._agent: asyncssh.SSHAgentClient | None = None
         self._questions: set[asyncio.Future[str | None]] = set()
 
     async def batches(self) -> AsyncIterator[Sequence[asyncssh.SSHKeyPair]]:
-        """Yield the keys in the order to try them. Prompt for a passphrase only if all earlier keys were rejected."""
+        """Yield the ssh keys in the order in which they are tried.
+
+        The operator is prompted for a passphrase only if all earlier keys were rejected.
+        """
         self._certificates = [cert for path in self._target.certificate_files for cert in self._load_certificates(path)]
         named = {path: key for path in self._target.identity_files if (key := _public_key(path))}
         if agent := await self._agent_keys([key.public_data for key in named.values()]):
@@ -247,12 +251,12 @@ class ClientKeys:
                 yield pairs
 
     def close(self) -> None:
-        """Close the connection to the agent."""
+        """Close the connection to the ssh agent."""
         if self._agent:
             self._agent.close()
 
     async def _agent_keys(self, named: list[bytes]) -> list[asyncssh.SSHKeyPair]:
-        """Return the agent's keys that the configuration lists, followed by its other keys if they are allowed."""
+        """Return the ssh agent's keys: first those in the ssh configuration, then the other keys if allowed."""
         if not self._target.agent_socket or (self._target.identities_only and not named):
             return []
         try:
@@ -284,7 +288,7 @@ class ClientKeys:
             return ()
 
     def _load_key_pairs(self, path: Path, encrypted: list[Path]) -> Sequence[asyncssh.SSHKeyPair]:
-        """Return the key pairs in a file. If the file needs a passphrase, add it to `encrypted` instead."""
+        """Return the ssh key pairs in a file. If the file needs a passphrase, add the file to `encrypted` instead."""
         if path.suffix == ".pub":
             return ()  # a public key file selects a key in the agent
         try:
@@ -336,7 +340,10 @@ class ClientKeys:
             await asyncio.wait(self._questions)
 
     async def _prompt_for_passphrase(self, path: Path) -> str | None:
-        """Return the key's correct passphrase, or None. The prompt stays open if the connection is lost."""
+        """Return the correct passphrase for a private key, or None if the operator does not provide it.
+
+        The prompt stays open if the connection is lost.
+        """
         question = asyncio.ensure_future(self._find_passphrase(path))
         self._questions.add(question)
         question.add_done_callback(self._questions.discard)

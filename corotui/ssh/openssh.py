@@ -57,7 +57,7 @@ class SshTarget:
     """The private key from cluster.toml. If it is set, no other key is offered."""
 
     def setting(self, keyword: str) -> str:
-        """Return the value of a keyword, or "" if it is not set."""
+        """Return the value of an ssh configuration keyword, or "" if the keyword is not set."""
         return next(iter(self._values(keyword)), "")
 
     def _values(self, keyword: str) -> list[str]:
@@ -85,7 +85,7 @@ class SshTarget:
 
     @property
     def identity_files(self) -> tuple[Path, ...]:
-        """Private keys in the order to try them."""
+        """The private key files, in the order in which they are tried."""
         return (Path(self.key).expanduser(),) if self.key else self._paths("identityfile")
 
     @property
@@ -100,7 +100,7 @@ class SshTarget:
 
     @property
     def agent_socket(self) -> str:
-        """The path of the agent's socket, or "" if no agent is used."""
+        """The path of the ssh agent's socket, or "" if no agent is used."""
         name = dict(self.settings).get("identityagent", "SSH_AUTH_SOCK")
         if name == "SSH_AUTH_SOCK" or name.startswith("$"):
             return os.environ.get(name.removeprefix("$"), "")
@@ -125,13 +125,13 @@ class SshTarget:
 
     @property
     def destination(self) -> str:
-        """user@host, with the port if it is not 22."""
+        """The destination as user@host, followed by the port if the port is not 22."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{self.user}@{host}" + (f":{self.port}" if self.port != SSH_PORT else "")
 
     @property
     def destination_and_route(self) -> str:
-        """The destination and its jump hosts, for display."""
+        """The ssh destination (user@host) and the jump hosts that lead to it, formatted for display."""
         route = format_list([jump.destination for jump in self.jumps])
         return f"{self.destination} through {route}" if route else self.destination
 
@@ -146,7 +146,7 @@ class SshTarget:
 
     @property
     def without_effect(self) -> list[str]:
-        """Configured keywords that affect how `ssh` connects, but that corotui ignores."""
+        """The keywords in the user's ssh configuration that affect how `ssh` connects, but that corotui ignores."""
         return [name for keyword, name in _IGNORED_KEYWORDS.items() if self.setting(keyword)]
 
     def _paths(self, keyword: str) -> tuple[Path, ...]:
@@ -180,11 +180,11 @@ def home_folder() -> str:
 
 
 async def resolve_target(host: str, ssh: Ssh, config: str | None, *, level: int = 0) -> SshTarget:
-    """Combine cluster.toml and the ssh configuration into a target. cluster.toml takes precedence.
+    """Return the ssh settings for a host, combining cluster.toml and the ssh configuration.
 
-    `config` is the only configuration file to read, or None for ssh's default files. `level` is the recursion depth.
-    Raises FileError for an invalid configuration or a loop of jump hosts, and NodeUnreachableError if the OpenSSH
-    client is not installed.
+    cluster.toml takes precedence. `config` is the only configuration file to read, or None for ssh's default files.
+    `level` is the recursion depth. Raises FileError for an invalid configuration or a loop of jump hosts, and
+    NodeUnreachableError if the OpenSSH client is not installed.
     """
     if level > MAX_HOPS:
         what = f"the route to {one_line(host)} has more than {MAX_HOPS} jump hosts; check for a loop"
@@ -230,11 +230,12 @@ class KnownKey:
     path: Path
     """The known_hosts file."""
     name: str
-    """The name under which the host is listed."""
+    """The name under which the host is listed in known_hosts."""
     is_exact: bool
     """True if the known_hosts line matches the port as well as the host.
 
-    A line that matches only the host can make a key trusted, but is never taken as evidence that the key has changed.
+    A line that matches only the host can make a host key trusted, but is never taken as evidence that the host key has
+    changed.
     """
 
 
@@ -246,7 +247,7 @@ class HostKeys:
 
     @property
     def exact(self) -> tuple[KnownKey, ...]:
-        """The known keys that match both the host and the port.
+        """The known host keys that match both the host and the port.
 
         If there are any and the host presents a different key, its host key has changed.
         """
@@ -269,9 +270,10 @@ class HostKeys:
 
 
 async def known_keys(target: SshTarget, own: Path) -> HostKeys:
-    """Look up a host in ssh's known_hosts files and in `own`, the file in the cluster directory.
+    """Look up a host in ssh's known_hosts files and in `own`, the known_hosts file in the cluster directory.
 
-    A host name is not also looked up by its address, because the address may be reassigned to another machine.
+    A host is looked up only by its name and not by the address that the name resolves to, because the address may be
+    reassigned to another machine.
     """
     read_optional(own)  # raises if another user could have written it
     files = [path for path in dict.fromkeys((own, *target.known_hosts)) if path.is_file()]
@@ -304,7 +306,7 @@ def remember_key(own: Path, target: SshTarget, key: str) -> None:
 
 
 def revocation(target: SshTarget, known: HostKeys, presented: bytes) -> str:
-    """Return why a host key or certificate must be rejected, or "" if it is not revoked.
+    """Return the reason why a host key or certificate must be rejected, or "" if it has not been revoked.
 
     ssh-keygen checks the key, and a certificate's CA and serial number. As in ssh, an unreadable revocation file
     rejects every key.
@@ -334,7 +336,7 @@ def revocation(target: SshTarget, known: HostKeys, presented: bytes) -> str:
 
 
 def _keygen(*arguments: str) -> str:
-    """Run ssh-keygen. Raises CalledProcessError unless it succeeds or finds a revoked key."""
+    """Run ssh-keygen. Raises CalledProcessError if ssh-keygen fails for any reason other than a revoked key."""
     done = subprocess.run(
         ["ssh-keygen", *arguments],
         stdin=subprocess.DEVNULL,

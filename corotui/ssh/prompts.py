@@ -76,10 +76,13 @@ class SudoAnswer:
 
 
 class Prompter(Protocol):
-    """Prompts the operator. None or False means that the operator declined. CachedPrompts stores and wipes answers."""
+    """The interface for prompting the operator. A result of None or False means that the operator declined.
+
+    CachedPrompts stores the answers and wipes them.
+    """
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
-        """Ask the operator to confirm the SHA256 fingerprint of a node that is not yet known."""
+        """Ask the operator to confirm the SHA256 fingerprint of an unknown host key."""
 
     async def password(self, node: str, prompt: str) -> Secret | None:
         """Prompt for a login password or a keyboard-interactive response."""
@@ -96,7 +99,7 @@ class Prompter(Protocol):
 
 
 class NonInteractive:
-    """A Prompter for use without a terminal. It declines everything, but can be set to accept new host keys."""
+    """A Prompter for use without a terminal. It declines all prompts but can be set to accept new host keys."""
 
     def __init__(self, *, accept_new_host_keys: bool = False) -> None:
         self._accept = accept_new_host_keys
@@ -135,7 +138,7 @@ class CachedPrompts:
         return "CachedPrompts(…)"
 
     def close(self) -> None:
-        """Wipe all answers. Later requests prompt again."""
+        """Wipe all cached answers. Later requests prompt the operator again."""
         self._logins.clear()
         self._sudo.clear()
         self._sudo_accepted.clear()
@@ -153,7 +156,7 @@ class CachedPrompts:
             del self._sudo[node, user]
 
     async def host_key(self, node: str, host: str, port: int, key_type: str, fingerprint: str) -> bool:
-        """Return True if the operator accepts this key for the host."""
+        """Return True if the operator accepts the host key."""
         question = (host, port, fingerprint)
         async with self._prompt_lock:
             if question not in self._accepted and await self._prompter.host_key(
@@ -176,7 +179,7 @@ class CachedPrompts:
         return await self._answer(scope, wrong, lambda: self._prompter.password(node, prompt))
 
     async def code(self, node: str, question: str) -> Secret | None:
-        """Prompt for a response other than the password. Return None if the operator declines.
+        """Prompt for a keyboard-interactive response other than the password. Return None if the operator declines.
 
         The answer is not cached, because it is usually a one-time code.
         """
@@ -185,7 +188,10 @@ class CachedPrompts:
     async def _answer(
         self, key: object, wrong: Secret | None, prompt: Callable[[], Awaitable[Secret | None]]
     ) -> Secret | None:
-        """Return the cached answer for `key` unless it is `wrong`; otherwise prompt. A key of None is never cached."""
+        """Return the answer cached under `key`, or prompt the operator if there is none or it equals `wrong`.
+
+        If `key` is None, the answer is not cached.
+        """
         async with self._prompt_lock:
             known = self._logins.get(key)
             if known is not None and known is not wrong:
@@ -199,7 +205,7 @@ class CachedPrompts:
             return answer
 
     def register_sudo(self, node: str, user: str) -> None:
-        """Record that sudo on a node may need the password of `user`, so that one prompt can list all such nodes.
+        """Record that sudo on a node may need the password of `user`, so that one prompt can cover several nodes.
 
         The local machine is not registered. Its password is never sent to a node, and a node's password is never tried
         locally.
@@ -242,7 +248,7 @@ class CachedPrompts:
             return answer.password
 
     def sudo_accepted(self, node: str, user: str, password: Secret) -> None:
-        """Record that sudo accepted a password. Later answers for other nodes do not replace it."""
+        """Record that sudo on a node accepted a password. Passwords entered later for other nodes do not replace it."""
         self._sudo[node, user] = password
         self._sudo_accepted.add((node, user))
 

@@ -15,7 +15,7 @@ from corotui.ssh.fanout import attempts
 from corotui.ssh.reused_shell import SHELL_COMMAND, IdleShell, ReusedShellProcess, fits_on_line
 
 IDLE_SECONDS = 5.0
-"""How long an unused root shell stays open for the next command."""
+"""The number of seconds for which an unused root shell stays open for the next command."""
 _SESSIONS_END = 5.0  # seconds
 _WINDOW = 1 << 20  # bytes per command that a node may send before corotui reads them
 
@@ -24,11 +24,14 @@ class RemoteShell(CommandShell):
     """A Shell over asyncssh. Its connection can be replaced with a new connection to the same node."""
 
     connection: asyncssh.SSHClientConnection | None = None
-    """The current connection. None before the first connect and after `ShellConnector.close`."""
+    """The current ssh connection, or None before the first connection is opened and after `ShellConnector.close`."""
 
     @property
     def connected(self) -> bool:
-        """True if the connection is open, or is broken but asyncssh has not detected that yet."""
+        """True if the ssh connection is open.
+
+        Also True if the connection is broken but asyncssh has not yet detected this.
+        """
         return self.connection is not None and not self.connection.is_closed()
 
     @cached_property
@@ -140,7 +143,10 @@ class _Session(asyncssh.SSHClientProcess[bytes]):
             raise ConnectionAbortedError  # stops asyncssh from sending the command
 
     def abandon(self) -> None:
-        """Close the channel now, or as soon as it opens. asyncssh leaves it open if the open call is cancelled."""
+        """Close the ssh channel now, or as soon as it opens.
+
+        asyncssh leaves the channel open if the call that opens it is cancelled.
+        """
         self._abandoned = True
         if self._opened is not None:
             self._opened.close()

@@ -26,7 +26,7 @@ from corotui.ssh.shell import CommandResult, Shell
 TIMEOUT_EXIT_CODE = 124
 """The exit code that the shell function `limit` returns if the program that it runs times out."""
 CHECK_SH = "Test `sh -s` on the node. The usual cause is a login shell that prints output or replaces sh."
-"""Advice for a script that did not produce its expected output."""
+"""The advice shown when a script on a node does not produce the expected output."""
 CONF_SECTION = "conf"
 """The name of the output section that is decoded as latin-1, which preserves a file byte for byte.
 
@@ -42,13 +42,13 @@ _MARKER = rb"^%b (begin|hung|end) (\S{1,200})(?: (\d{1,4}))?\n"
 
 
 def read_script(package: str, name: str) -> str:
-    """Read a script from a package and remove its comment lines, which make up about a fifth of its size."""
+    """Read a script from a package and remove its comment lines, which are about a fifth of a typical script."""
     return _COMMENT.sub("", files(package).joinpath(name).read_text("utf-8"))
 
 
 @cache
 def _functions() -> Mapping[str, str]:
-    """Return the functions in functions.sh by name."""
+    """Return the shell functions in functions.sh by name."""
     return {match[1]: match[0] for match in _FUNCTION.finditer(read_script("corotui.ssh", "functions.sh"))}
 
 
@@ -75,9 +75,9 @@ eval "$script"
 
 
 def reading_command(label: str) -> str:
-    """Return a command that runs a script read from stdin up to "#end", and leaves the remaining input to the script.
+    """Return a command that reads a script from stdin up to "#end" and runs the script.
 
-    `label` identifies the command in process lists.
+    The script can read the remaining input. `label` identifies the command in process lists.
     """
     return command("sh", "-c", _READ_SCRIPT, label)
 
@@ -102,7 +102,7 @@ class RemoteScript:
 
     @property
     def text(self) -> str:
-        """The script with the functions that it needs, as sent to the node."""
+        """The script as it is sent to the node, including the shell functions that it needs."""
         return with_functions(self.body)
 
     async def run(
@@ -147,8 +147,8 @@ WHILE_RUNNING = RemoteScript(
 
 Usage: `while-running LINE`.
 
-It also fails unless the same daemon is running before and after the command. Without the daemon, any user on the node
-could forge the response.
+The script also fails unless the same corosync daemon is running before and after the command. Without the daemon, any
+user on the node could forge the response.
 """
 
 RECENT_LOG = RemoteScript('shift\nrecent_log "$@" | tail -n 1000\n', timeout=15.0, name="journal")
@@ -163,9 +163,12 @@ class OutputSection:
     """The output of one command in a framed script."""
 
     text: str
-    """The output without its final newline."""
+    """The output of the command, without the final newline."""
     exit_code: int | None = None
-    """None if the end marker is missing because the output was truncated or the connection was lost."""
+    """The exit code of the section's command, or None if the section's end marker is missing.
+
+    The marker is missing if the output was truncated or the connection was lost.
+    """
     hung_tools: tuple[str, ...] = ()
     """The tools in this section that timed out."""
     limit: int | None = None
@@ -202,17 +205,20 @@ class FramedScript:
     process IDs.
     """
     name: str
-    """Labels the script in a process list."""
+    """The label that identifies the script in a process list."""
     seconds: float = 15.0
-    """The timeout for the entire script. Each tool also has its own timeout."""
+    """The timeout in seconds for the entire script. Each tool that the script runs also has its own timeout."""
     limit: int = 2 << 20
-    """Maximum bytes of output kept. A script that prints much more is terminated."""
+    """The maximum number of output bytes that are kept. A script that prints much more is terminated."""
     reuse_shell: bool = False
     """True if the script may run in the root shell of an earlier command. See `RemoteScript.reuse_shell`."""
 
     @property
     def script(self) -> RemoteScript:
-        """The script that the node runs after the line that sets the sentinel."""
+        """The text of the script.
+
+        When it is sent to a node, a line that sets the random section marker is prepended.
+        """
         begin = "exec 3>&1\nframes=3 silent=\ncorosync_pids=$(daemon_pids corosync)\n"
         return RemoteScript(f"{begin}{self.body}", self.seconds, self.limit, self.name, self.reuse_shell)
 
@@ -247,19 +253,22 @@ def new_sentinel() -> str:
 
 
 def sentinel_line(sentinel: str) -> str:
-    """Return the first line of a framed script. The variable is not exported, so it appears in no environment."""
+    """Return the first line of a FramedScript, which assigns the random section marker to a shell variable.
+
+    The variable is not exported, so it does not appear in the environment of any process.
+    """
     return f"unset mark; mark={sentinel}\n"
 
 
 def without_sentinels(text: str) -> str:
-    """Remove the sentinels from a command or script, so that copies on different nodes compare equal."""
+    """Remove the random markers from a command or script, so that copies on different nodes compare equal."""
     return _SENTINEL.sub("", text)
 
 
 def split_sections(
     stdout: bytes, sentinel: str, *, is_late: bool = False, is_cut: bool = False
 ) -> dict[str, OutputSection]:
-    """Split output into sections by name. Never raises.
+    """Split the output of a FramedScript into sections by name. Never raises.
 
     Text outside sections is dropped. A section without an end marker extends to the next section or the end of the
     output. `is_late` and `is_cut` mean that the script was terminated in its last section, because of a timeout or too

@@ -26,13 +26,13 @@ _CODE_DIGITS = 3
 
 
 def fits_on_line(command: CommandRun, stdin: bytes) -> bool:
-    """True if the command and its input can be sent as quoted words that any sh reads quickly and unchanged."""
+    """True if the command and its input can be sent as quoted words that every sh parses quickly and correctly."""
     is_ascii = command.line.isascii() and stdin.isascii()
     return is_ascii and b"\0" not in stdin and len(stdin) <= CHUNK
 
 
 class MarkedOutput:
-    """One output stream of the shell, up to the end marker of one command."""
+    """Reads one output stream of a reused shell up to the marker that ends the output of one command."""
 
     def __init__(self, marker: bytes) -> None:
         self._marker = marker
@@ -60,7 +60,7 @@ class MarkedOutput:
 
 
 class ReusedShellProcess(Process):
-    """One command in a running shell."""
+    """A command that runs in a reused shell, presented as a Process."""
 
     def __init__(self, shell: CommandRun, keep_shell: Callable[[CommandRun], None]) -> None:
         """Wrap `shell`, a process that is running SHELL_COMMAND.
@@ -128,7 +128,7 @@ class IdleShell:
         self._kept: tuple[CommandRun, asyncio.TimerHandle] | None = None
 
     def keep(self, shell: CommandRun) -> None:
-        """Keep this shell, and close the previous idle shell."""
+        """Keep the given shell for reuse, and close the previous idle shell."""
         self.close()
         self._kept = (shell, asyncio.get_running_loop().call_later(self._seconds, self.close))
 

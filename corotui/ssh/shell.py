@@ -42,12 +42,12 @@ class CommandResult:
 
     @property
     def text(self) -> str:
-        """stdout, decoded and limited in size, but not escaped."""
+        """The command's stdout, decoded and limited in size. Control characters are not escaped."""
         return bounded_text(self.stdout)
 
     @property
     def error_text(self) -> str:
-        """stderr, decoded and limited in size, but not escaped."""
+        """The command's stderr, decoded and limited in size. Control characters are not escaped."""
         return bounded_text(self.stderr)
 
     def expect(self, *codes: int) -> CommandResult:
@@ -122,7 +122,7 @@ class Shell(Protocol):
         """
 
     async def put(self, path: str, data: bytes, *, mode: int = 0o644, owner: str = "root", group: str = "root") -> None:
-        """Write a file atomically as root (temporary file, fsync, rename). The content is not on any command line.
+        """Write a file atomically as root (temporary file, fsync, rename). The content never appears on a command line.
 
         Raises the errors of `run`, and CommandError if the file could not be written.
         """
