@@ -23,7 +23,10 @@ from corotui.errors import FileError
 from corotui.ssh.remote_script import OutputSection
 
 _MAX_FILE = 4 << 20
-"""Maximum bytes read from a file other than a log. `corosync-cmapctl -m stats` has this size with 384 nodes."""
+"""Maximum bytes read from an archived file other than a log.
+
+The output of `corosync-cmapctl -m stats` reaches this size in a cluster of 384 nodes.
+"""
 _MAX_LINES = 20_000
 """Number of lines kept from the end of a log."""
 _MAX_LINE = 600
@@ -31,7 +34,7 @@ _MAX_LINE = 600
 _MAX_LINE_BYTES = 4 * _MAX_LINE
 """Maximum length of a log line in bytes. UTF-8 uses up to four bytes per character."""
 MAX_KEPT = 96 << 20
-"""Maximum bytes kept from all files together. The full logs of 16 nodes need a third of this."""
+"""Maximum bytes kept from all files of an archive together. The full logs of 16 nodes need a third of this."""
 _CONF = "conf"
 _LOG = "log"
 _JOURNAL = "journal"
@@ -66,7 +69,7 @@ _CRM_FILES = {
     "sysinfo.txt": _PACKAGES,
     "corosync_status.txt": "cmap",
 }
-"""Like SOS_FILES, but for the paths in a node's directory of a `crm report` archive."""
+"""Maps each relevant path in a node's directory of a `crm report` archive to the kind of data in the file."""
 _PACKAGE = re.compile(r"^[^\w\n]{0,16}(?:corosync[-_ ]+|ii +corosync +)(\d{1,3}\.\d{1,3}\.\d{1,3})", re.MULTILINE)
 
 
@@ -79,7 +82,7 @@ class ArchivedNode:
     conf: bytes | None = None
     """The node's corosync.conf."""
     log: tuple[str, ...] = ()
-    """The log with the most lines about corosync, oldest first. The other logs duplicate its messages."""
+    """The lines of the node's log that mentions corosync most often, oldest first. Other logs duplicate them."""
     version: str = ""
     """The version of the corosync package, or "" if the archive does not include it."""
     outputs: Mapping[str, OutputSection] = field(default_factory=dict)

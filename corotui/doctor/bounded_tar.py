@@ -14,7 +14,7 @@ MAX_MEMBERS = 1_000_000
 MAX_UNPACKED = 8 << 30
 """Maximum size of the archive after decompression. This also bounds the time that reading takes."""
 _MAX_READ = 8 << 20
-"""Maximum size of one read. tarfile reads an extended header in one piece, whatever size the header claims."""
+"""Maximum size of one read from an archive. tarfile reads an extended header whole, whatever size it claims."""
 
 
 class ArchiveLimitError(Exception):
@@ -59,7 +59,7 @@ def _check_unpacked(size: int) -> None:
 
 
 class _BoundedStream:
-    """The file methods that tarfile uses, with limits. It only moves forward, so the file can be a pipe."""
+    """A stream that gives tarfile size-limited access to an archive. It never seeks back, so a pipe works too."""
 
     def __init__(self, file: io.BufferedIOBase) -> None:
         self._file = file

@@ -31,7 +31,7 @@ from corotui.source.releases import release_for
 
 
 def affected_nodes(finding: Finding) -> set[str]:
-    """Return the names of the nodes that a finding affects: its own node, or else the nodes in its evidence."""
+    """Return the names of the nodes that a finding affects: `finding.node` if set, else the nodes in its evidence."""
     return {finding.node} if finding.node else {item.node for item in finding.evidence if item.node}
 
 
@@ -65,7 +65,7 @@ class DiagnosisContext:
     node_ids: Mapping[str, int] = field(default_factory=dict)
     """The node ID of each node in the reference configuration, by node name."""
     release: Version = DEFAULT_RELEASE
-    """The corosync release used to interpret the configurations."""
+    """The corosync release used to interpret the corosync.conf files."""
     checked: tuple[Finding, ...] = ()
     """The findings of the checks shared with `corotui check`, computed once because several doctor checks use them."""
     found: tuple[Finding, ...] = ()
@@ -77,19 +77,19 @@ class DiagnosisContext:
 
     @property
     def explained(self) -> frozenset[str]:
-        """Names of the nodes that already have an error, which explains their absence from the cluster."""
+        """Names of the nodes whose absence from the cluster is explained by an error that was already found."""
         return frozenset(
             name for finding in self.found if finding.severity is Severity.ERROR for name in affected_nodes(finding)
         )
 
     @property
     def has_error(self) -> bool:
-        """True if an earlier check has found an error."""
+        """True if any of the checks that have already run found an error."""
         return any(finding.severity is Severity.ERROR for finding in self.found)
 
     @property
     def has_directory_reference(self) -> bool:
-        """True if the reference configuration is the cluster directory's file and can be rolled out."""
+        """True if the reference configuration is the cluster directory's corosync.conf and can be rolled out."""
         return self.conf is not None and self.conf == self.reference_conf and not self.is_proxmox
 
     @property
@@ -113,7 +113,7 @@ class DiagnosisContext:
         )
 
     def is_same_address(self, node: str, change: SettingChange) -> bool:
-        """True if the old and the new value of a change resolve to the same IP address on the node."""
+        """True if the old and the new value of a changed setting resolve to the same IP address on the node."""
         return bool({*self.resolve(change.old or "", node)} & {*self.resolve(change.new or "", node)})
 
     @property
@@ -122,7 +122,7 @@ class DiagnosisContext:
         return len({node.view.corosync_version for node in self.nodes if node.view.running} - {""}) > 1
 
     def can_reload(self) -> bool:
-        """True if a reload is supported and would leave all nodes with the same settings and key.
+        """True if a reload is supported and would leave all nodes with the same settings and authkey.
 
         corosync 1.x has no reload, and a cluster with mixed releases must not be reloaded (corosync-cfgtool(8)).
         """
@@ -149,7 +149,7 @@ class DiagnosisContext:
         return {link: self.resolve(text, name) for link, text in self.own_addresses(name).items()}
 
     def reads_authkey(self, name: str) -> bool:
-        """True if the node uses the default authkey path, which is the only key file that the facts include."""
+        """True if the node uses the default authkey path. The facts include no authkey at any other path."""
         own = self.summaries.get(name)
         return own is None or own.key_path == AUTHKEY_PATH
 
@@ -164,7 +164,7 @@ class DiagnosisContext:
         return wanted.needs_key and wanted.key_path == AUTHKEY_PATH
 
     def authkey(self, node: NodeEvidence) -> File | None:
-        """Return the key file that corosync uses on the node, or None if it is missing or not at the default path."""
+        """Return the node's authkey file, or None if it is missing or corosync does not use the default path."""
         return node.facts.corosync.authkey if self.reads_authkey(node.name) else None
 
     def resolve(self, address: str, node_name: str) -> tuple[IpAddress, ...]:
@@ -280,7 +280,7 @@ def choose_reference(
 
 
 def _equivalent_files(files: Iterable[bytes], release: Version) -> dict[bytes, bytes]:
-    """Map each file to the first file that is equivalent to it."""
+    """Map each corosync.conf to the first of the given files with which corosync behaves identically."""
     equivalent: dict[bytes, bytes] = {}
     for data in dict.fromkeys(files):
         same = (kind for kind in dict.fromkeys(equivalent.values()) if not differences(data, kind, release))
@@ -296,7 +296,7 @@ def is_older(first: bytes, second: bytes, release: Version) -> bool:
 
 
 def differences(own: bytes, wanted: bytes, release: Version) -> tuple[SettingChange, ...]:
-    """Return the effective changes from `own` to `wanted`. Changes that require a full cluster stop come first."""
+    """Return the effective changes from the configuration `own` to `wanted`, those that need a cluster stop first."""
     if own == wanted:
         return ()
     old = parse(own)
@@ -341,7 +341,10 @@ def _effective_values(effects: ConfEffects) -> dict[str, str]:
 def _effective_changes(
     diff: ConfDiff, before: Mapping[str, str], after: Mapping[str, str]
 ) -> tuple[SettingChange, ...]:
-    """Return the changes that affect corosync's behavior. `before` and `after` are results of `_effective_values`."""
+    """Return the changes in `diff` that affect corosync's behavior.
+
+    `before` and `after` are the effective option values of the two configurations, from `_effective_values`.
+    """
     return tuple(
         change
         for change in diff.changes
@@ -354,7 +357,7 @@ _Value = TypeVar("_Value", str, bytes)
 
 
 def majority_value(values: Mapping[str, _Value], members: Iterable[str]) -> _Value | None:
-    """Return the most common value. A tie is decided by the number of cluster members, then by order."""
+    """Return the most common value. In a tie, prefer the value that more cluster members have, then the first one."""
     count = Counter(values.values())
     inside = Counter(values[name] for name in members if name in values)
     return max(count, key=lambda value: (count[value], inside[value]), default=None)

@@ -33,9 +33,9 @@ _PACKET_CODES = frozenset({"silent-drop", LINK_DOWN, "path-mtu-small", PACKET_LO
 _NO_CAUSE_CODES = frozenset({SETTLING, UNEXPLAINED})
 _PROBLEM_SEVERITIES = (Severity.ERROR, Severity.WARNING)
 _PROBE_CURRENT = 60.0
-"""Maximum age in seconds at which a probe result is treated as the current state."""
+"""Maximum age in seconds at which the result of a network probe is treated as the current state."""
 _PROBE_EXPIRED = 600.0
-"""Maximum age in seconds at which a probe result is used as evidence."""
+"""Maximum age in seconds at which the result of a network probe is used as evidence."""
 _EVERYTHING = "*"
 """A wildcard for `KnownCause.explains` that matches every finding code."""
 
@@ -48,15 +48,18 @@ class KnownCause:
     """A known cause of cluster faults, with the check that detects it and the symptoms that it explains."""
 
     check: ClusterCheck
-    """Yields a finding for each occurrence of the cause."""
+    """The check that yields a finding for each occurrence of the cause."""
     explains: Collection[str] = ()
-    """Codes of the symptoms that this cause produces on the same nodes. They are omitted if the cause is found."""
+    """Finding codes of the symptoms that this cause produces on the affected nodes. Those findings are omitted."""
     explains_everywhere: Collection[str] = ()
-    """Codes of the symptoms that this cause can produce on any node."""
+    """Finding codes of the symptoms that this cause can produce on any node."""
 
 
 def _per_node(check: NodeCheck, applies_to: Callable[[NodeEvidence], bool]) -> ClusterCheck:
-    """Return a check that runs `check` on every node that `applies_to` selects, and sets the node of its findings."""
+    """Return a cluster check that runs `check` on each node selected by `applies_to`.
+
+    Each finding is attributed to the node on which `check` ran.
+    """
 
     def check_nodes(context: DiagnosisContext) -> Iterator[Finding]:
         for node in filter(applies_to, context.nodes):
@@ -184,7 +187,10 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(quorum.recently_lost, explains=("restarts",)),
     KnownCause(packets.links_flap, explains=(LINK_DOWN, PACKET_LOSS, "interface-down", "no-carrier")),
 )
-"""All known causes, in the order in which they are checked. A check can use the findings of those before it."""
+"""All known causes of faults, in the order in which they are checked.
+
+A check can use the findings of earlier checks.
+"""
 CAUSE_COUNT = len(_CAUSES)
 """The number of checks in a diagnosis."""
 
@@ -213,7 +219,7 @@ def diagnose(context: DiagnosisContext) -> tuple[Finding, ...]:
 
 
 def _is_duplicate(finding: Finding, found: Sequence[Finding]) -> bool:
-    """True if an earlier check reported the same code for the same node, with at least the same severity."""
+    """True if `found` already has a finding with the same code and node, and at least the same severity."""
     return any(
         (earlier.code, earlier.node) == (finding.code, finding.node) and earlier.severity.rank <= finding.severity.rank
         for earlier in found
@@ -253,7 +259,7 @@ def _without_symptoms(found: Sequence[tuple[Finding, KnownCause]]) -> list[Findi
 
 
 def _make_manual(remedy: Remedy) -> Remedy:
-    """Make an automatic remedy manual during a split brain, because it could merge partitions with diverged data."""
+    """Convert an automatic remedy to manual steps. During a split brain, a fix could merge diverged partitions."""
     manual = "This fix could merge the partitions. Stop one of the partitions first, then run `corotui doctor` again."
     manual_remedy = Remedy(remedy.title, remedy.node, privileged=remedy.privileged, manual=manual)
     return manual_remedy if remedy.is_automatic else remedy
@@ -302,7 +308,7 @@ def rule_out(context: DiagnosisContext, finding: Finding) -> tuple[str, ...]:
 
 
 def group_by_cause(findings: Sequence[Finding]) -> list[Finding]:
-    """Merge findings that differ only in their node. A merged finding takes the position of the first one."""
+    """Merge findings that differ only in their node. Each merged finding takes the position of its first occurrence."""
     groups: dict[object, list[Finding]] = {}
     for finding in findings:
         groups.setdefault(_grouping_key(finding), []).append(finding)

@@ -38,11 +38,11 @@ class NodeEvidence:
     error: str = ""
     """The reason why the node is unreachable. If set, no other data was collected."""
     next_step: str = ""
-    """The connection layer's advice for resolving `error`, if it has any."""
+    """Advice on how to fix the connection failure in `error`, if any is available."""
     is_pending: bool = False
-    """True in an early result if the node has neither responded nor failed yet. `error` is set too."""
+    """True in a preliminary result if the node has neither responded nor failed yet. `error` is then set too."""
     facts: NodeFacts = field(default_factory=lambda: NodeFacts("", 0.0))
-    """The output of the facts script. Empty if the script failed."""
+    """The node's system facts, as collected by the facts script. Empty if the script failed."""
     report: NodeReport | None = None
     """The output of corosync's tools, from which `view` was built."""
     unit: Service = field(default_factory=Service)
@@ -72,7 +72,7 @@ class NodeEvidence:
     seconds_between: float = 0.0
     """Seconds between the first and the last sample."""
     large_packets: Mapping[str, bool] | None = None
-    """For each peer address that receives small packets, whether full-size packets arrive too. None if not tested."""
+    """Whether full-size test packets reach each peer address that small packets reach. None if not tested."""
     routes: Mapping[str, str] = field(default_factory=dict)
     """The kernel's error message for each address in corosync.conf that the node has no route to."""
     ways: Mapping[str, str] = field(default_factory=dict)
@@ -90,11 +90,11 @@ class NodeEvidence:
     qdevice: QdeviceReport | None = None
     """The state of the quorum device on this node, or None if it was not reported."""
     pacemaker: Pacemaker | None = None
-    """The state of Pacemaker. Set only for the one node that it was read from."""
+    """The state of Pacemaker. Only one node is queried for it, so this is None for all other nodes."""
     hung: tuple[str, ...] = ()
     """A message for each command that timed out."""
     left_out: tuple[str, ...] = ()
-    """A message for each output that was truncated because it exceeded the size limits."""
+    """A message for each command whose output was truncated because it exceeded the size limits."""
 
     @property
     def reachable(self) -> bool:
@@ -152,15 +152,15 @@ class NodeEvidence:
 
     @property
     def has_complete_facts(self) -> bool:
-        """True if the facts script ran to completion, so a file that it did not report is really missing.
+        """True if the facts script ran to completion, so a file that the script did not report is really missing.
 
-        A timeout can end the script early. A list of network interfaces shows that it did not.
+        A timeout can end the script early. If the facts list network interfaces, the script was not interrupted.
         """
         return bool(self.facts.interfaces) or (bool(self.facts.taken_at) and not self.facts.hung)
 
     @property
     def has_no_authkey(self) -> bool:
-        """True if the authkey is known to be missing. This can only be determined with root access."""
+        """True if the authkey is known to be missing. Checking for the authkey requires root access."""
         return self.has_complete_facts and self.facts.root and self.facts.corosync.authkey is None
 
     @property

@@ -74,7 +74,7 @@ async def examine(
         return await evaluate(await sample_again(shells, context.nodes, names, after=after, sleep=sleep))
 
     async def conclude(nodes: tuple[NodeEvidence, ...]) -> Examination:
-        """Diagnose the evidence, and take more samples if they can improve the result."""
+        """Diagnose the evidence, and sample the nodes again if that can improve the diagnosis."""
         context, findings = await evaluate(nodes)
         if needs_second_sample(context, findings):
             early(Examination(_early_findings(context, findings), nodes))
@@ -111,7 +111,7 @@ def _early_findings(context: DiagnosisContext, findings: Sequence[Finding]) -> t
 
 
 def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence]) -> tuple[Finding, ...]:
-    """Replace the `node-unreachable` findings of nodes that are still pending with a single note."""
+    """Replace the `node-unreachable` findings of nodes that have not responded yet with a single note."""
     pending = [node.name for node in nodes if node.is_pending]
     if not pending:
         return tuple(findings)
@@ -121,7 +121,7 @@ def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence
 
 
 def _is_only_pending(finding: Finding, pending: Sequence[str]) -> bool:
-    """True for a `node-unreachable` finding that is only about nodes that are still pending."""
+    """True if this is a `node-unreachable` finding only about nodes that have neither responded nor failed yet."""
     if finding.code != NODE_UNREACHABLE:
         return False
     if finding.node is not None:

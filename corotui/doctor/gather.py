@@ -39,10 +39,10 @@ Sleep = Callable[[float], Awaitable[object]]
 PartialCallback = Callable[[tuple[NodeEvidence, ...]], Coroutine[object, object, None]]
 """A callback that receives partial evidence while some nodes have not responded yet."""
 INTERVAL = 4.0
-"""Seconds between the first two samples. knet sends about one ping per second on each link."""
+"""Seconds between the first two samples of knet's counters. knet sends about one ping per second on each link."""
 _MAX_ROUTE_LOOKUPS = 64  # maximum number of nodes whose routes are looked up
 _SAMPLE_TIMEOUT = 6.0
-"""Timeout in seconds for each additional sample. Querying a hung corosync takes 5 seconds."""
+"""Timeout in seconds for each additional sample of a node's state. Querying a hung corosync takes 5 seconds."""
 
 
 async def gather(
@@ -153,7 +153,7 @@ def _increase(before: NodeReport, after: NodeReport, name: str) -> int:
 
 
 def _counters_were_reset(before: KnetCounters, after: KnetCounters) -> bool:
-    """True if the counters were reset since the first sample, or if a new link has appeared."""
+    """True if knet's counters were reset since the first sample, or if a new link has appeared."""
     return any(
         key not in before or links.get("tx_ping_packets", 0) < before[key].get("tx_ping_packets", 0)
         for key, links in after.items()
@@ -169,7 +169,7 @@ async def try_large_packets(
 
 
 async def _collect_node(shell: Shell, names: Sequence[str]) -> NodeEvidence:
-    """Collect the evidence from one node. Its view lists members under the names that this node uses."""
+    """Collect the evidence from one node. The node's view lists the members under the names that this node uses."""
     async with all_or_first_error() as group:
         report_task = group.create_task(fetch_report(shell))
         script_task = group.create_task(SCRIPT.run(shell))
@@ -357,7 +357,7 @@ source. The script runs without sudo, which would take longer than the lookups.
 _MAX_LINE_LENGTH = 400  # characters
 _LOGGED_BY = re.compile(r"\bcorosync\[(\d{1,10})\]:|\[(\d{1,10})\] \S+ corosync\b")
 _STARTUP_MESSAGES = ("starting-up", "migrate-to-nodelist")
-"""Keys of the messages that `corosync -t` logs before it exits."""
+"""Message dictionary keys of the messages that `corosync -t` logs before it exits."""
 _NO_ROUTE = re.compile(r"^RTNETLINK answers: (.{1,80})\nCommand failed -:(\d{1,3})$", re.MULTILINE)
 _NEIGHBOUR = re.compile(r"([0-9A-Fa-f:.]{2,45}) .*\blladdr ([0-9a-f:]{17}).*")
 _QUEUE = re.compile(
@@ -368,7 +368,7 @@ _ROUTE = re.compile(r"(?:local )?([0-9A-Fa-f:.]{2,45}) .*?\bdev (\S{1,15}).*")
 
 
 def log_lines(section: OutputSection) -> tuple[str, ...]:
-    """Return the non-empty lines of a section, truncated to a maximum length."""
+    """Return the non-empty lines of a section of script output, each truncated to a maximum length."""
     lines = (one_line(line, limit=_MAX_LINE_LENGTH).strip() for line in lines_of(section.text))
     return tuple(line for line in lines if line)
 
@@ -423,5 +423,5 @@ def queues(section: OutputSection) -> dict[str, tuple[int, int]]:
 
 
 def match_lines(pattern: re.Pattern[str], text: str) -> dict[str, str]:
-    """Map the first group to the second group for each line that matches the pattern completely."""
+    """Return a mapping from the first to the second capture group of `pattern`, for each line that matches in full."""
     return {match[1]: match[2].strip() for line in lines_of(text) if (match := pattern.fullmatch(line))}

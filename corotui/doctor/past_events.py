@@ -32,7 +32,7 @@ from corotui.ring.tools import parse_int
 _CLUSTER_CODES = ("daemon-stopped", "majority-lost", LINK_DOWN)
 """Codes of cluster findings that are valid even if the archive does not include all nodes."""
 _MAX_ARCHIVE_MESSAGES = 20
-"""Maximum number of findings from one node's log. The most recent messages are used."""
+"""Maximum number of findings from one node's archived log. The most recent messages are used."""
 
 
 def diagnose_archive(nodes: Sequence[ArchivedNode]) -> tuple[Finding, ...]:
@@ -59,7 +59,7 @@ def _release(node: ArchivedNode) -> Version | None:
 
 
 def _cluster_findings(nodes: Sequence[ArchivedNode]) -> list[Finding]:
-    """Return the cluster findings that the tool output in the archive supports. Absent nodes are not evaluated."""
+    """Return the cluster-wide findings from the archived tool output. Nodes missing from the archive are ignored."""
     names = {number: name for node in nodes for number, name in names_from_conf(node.conf).items()}
     reports = [parse_report(node.name, node.outputs, 0.0) for node in nodes if "quorumtool" in node.outputs]
     ring = merge_views(named_views(reports, names), ExpectedRing(tuple(names.values())))
@@ -95,7 +95,7 @@ def _conf_differences(nodes: Sequence[ArchivedNode]) -> Iterator[Finding]:
 
 
 def logged_finding(node: str, logged: LoggedMessage) -> Finding:
-    """Return the finding for a log message. It is never an error, because the problem may have been resolved."""
+    """Return the finding for a log message. The finding is never an error, because the problem may be resolved."""
     message = logged.explanation.message
     times = f", {logged.count:,} times" if logged.count > 1 else ""
     causes = f"Common causes: {'; '.join(message.causes)}." if message.causes else ""
@@ -112,17 +112,17 @@ def logged_finding(node: str, logged: LoggedMessage) -> Finding:
 
 
 SECONDS_BEFORE = 300.0
-"""Number of seconds examined before the requested time."""
+"""Length in seconds of the period that is examined before the time of a past incident."""
 SECONDS_AFTER = 120.0
-"""Number of seconds examined after the requested time."""
+"""Length in seconds of the period that is examined after the time of a past incident."""
 _MAX_PAST_MESSAGES = 6
 """Maximum number of findings from one node's log. Messages that identify a cause are preferred."""
 _SHUTDOWN_MESSAGES = frozenset({"shut-down-by-sysadmin", "shut-down-by-signal"})
-"""Keys of the log messages of a clean shutdown. They are not failures, but they explain why a node left."""
+"""Message dictionary keys of the messages of a clean shutdown. They are not failures, but explain why a node left."""
 _SYMPTOM_MESSAGES = frozenset(
     {"quorum-lost", "link-down", "token-late", "processor-failed", "leave-unheard", "no-active-links", "link-not-taken"}
 )
-"""Keys of the log messages that report a symptom and not its cause."""
+"""Message dictionary keys of the log messages that report a symptom rather than a cause."""
 
 
 def diagnose_past(

@@ -21,7 +21,7 @@ WAIT_FOR_QUORUM = (
 WAIT_FOR_PACEMAKER = f"i=0; until {HAS_REJOINED}; do i=$((i+1)); [ $i -lt 60 ] || exit 1; sleep 1; done"
 """A command that waits up to 60 s for the node to rejoin Pacemaker, and exits with 0 if it does."""
 _STOP_LIMIT = 20
-"""Seconds before a hung daemon is killed. Its stop command hangs too, and systemd would wait 90 s."""
+"""Seconds to wait before killing a hung corosync. Stopping the service hangs too, and systemd would wait 90 s."""
 _RELOAD_IMPACT = "All nodes will reload their configuration. No node will leave the cluster"
 _UNMASK = "systemctl unmask corosync; systemctl --runtime unmask corosync"
 _KILL = (
@@ -156,10 +156,11 @@ def _starts_corosync(remedy: Remedy) -> bool:
 
 
 def copy_conf(context: DiagnosisContext, node: NodeEvidence) -> tuple[CopyConf, str] | None:
-    """Return the action that copies the correct corosync.conf to a node and a description of that file, or None.
+    """Return the action that copies the correct corosync.conf to a node, with a description of the file.
 
-    A file that does not list the node cannot be used, because corosync would not start with it. Under Proxmox VE only a
-    node outside the cluster gets a copy, because pmxcfs writes the file on members.
+    Returns None if no file can be copied. A file that does not list the node cannot be used, because corosync would not
+    start with it. Under Proxmox VE only a node outside the cluster gets a copy, because pmxcfs writes the file on
+    members.
     """
     if is_removed(context, node):
         return None
@@ -212,7 +213,10 @@ def conf_remedies(context: DiagnosisContext, node: NodeEvidence) -> tuple[Remedy
 
 
 def roll_out(context: DiagnosisContext, node: NodeEvidence, changes: Iterable[SettingChange]) -> Remedy:
-    """Return a rollout with the impact of `changes`, or manual steps if the cluster directory lacks the right file."""
+    """Return a remedy that rolls out the cluster directory's corosync.conf, or manual steps if that file is wrong.
+
+    The remedy describes the impact of `changes`.
+    """
     if not context.has_directory_reference:
         holders = [name for name in context.reference_nodes if name != node.name]
         pulls = " or ".join(f"`corotui pull --from {name}`" for name in (node.name, *holders[:2]))

@@ -57,7 +57,7 @@ class Bundle:
     made_by: str = ""
     """The corotui version that collected the evidence."""
     history: tuple[PastChange, ...] = ()
-    """Earlier changes, newest first."""
+    """The cluster's past changes and events, newest first."""
 
     def diagnose(self) -> tuple[Finding, ...]:
         """Diagnose the stored evidence with the checks of the current corotui version."""
@@ -71,7 +71,7 @@ DATA_ID = "corotui-report"
 MAX_BYTES = 256 << 20
 """The maximum size of a report that corotui reads. A report for 384 nodes is less than half this size."""
 _LEGACY_LOOKALIKE = re.compile(r"process ([0-9]{1,10}) \(named corosync, not its daemon\)")
-"""Matches the text in which older reports store a PID in `PortUse.process`. It is a stored format: do not reword it."""
+"""Matches the text in which older reports store a PID in `PortUse.process`. Do not reword this stored format."""
 _DATA = re.compile(rb'<script type="application/json" id="corotui-report">(.*?)</script>', re.DOTALL)
 
 
@@ -125,7 +125,7 @@ def _read_bundle(document: Mapping[str, Any]) -> Bundle:
 
 
 def _write_node(node: NodeEvidence) -> dict[str, Any]:
-    """Return a node's evidence as JSON. The output of corosync's tools is stored raw and parsed again on reading."""
+    """Return a node's evidence as JSON. The output of corosync's tools is stored raw and is parsed on loading."""
     report = node.report
     raw_report = None if report is None else {"taken_at": report.taken_at, "sections": encode(report.sections)}
     document = encode(replace(node, report=None))

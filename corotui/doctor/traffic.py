@@ -13,7 +13,7 @@ from corotui.messages import matches_entry
 from corotui.ring.model import LinkEnds
 
 STATS = "stats.knet"
-"""The source shown for evidence that comes from knet's statistics."""
+"""The source label that is shown for evidence from knet's statistics."""
 _RECENT = 30.0  # seconds
 _RESTART_GAP = 4.0  # seconds
 _RECEIVE_COUNTERS = ("rx_ping_packets", "rx_pong_packets")
@@ -34,7 +34,7 @@ def receives_from(context: DiagnosisContext, receiver: str, sender: str) -> bool
 
 
 def is_silent(context: DiagnosisContext, name: str, *, incoming: bool) -> bool:
-    """True if packets are sent but none arrive, either at the node (`incoming`) or from the node at its peers."""
+    """True if none of the packets sent to the node arrive (if `incoming`), or none of those sent by it (otherwise)."""
     others = other_nodes(context, name)
     if incoming:
         received = [receives_from(context, name, peer) for peer in others]
@@ -54,17 +54,17 @@ class PingCount:
 
     @property
     def missing(self) -> int:
-        """Number of unanswered pings. One ping from each end may still be in flight when a sample is taken."""
+        """Number of unanswered pings. One ping from each node may still be in flight when a sample is taken."""
         return max(0, self.sent - self.answered)
 
     @property
     def is_lossy(self) -> bool:
-        """True if more replies are missing than can be in flight."""
+        """True if more ping replies are missing than could still be in flight."""
         return self.missing > 2
 
     @property
     def is_certain(self) -> bool:
-        """True if too many replies are missing to be explained by a delay on a busy machine."""
+        """True if too many ping replies are missing to be explained by a delay on a busy machine."""
         return self.missing > 3
 
 
@@ -119,7 +119,10 @@ def exited_recently(node: NodeEvidence) -> bool:
 def counter_delta(
     context: DiagnosisContext, node: str, peer: str, names: Iterable[str], *, link: int | None = None
 ) -> int | None:
-    """Return the increase of a node's counters for a peer, summed over the links, or None without two samples."""
+    """Return how much a node's knet counters for a peer grew between two samples, or None if a sample is missing.
+
+    The counters are summed over all links, unless `link` is given.
+    """
     evidence = context.node(node)
     peer_id = context.node_ids.get(peer)
     if evidence is None or evidence.counters_later is None:
@@ -138,7 +141,10 @@ def other_nodes(context: DiagnosisContext, name: str) -> tuple[str, ...]:
 
 
 def links_down(context: DiagnosisContext) -> dict[LinkEnds, list[str]]:
-    """Return the links that are down, each with the running nodes that report it. Nodes with an error are skipped."""
+    """Return the links that are down, each with the running nodes that report it as down.
+
+    Nodes for which an error has already been found are skipped.
+    """
     down: dict[LinkEnds, list[str]] = {}
     for node in context.nodes:
         for link in node.view.links if node.is_running else ():
@@ -163,7 +169,7 @@ def are_disconnected(context: DiagnosisContext, first: str, second: str) -> bool
 
 
 def is_accounted_for(context: DiagnosisContext, name: str) -> bool:
-    """True if the node, or a node that it cannot reach, has an error that explains its absence from the cluster.
+    """True if the node's absence from the cluster is explained by an error on it or on a node that it cannot reach.
 
     Two nodes that cannot reach each other cannot be members of the same partition.
     """
@@ -178,7 +184,7 @@ def is_isolated(context: DiagnosisContext, name: str) -> bool:
 
 
 def describe_traffic(context: DiagnosisContext, pairs: Sequence[tuple[str, str]]) -> list[Evidence]:
-    """Return evidence of the number of pings that each node of these pairs received between the two samples."""
+    """Return evidence of how many pings each node in `pairs` received from its peer between the two samples."""
     evidence: list[Evidence] = []
     for receiver, sender in (ends for pair in pairs for ends in (pair, pair[::-1])):
         received = receives_from(context, receiver, sender)

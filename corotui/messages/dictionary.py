@@ -36,11 +36,11 @@ class Template:
         parts = _PLACEHOLDER.split(text)  # literal text alternates with placeholder names
         self.text = text
         self.length = sum(map(len, parts[::2]))
-        """Number of literal characters. If several templates match a line, the longest is the most specific."""
+        """Number of literal characters in the template. Among matching templates, the longest is the most specific."""
         self._fixed = parts[::2]
         self._names = parts[1::2]
         self.longest = max(self._fixed, key=len)
-        """The longest literal part, used to skip lines that cannot match."""
+        """The longest literal part of the template, used to skip log lines that cannot match."""
 
     def match(self, line: str) -> TemplateMatch | None:
         """Return the first match in `line`, or None."""
@@ -68,31 +68,34 @@ class Message:
     """A dictionary entry for a message from corosync, knet, libqb, a quorum device or systemd."""
 
     key: str
-    """Unique key, such as "token-late". For a code, the kind followed by the code, such as "exit 8"."""
+    """The unique key of the entry, such as "token-late". For a numeric code, its kind and number, such as "exit 8"."""
     source: str
     """The component that logs the message."""
     templates: tuple[Template, ...]
-    """The wording of the message in all releases. Empty for a code that has no message."""
+    """The wordings of the message in all releases. Empty for an exit or error code that has no log message."""
     severity: MessageSeverity
     """The severity of the message. Messages with severity "info" also occur in a healthy cluster."""
     means: str
-    """The explanation shown to the user."""
+    """The explanation of the message that is shown to the user."""
     causes: tuple[str, ...] = ()
-    """Typical causes, most common first."""
+    """Typical causes of the message, most common first."""
     next_steps: tuple[str, ...] = ()
     """Suggested checks or fixes."""
     since: Version | None = None
-    """First release of `source` that logs the message, or None if the oldest known release does."""
+    """The first release that logs the message, or None if even the oldest known release logs it."""
     until: Version | None = None
-    """First release that no longer logs the message, or None if the latest release still does."""
+    """The first release that no longer logs the message, or None if the latest release still logs it."""
     findings: tuple[str, ...] = ()
     """Codes of the doctor's findings that this message is evidence for, most common first."""
     prevents: tuple[Prevented, ...] = ()
     """The operations that fail because of this problem: startup, reload, or forming a membership ("ring")."""
     role: MessageRole = ""
-    """Either "end" if the message reports how the service exited, "consequence" if it repeats a failure, or ""."""
+    """The role of the message: "end" if it reports how the service exited, "consequence" if it repeats a failure.
+
+    The role is "" for all other messages.
+    """
     is_general: bool = False
-    """True if the message wraps another message. The entry for the wrapped message is more specific and wins."""
+    """True if the message wraps another message. The more specific entry for the wrapped message takes precedence."""
 
     @property
     def is_significant(self) -> bool:
@@ -134,13 +137,13 @@ class ExplainedMessage:
 
     message: Message
     sentence: str = ""
-    """The part of the line that matched the entry, or "" for a code."""
+    """The part of the log line that matched the dictionary entry, or "" if an exit or error code was looked up."""
     values: Mapping[str, str] = field(default_factory=dict)
     """The text that matched each placeholder."""
 
     @property
     def title(self) -> str:
-        """The matched text or, for a code, its kind, number and name, such as "error 11, CS_ERR_ACCESS"."""
+        """The matched text of a log line, or the kind, number and name of a code, such as "error 11, CS_ERR_ACCESS"."""
         if self.sentence:
             return self.sentence
         text = self.message.templates[0].text if self.message.templates else ""
@@ -168,7 +171,7 @@ SOURCES = {
 
 @cache
 def load_messages() -> tuple[Message, ...]:
-    """Return all entries in file order."""
+    """Return all entries of the message dictionary, in file order."""
     return tuple(
         _message(key, {"source": source, **entry})
         for name, source in SOURCES.items()

@@ -10,16 +10,16 @@ from functools import cache
 from corotui.messages.dictionary import ExplainedMessage, Message, Template, load_messages
 
 _CODE_KINDS = ("exit", "signal", "result")
-"""Placeholders whose value is a code that has its own entry."""
+"""Template placeholders whose value is an exit or error code with its own entry in the message dictionary."""
 _MAX_LINE_LENGTH = 2000
-"""Characters beyond this length are ignored."""
+"""The maximum number of characters of a log line that are matched against the message dictionary."""
 _TIMESTAMP_LENGTH = 15  # length of a syslog timestamp
 _NUMBERS = re.compile(r"\d+")
 _MAX_UNKNOWN = 20
 
 
 def explain_line(line: str, wanted: Callable[[Message], bool] = lambda message: True) -> ExplainedMessage | None:
-    """Return the entry for a log line, or None if the line is unknown.
+    """Return the message dictionary entry for a log line, or None if the line is unknown.
 
     If several entries match, specific entries win over general ones, and then the longest template wins. Only entries
     accepted by `wanted` are considered.
@@ -32,22 +32,22 @@ def explain_line(line: str, wanted: Callable[[Message], bool] = lambda message: 
 
 
 def find_message(key: str) -> Message | None:
-    """Return the entry with this key, or None."""
+    """Return the message dictionary entry with the given key, or None if there is none."""
     return next((message for message in load_messages() if message.key == key), None)
 
 
 def last_line(lines: Sequence[str], *keys: str) -> str | None:
-    """Return the last line that matches one of the entries in `keys`, or None."""
+    """Return the last log line that matches one of the message dictionary entries named in `keys`, or None."""
     return next((line for line in reversed(lines) if matches_entry(line, *keys)), None)
 
 
 def matches_entry(line: str, *keys: str) -> bool:
-    """Return True if the line matches one of the entries in `keys`."""
+    """Return True if the log line matches one of the message dictionary entries named in `keys`."""
     return explain_line(line, lambda message: message.key in keys) is not None
 
 
 def explain_with_codes(line: str) -> tuple[ExplainedMessage, ...]:
-    """Return the entry for a log line, followed by the entries for codes in it. Empty if the line is unknown."""
+    """Return the dictionary entry for a log line, then the entries for any codes in the line. Empty if unknown."""
     found = explain_line(line)
     if found is None:
         return ()
@@ -57,7 +57,7 @@ def explain_with_codes(line: str) -> tuple[ExplainedMessage, ...]:
 
 
 def explain(text: str) -> tuple[ExplainedMessage, ...]:
-    """Return the entries for a code, an entry key, a finding code or a log line. Empty if nothing matches."""
+    """Return the dictionary entries for a numeric code, entry key, finding code or log line; empty if none match."""
     words = text.strip()
     named = [entry for entry in load_messages() if words in (entry.key, *entry.key.split(" ")[1:], *entry.findings)]
     return tuple(map(ExplainedMessage, named)) if named else explain_with_codes(words)
@@ -65,7 +65,7 @@ def explain(text: str) -> tuple[ExplainedMessage, ...]:
 
 @cache
 def _templates() -> tuple[tuple[str, Template, Message], ...]:
-    """Return (longest literal part, template, entry) tuples, most specific first."""
+    """Return each message template as a (longest literal part, template, entry) tuple, most specific first."""
     forms = [(template.longest, template, message) for message in load_messages() for template in message.templates]
     return tuple(sorted(forms, key=lambda form: (form[2].is_general, -form[1].length)))
 
@@ -75,11 +75,11 @@ class LoggedMessage:
     """A known message and its occurrences in a log."""
 
     explanation: ExplainedMessage
-    """The entry, with the values from the last occurrence."""
+    """The dictionary entry for the message, with the placeholder values from its last occurrence."""
     line: str
-    """The last matching line."""
+    """The last log line that matches the message."""
     count: int
-    """Number of matching lines."""
+    """Number of log lines that match the message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,20 +89,23 @@ class LogSummary:
     messages: tuple[LoggedMessage, ...]
     """Known messages, in order of first occurrence."""
     line_count: int
-    """Number of non-empty lines."""
+    """Number of non-empty lines in the log."""
     unknown_count: int
-    """Number of lines that are not in the dictionary."""
+    """Number of log lines that match no entry in the message dictionary."""
     unknown: tuple[str, ...] = ()
     """A sample of the unknown lines: the last occurrence of each distinct message."""
 
     @property
     def problems(self) -> tuple[LoggedMessage, ...]:
-        """The messages that a healthy cluster does not log."""
+        """The messages in the log that would not occur in a healthy cluster."""
         return tuple(logged for logged in self.messages if logged.explanation.message.severity != "info")
 
 
 def summarize_log(lines: Iterable[str], *, is_complete: bool = False) -> LogSummary:
-    """Group log lines by message. Set `is_complete` if the log has no gaps, so that a missing line is significant."""
+    """Group log lines by message.
+
+    Set `is_complete` if the log has no gaps, so that the absence of a line can be used as evidence.
+    """
     known: dict[str, LoggedMessage] = {}
     unknown: dict[str, str] = {}  # the line without its numbers -> the line
     total = unknown_count = 0

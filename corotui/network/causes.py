@@ -48,7 +48,10 @@ class Region:
 
     scope: Scope
     groups: tuple[tuple[str, ...], ...]
-    """Depending on `scope`: all nodes, the groups of a split, a single node, or the senders and the receivers."""
+    """The node names that define the region.
+
+    Depending on `scope`, these are all nodes, the groups of a split, a single node, or the senders and the receivers.
+    """
 
     @property
     def node(self) -> str | None:
@@ -82,7 +85,7 @@ class Region:
 
 
 def explain(nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Cell]) -> tuple[Region, ...]:
-    """Return regions that together cover every `marked` cell and no `clean` cell, widest first.
+    """Return network regions that cover every node pair in `marked` and no pair in `clean`, widest first.
 
     `marked` are the pairs with a symptom, and `clean` are the pairs known not to have it. Other pairs are unknown.
 
@@ -114,7 +117,7 @@ def explain(nodes: Sequence[str], marked: Collection[Cell], clean: Collection[Ce
 
 
 def _connected_groups(nodes: Sequence[str], clean: Collection[Cell]) -> tuple[tuple[str, ...], ...]:
-    """Return the groups of two or more nodes that are connected without faults.
+    """Return the groups of two or more nodes that reach each other without faults.
 
     An isolated node is a separate fault.
     """
@@ -146,7 +149,7 @@ def _sides(
 
 
 def _joined(regions: Collection[Region]) -> Iterator[Region]:
-    """Yield the regions, merging two that describe opposite directions of the same fault."""
+    """Yield the regions, merging any two regions that describe opposite directions of the same fault."""
     for region in regions:
         both_sides = {Region(scope, region.groups) for scope in (Scope.INTO, Scope.OUT_OF)}
         if region in both_sides and both_sides <= {*regions}:
@@ -163,7 +166,7 @@ PathKey = tuple[int, int]
 
 
 class Symptom(StrEnum):
-    """What happens to the packets, most severe first. The values appear in JSON output."""
+    """How a network fault affects packets, most severe first. The values appear in JSON output."""
 
     ADDRESS_GONE = "address-gone"  # the address is no longer on the node
     INTERFACE_DOWN = "interface-down"
@@ -178,7 +181,7 @@ class Symptom(StrEnum):
 
 
 class Owner(StrEnum):
-    """The component that needs to be fixed. The values appear in JSON output."""
+    """The component that is responsible for a network fault. The values appear in JSON output."""
 
     FIREWALL = "host-firewall"  # the node's own packet filter
     ROUTE = "route"  # the node's routing table
@@ -197,39 +200,41 @@ class DroppingRule(NamedTuple):
     tool: str
     """The tool that lists the rule: "nftables", "iptables" or "ip6tables"."""
     chain: tuple[str, ...]
-    """The path of the chain, such as ("inet", "filter", "input") or ("INPUT",)."""
+    """The full name of the firewall chain, such as ("inet", "filter", "input") or ("INPUT",)."""
     text: str
-    """The rule as the tool prints it."""
+    """The firewall rule as nftables or iptables prints it."""
 
     @property
     def location(self) -> str:
-        """The tool and chain, for display."""
+        """The firewall tool and chain that contain the rule, as text for display."""
         return f"{self.tool} chain {' '.join(self.chain)}"
 
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """A single fault, merged across all paths on which it appears."""
+    """A single network fault, merged across all probed paths on which it appears."""
 
     symptom: Symptom
     region: Region
-    """The affected pairs."""
+    """The (sender, receiver) pairs that the fault affects."""
     paths: tuple[PathKey, ...]
-    """The affected paths."""
+    """The link number and UDP port of each path that the fault affects."""
     owner: Owner = Owner.UNKNOWN
-    """The component that needs to be fixed."""
+    """The component that is responsible for the fault."""
     host: str = ""
-    """The node that needs to be fixed, or "" if only the region identifies it."""
+    """The node that is responsible for the fault, or "" if only `region` locates the fault."""
     by: str = ""
-    """The address of a rejecting host that is not a node, or the unexpected source address."""
+    """The address of the host outside the cluster that rejects the packets, or their unexpected source address."""
     rule: DroppingRule | None = None
     """The firewall rule responsible, if one is known."""
     amount: float = 0.0
-    """For LOSS, the lost fraction (0 to 1). For SIZE, the largest packet that arrives, in bytes. For DELAY, the
-    round-trip time in ms.
+    """The size of the fault, in a unit that depends on the symptom.
+
+    For LOSS, this is the fraction of packets lost (0 to 1). For SIZE, it is the largest packet that arrives, in bytes.
+    For DELAY, it is the round-trip time in ms.
     """
     instead: Region | None = None
-    """An alternative region that explains the same observations. If set, the cause is uncertain."""
+    """Another set of node pairs that would explain the same observations. If set, the cause is uncertain."""
 
     @property
     def node(self) -> str | None:
@@ -238,7 +243,10 @@ class Cause:
 
     @property
     def direction(self) -> str:
-        """The direction as seen from `node`: "in", "out" or "both". Empty if the fault is between nodes."""
+        """The direction of the fault as seen from `node`: "in", "out" or "both".
+
+        Empty if the fault is between nodes.
+        """
         if self.node is None:
             return ""
         if self.region.scope in (Scope.NODE, Scope.LINK, Scope.SPLIT):
@@ -262,7 +270,7 @@ class Cause:
 
 
 _MIN_PACKETS = 3
-"""Minimum number of packets sent before a path on which none arrived counts as blocked."""
+"""Minimum number of probe packets that must be sent for a path to count as blocked when none arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,7 +281,7 @@ class PathPairs:
     ends: Mapping[str, EndObservation]
     """The observation of each endpoint, by node."""
     pairs: Mapping[Cell, PairObservation]
-    """The pairs in which both nodes took part."""
+    """The observation of each (sender, receiver) pair in which both nodes took part in the probe."""
 
     @property
     def key(self) -> PathKey:
@@ -292,7 +300,7 @@ class PathPairs:
 
     @property
     def all_cells(self) -> frozenset[Cell]:
-        """Every ordered pair of the path's nodes, including those that did not take part."""
+        """Every ordered pair of the path's nodes, including nodes that did not take part in the probe."""
         return frozenset(permutations(self.ends, 2))
 
     @property
@@ -306,11 +314,17 @@ class PathPairs:
         return self.open_cells >= self.all_cells
 
     def explain(self, marked: Collection[Cell], clean: Collection[Cell] | None = None) -> tuple[Region, ...]:
-        """Return the regions that cover the faulty pairs in `marked`. `clean` defaults to all other pairs."""
+        """Return the network regions that cover the faulty node pairs in `marked` and none of the pairs in `clean`.
+
+        `clean` defaults to all pairs that are not in `marked`.
+        """
         return explain(tuple(self.ends), marked, self.pairs.keys() - {*marked} if clean is None else clean)
 
     def cause(self, symptom: Symptom, region: Region, amount: float = 0.0) -> Cause:
-        """Build a cause from packet counts alone. Its owner is the network, or unknown if it affects one node."""
+        """Describe a fault from packet counts alone.
+
+        The fault is attributed to the network. If only one node is affected, the responsible component is unknown.
+        """
         owner = Owner.UNKNOWN if region.node else Owner.NETWORK
         return Cause(symptom, region, (self.key,), owner, amount=amount)
 
@@ -341,7 +355,7 @@ def find_causes(observations: Observations, facts: Mapping[str, NodeFacts]) -> t
 
 
 def _merge(causes: Sequence[Cause]) -> Cause:
-    """Merge occurrences of one cause on several paths, keeping the highest loss or delay, or the smallest size."""
+    """Merge occurrences of a fault on several paths, keeping the highest loss or delay, or the smallest packet size."""
     worst = min if causes[0].symptom is Symptom.SIZE else max
     alternatives = [cause.instead for cause in causes]
     return replace(
@@ -353,7 +367,7 @@ def _merge(causes: Sequence[Cause]) -> Cause:
 
 
 def _causes(path: PathPairs, facts: Mapping[str, NodeFacts]) -> Iterator[Cause]:
-    """Yield all causes on one path."""
+    """Yield all network faults that were found on one probed path."""
     gone = list(_endpoint_causes(path))
     yield from gone
     faulty = {cause.node for cause in gone}
@@ -384,7 +398,7 @@ def _causes(path: PathPairs, facts: Mapping[str, NodeFacts]) -> Iterator[Cause]:
 
 
 def _endpoint_causes(path: PathPairs) -> Iterator[Cause]:
-    """Yield causes for missing addresses, and for interfaces that are down and passed no packets."""
+    """Yield the faults of a path's endpoints: missing addresses, and interfaces that are down and passed no packets."""
     for node, end in path.ends.items():
         region = Region(Scope.NODE, ((node,),))
         if end.state is EndState.NO_ADDRESS:
@@ -426,11 +440,11 @@ def _reason(path: PathPairs, cell: Cell, facts: Mapping[str, NodeFacts]) -> Reas
 
 
 _COUNTERS = re.compile(r" packets \d+ bytes \d+")
-"""Matches a rule's packet counters, which predate the probe."""
+"""Matches the packet counters of a firewall rule, which were read before the probe ran."""
 
 
 def _dropping_rule(path: ProbePath, cell: Cell, facts: Mapping[str, NodeFacts]) -> DroppingRule | None:
-    """Return a rule on the sender or receiver that definitely drops the pair's packets, or None."""
+    """Return a firewall rule on the sender or receiver that definitely drops the packets between them, or None."""
     sender, receiver = (next(end for end in path.ends if end.node == node) for node in cell)
     for end in (sender, receiver):
         incoming = end is receiver
@@ -470,13 +484,14 @@ def _silent(path: PathPairs, cells: Collection[Cell]) -> Iterator[Cause]:
 MIN_DELAY = 5.0
 """Round-trip times below this many ms are not reported. 5 ms corresponds to about 500 km of fibre."""
 _LEVELS = 4
-"""Maximum number of distinct sizes or delays reported for one path."""
+"""Maximum number of distinct packet size limits or delays that are reported for one probed path."""
 
 
 def _worst_first(path: PathPairs, values: Mapping[Cell, float], least: float) -> Iterator[tuple[Region, Cell]]:
-    """Yield the regions whose values are at least `least`, worst first, each with its worst (sender, receiver) pair.
+    """Yield the network regions that measure at least `least`, worst first, each with its worst node pair.
 
-    Values of at least half the maximum belong to the same fault. Values below a third of it count as unaffected.
+    Values of at least half the maximum belong to the same fault. Values below a third of the maximum count as
+    unaffected.
     """
     left = dict(values)
     for _ in range(_LEVELS):
@@ -490,9 +505,9 @@ def _worst_first(path: PathPairs, values: Mapping[Cell, float], least: float) ->
 
 
 MIN_LOSS = 0.005
-"""Loss below this fraction is not reported, because a busy node drops a few packets on its own."""
+"""The smallest fraction of lost packets that is reported. A busy node drops a few packets even without a fault."""
 MIN_LOST_PACKETS = 5
-"""Fewer lost packets than this are not reported."""
+"""The minimum number of lost packets for packet loss to be reported."""
 _SIGNIFICANCE = 5.0
 """Node pairs have a separate fault if their packet loss exceeds that of the rest by this many standard deviations."""
 Counts = Mapping[Cell, tuple[int, int]]
@@ -500,7 +515,7 @@ Counts = Mapping[Cell, tuple[int, int]]
 
 
 def _lossy(path: PathPairs) -> Iterator[Cause]:
-    """Yield causes for partial loss: first for regions that lose more than the rest, then for the rest."""
+    """Yield faults for partial packet loss: first for node pairs with unusually high loss, then for the other pairs."""
     counts = {
         cell: (max(0, seen.sent - seen.arrived), seen.sent)
         for cell, seen in path.pairs.items()
@@ -529,7 +544,7 @@ def _excess_loss(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
     parts += [_between_halves(counts, cells, nodes)]
 
     def excess(part: frozenset[Cell]) -> float:
-        """Return the excess loss of `part` in standard deviations."""
+        """Return by how many standard deviations the packet loss of the pairs in `part` exceeds that of the others."""
         lost, sent = _sum(counts, part)
         if not 0 < sent < all_sent:
             return 0.0
@@ -541,7 +556,7 @@ def _excess_loss(counts: Counts, cells: frozenset[Cell]) -> frozenset[Cell]:
 
 
 def _between_halves(counts: Counts, cells: frozenset[Cell], nodes: Sequence[str]) -> frozenset[Cell]:
-    """Return the (sender, receiver) pairs between two groups of nodes that lose fewer packets within each group."""
+    """Split the nodes into two groups with low internal packet loss, and return the pairs that cross the split."""
 
     def share(node: str, group: Collection[str]) -> float:
         """Return the fraction of packets lost between `node` and `group`."""

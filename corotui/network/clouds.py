@@ -16,11 +16,11 @@ class Provider(NamedTuple):
     """A cloud provider and the properties of its network."""
 
     name: str
-    """Display name."""
+    """The display name of the cloud provider."""
     firewall: str
     """The provider's term for its firewall."""
     is_unicast: bool
-    """True if its networks are known not to support multicast or broadcast by default."""
+    """True if the provider's networks are known not to support multicast or broadcast by default."""
     allow_command: str
     """Template of the command that allows inbound UDP. Upper-case words are placeholders for the operator."""
 
@@ -91,7 +91,7 @@ def findings(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
 
 
 def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    """Report that the cloud may not support multicast.
+    """Report that the nodes' cloud network may not support multicast.
 
     This applies before a configuration exists. A configuration with the udp transport also gets the error
     `conf-multicast-cloud`.
@@ -129,7 +129,7 @@ def _multicast(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
 
 
 def _mtu(facts: Mapping[str, NodeFacts]) -> Iterator[Finding]:
-    """Report interfaces whose MTU exceeds the one in the cloud's metadata."""
+    """Report interfaces whose MTU exceeds the MTU in the cloud's metadata."""
     for node, node_facts in facts.items():
         cloud_mtus = {nic.mac: nic.mtu for nic in (node_facts.cloud.interfaces if node_facts.cloud else ()) if nic.mac}
         for interface in node_facts.interfaces:

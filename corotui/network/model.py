@@ -46,7 +46,7 @@ class Endpoint:
     speed: int | None = None
     """Speed in Mbit/s; None if unknown."""
     wires: tuple[str, ...] = ()
-    """The lowest underlying interfaces, such as the members of a bond."""
+    """The lowest-level interfaces beneath this interface, such as the members of a bond."""
     what: str = ""
     """Description of the interface, such as "VLAN over eth0". Empty for a plain NIC."""
 
@@ -98,14 +98,14 @@ class LinkProposal:
     recommended: bool = False
     """True if the link is selected by default."""
     reason: str = ""
-    """The reason for the link's rank, or why it is unusable. A short phrase without a final period."""
+    """The reason for the link's rank, or why the link is unusable, as a short phrase without a final period."""
     notes: tuple[str, ...] = field(default=())
-    """Additional remarks, as phrases without a final period."""
+    """Additional remarks about the link, as phrases without a final period."""
     kind: LinkKind = LinkKind.SUBNET
     is_tunnel: bool = False
-    """True if any endpoint is a tunnel, which fails when its underlying network does."""
+    """True if any endpoint is a tunnel interface. A tunnel fails when its underlying network fails."""
     bindnetaddr: str = ""
-    """A bindnetaddr that makes corosync bind to these addresses on every node, or "" if there is none."""
+    """A bindnetaddr that makes corosync bind to the link's address on every node, or "" if there is none."""
 
     def addresses(self) -> Mapping[str, str]:
         """Return each node's address as it is written to corosync.conf."""

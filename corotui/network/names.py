@@ -20,7 +20,7 @@ MANUAL_REMEDY = Remedy(
     "correct the name resolution",
     manual="Correct the name in /etc/hosts on the nodes or in DNS, or use the IP address instead.",
 )
-"""The remedy to use if the correct address is unknown."""
+"""The manual remedy for a host name whose correct address is unknown."""
 
 
 @dataclass(frozen=True)
@@ -32,13 +32,16 @@ class Resolution:
     used_names: frozenset[str]
     """Host names that corosync.conf uses in place of addresses."""
     is_complete: bool
-    """True if all cluster nodes responded. Otherwise, an unknown address may belong to a missing node."""
+    """True if all cluster nodes responded. Otherwise, an unknown address may belong to an unreachable node."""
     ip_version: str
     """The effective ip_version, which determines which of a name's addresses corosync uses."""
 
     @cached_property
     def resolved(self) -> Mapping[str, Mapping[str, Sequence[IpAddress]]]:
-        """Resolved addresses by node and name. Includes a node's own host name if it resolves to loopback."""
+        """The addresses that each name resolves to on each node.
+
+        A node's own host name is included if it resolves to a loopback address.
+        """
         resolved = {node: dict(facts.resolves) for node, facts in self.facts.items()}
         for node, facts in self.facts.items():
             if any(ip.is_loopback for ip in facts.own_name):
@@ -52,7 +55,7 @@ class Resolution:
 
     @cached_property
     def owners(self) -> Mapping[IpAddress, Sequence[str]]:
-        """The nodes that have each address."""
+        """For each IP address, the nodes to which it is assigned."""
         owners: dict[IpAddress, list[str]] = {}
         for node, facts in self.facts.items():
             for _, address in facts.addresses():
@@ -64,9 +67,10 @@ class Resolution:
         return [ip for ip in self.resolved[node].get(name, ()) if not ip.is_loopback and not ip.is_link_local]
 
     def owner(self, node: str, name: str) -> str:
-        """Return the node that `name` refers to on `node`, or else one that has an address of `name`, or "".
+        """Return the cluster node that the host name `name` refers to on `node`, or "" if there is none.
 
-        The result depends on `node` because cloned hosts may all have the same host name.
+        If the name is not a node's name, the result is a node that has one of the name's addresses. The result depends
+        on `node` because cloned hosts may all have the same host name.
         """
         if name in self.facts:
             return name
@@ -88,7 +92,8 @@ class Resolution:
     def right(self, node: str, name: str) -> str:
         """Return the address that `name` should resolve to, or "".
 
-        This is a correct result from any node or, failing that, the owner's address on its default route.
+        This is a correct result from any node or, failing that, the address of the named node's default route
+        interface.
         """
         valid = [ip for other in self.facts for ip in self.real(other, name) if ip not in self.wrong(other, name)]
         if valid:
@@ -104,7 +109,7 @@ class Resolution:
         return str(own[0][1].ip) if own else ""
 
     def remedy(self, node: str, names: Sequence[str]) -> Remedy:
-        """Return a remedy that corrects the names on `node` whose correct addresses are known."""
+        """Return a remedy that corrects /etc/hosts on `node` for those of `names` whose correct address is known."""
         right = {name: address for name in names if (address := self.right(node, name))}
         full = self.facts[node].fqdn
         if (short := full.partition(".")[0]) in right:
@@ -235,7 +240,7 @@ def _on_one_node(resolution: Resolution) -> Iterator[Finding]:
 
 
 def _on_several_nodes(resolution: Resolution) -> Iterator[Finding]:
-    """Report names that resolve to different, individually valid addresses on two nodes."""
+    """Report host names that resolve to different addresses on two nodes, although each address is valid."""
     for name in resolution.names:
         right = {
             node: {*resolution.real(node, name)}.difference(resolution.wrong(node, name)) for node in resolution.facts
@@ -279,7 +284,7 @@ def _shared_addresses(resolution: Resolution) -> Iterator[Finding]:
 
 
 def _families(resolution: Resolution) -> Iterator[Finding]:
-    """Report names that resolve to IPv6 on only some nodes, and node names of which only some resolve to IPv6."""
+    """Report host names that resolve to IPv6 on only some nodes, and node names that mix IPv4 and IPv6."""
 
     def uses_ipv6(node: str, name: str) -> bool:
         """True if corosync on `node` would use an IPv6 address for `name` (totemip_parse in exec/totemip.c)."""

@@ -48,14 +48,14 @@ class RingTiming:
     """The timers that a cluster of these nodes will use."""
 
     nodes: tuple[str, ...]
-    """The members in token order."""
+    """The cluster members, in the order in which they pass the token."""
     timers: Timers
     """The effective timers, in ms."""
     ping_timeout_ms: int
     """Time in ms after which knet marks a link as down. Without knet, this is the token timeout."""
 
     def hops(self, region: Region) -> int:
-        """Return how many hops of one token rotation fall within `region`."""
+        """Return how many node-to-node hops of one token rotation are affected by a fault in `region`."""
         following = [*self.nodes[1:], *self.nodes[:1]]
         return len(region.cells(self.nodes) & set(zip(self.nodes, following, strict=True)))
 
@@ -69,7 +69,7 @@ def ring_timing(document: Document, nodes: Sequence[str], release: Version = DEF
 
 
 def loss_impact(region: Region, share: float, timing: RingTiming) -> tuple[Severity, str]:
-    """Return the severity and description of losing the fraction `share` of a region's packets.
+    """Return the severity and a description of the impact of losing the fraction `share` of the packets in `region`.
 
     The token passes from member to member as a single packet. Its sender retransmits it every `token_retransmit` ms, up
     to `retransmits` times before the token timeout (exec/totemsrp.c). An idle cluster holds the token for `hold` ms in
@@ -98,7 +98,7 @@ def loss_impact(region: Region, share: float, timing: RingTiming) -> tuple[Sever
 
 
 def delay_impact(region: Region, milliseconds: float, timing: RingTiming) -> tuple[Severity, str]:
-    """Return the severity and description of a round-trip time of `milliseconds`."""
+    """Return the severity and a description of the impact of a round-trip time of `milliseconds` in `region`."""
     timers = timing.timers
     if milliseconds >= timing.ping_timeout_ms:
         return (
@@ -235,7 +235,7 @@ def remedies_for(cause: Cause, paths: Sequence[ProbePath], facts: Mapping[str, N
 
 
 def _openings(cause: Cause, others: Sequence[Endpoint], facts: Mapping[str, NodeFacts]) -> Iterator[Remedy]:
-    """Yield a remedy that allows the peers' packets through the node's firewall, or else through the cloud's."""
+    """Yield a remedy that allows the peers' packets through the node's firewall, or else the cloud's firewall."""
     networks = list(dict.fromkeys(end.network for end in others))
     used = [port for _, port in cause.paths]
     usual = BASE_PORT_RANGE[0] <= min(used) and max(used) <= BASE_PORT_RANGE[1]
@@ -275,7 +275,7 @@ _UNTESTED_REASONS = {
 
 
 def untested_findings(observations: Observations) -> Iterator[Finding]:
-    """Yield `udp-unproven` for each reason why nodes could not be tested, and `other-ports` if ports were in use."""
+    """Yield `udp-unproven` findings for nodes that could not be tested, and `other-ports` if ports were in use."""
     reasons: dict[str, list[EndObservation]] = {}
     for end in observations.ends:
         if end.state in _UNTESTED_REASONS:
@@ -418,7 +418,7 @@ def _evidence(cause: Cause, paths: Sequence[PathPairs]) -> Iterator[Evidence]:
 
 
 def pair_text(seen: PairObservation) -> str:
-    """Summarize one direction, such as "node1 to node2: 211 of 300 packets arrived, 0.21 ms round trip"."""
+    """Summarize one-way probe traffic, such as "node1 to node2: 211 of 300 packets arrived, 0.21 ms round trip"."""
     words = [f"{seen.sender} to {seen.receiver}: "]
     if seen.error and not seen.arrived:
         words.append(f"not sent or rejected ({seen.error})")
@@ -439,7 +439,7 @@ class ProbeReport:
     causes: tuple[Cause, ...] = ()
     """The detected faults, most severe first."""
     findings: tuple[Finding, ...] = ()
-    """Findings for the causes and for anything that could not be tested, most severe first."""
+    """Findings for the detected faults and for anything that could not be tested, most severe first."""
     at: float = 0.0
     """Time of the probe, from time.monotonic()."""
 

@@ -23,7 +23,7 @@ from corotui.facts.model import Address, Interface, IpAddress, IpNetwork, NodeFa
 from corotui.network.model import Endpoint, LinkKind, LinkProposal
 
 MAX_ADDRESSES = 256
-"""Addresses per node that can become links. Comparing their networks takes quadratic time."""
+"""Maximum number of addresses per node that are considered for links. Comparing networks takes quadratic time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,12 +78,12 @@ class NodesNetwork:
 
     @cached_property
     def stacks(self) -> Mapping[str, InterfaceStack]:
-        """The interface stack of each node."""
+        """Each node's network interfaces and how they are layered, such as a VLAN on a bond."""
         return {node: stack_of(facts) for node, facts in self.facts.items()}
 
     @cached_property
     def candidates(self) -> tuple[Candidate, ...]:
-        """All addresses except loopback, multicast and IPv6 link-local ones (which every interface has)."""
+        """The addresses that could be used for links: all except loopback, multicast and IPv6 link-local addresses."""
         return tuple(found for node in self.facts for found in islice(self._candidates_of(node), MAX_ADDRESSES))
 
     def _candidates_of(self, node: str) -> Iterator[Candidate]:
@@ -97,7 +97,7 @@ class NodesNetwork:
 
     @cached_property
     def holders(self) -> Mapping[IpAddress, tuple[Candidate, ...]]:
-        """The candidates that have each IP address, one per node.
+        """For each IP address, the candidate endpoints that have that address, at most one per node.
 
         Host-internal and link-local addresses may legitimately repeat, so they are excluded.
         """
@@ -118,11 +118,11 @@ class NodesNetwork:
 
     @cached_property
     def default_wires(self) -> Mapping[str, frozenset[str]]:
-        """The lowest interfaces under each node's default route."""
+        """For each node, the lowest-level interfaces that carry its default route."""
         return {node: self.stacks[node].wires(default_interface(facts)) for node, facts in self.facts.items()}
 
     def rank_addresses(self, candidates: Sequence[Candidate]) -> list[tuple[Candidate, str]]:
-        """Sort one node's addresses in one network: its permanent address first, likely virtual IPs last.
+        """Sort a node's addresses in one network, with the permanent address first and likely virtual IPs last.
 
         Each candidate is paired with the reason not to use it. Equally ranked candidates keep the node's order.
         """
@@ -135,7 +135,10 @@ class NodesNetwork:
         any_wide = any(not candidate.address.is_single for candidate in candidates)
 
         def objections(candidate: Candidate) -> tuple[str, ...]:
-            """Return the reasons to avoid the address, strongest first, with "" for each that does not apply."""
+            """Return the reasons not to use an address for a link, strongest first.
+
+            A reason that does not apply is "".
+            """
             address = candidate.address
             fault = candidate.end.fault
             # In IPv4, DHCP assigns a host's own address. In IPv6, an expiring address comes from a router, and the
@@ -192,7 +195,10 @@ def common_bindnetaddr(endpoints: Sequence[Endpoint], facts: Mapping[str, NodeFa
 def _link(
     group: Sequence[Candidate], nodes: NodesNetwork, kind: LinkKind, network: IpNetwork | None = None
 ) -> LinkProposal:
-    """Build a link from each node's best address in `group`. `network` defaults to the smallest that contains them."""
+    """Build a link from each node's best address in `group`.
+
+    `network` defaults to the smallest network that contains the chosen addresses.
+    """
     by_node: dict[str, list[Candidate]] = {}
     for candidate in group:
         by_node.setdefault(candidate.end.node, []).append(candidate)
@@ -257,7 +263,7 @@ def _why_unusable(chosen: Sequence[Candidate], missing: Sequence[str], kind: Lin
 
 
 def _outside_netmask(ends: Sequence[Endpoint]) -> tuple[Endpoint, Endpoint] | None:
-    """Return a pair of endpoints in which the second is outside the first one's subnet, or None."""
+    """Return two endpoints such that the second is outside the subnet of the first, or None if there are none."""
     pairs = permutations(ends, 2)
     return next(((one, other) for one, other in pairs if other.address not in one.network), None)
 
@@ -267,7 +273,7 @@ def _masks(ends: Sequence[Endpoint]) -> str:
 
 
 def by_value(values: Iterable[tuple[str, str]]) -> str:
-    """Group nodes by value, most common first: "9000 on node1 and node2, 1500 on node3"."""
+    """Describe which nodes have each value, most common first, such as "9000 on node1 and node2, 1500 on node3"."""
     nodes: dict[str, list[str]] = {}
     for value, node in values:
         nodes.setdefault(value, []).append(node)
@@ -408,7 +414,7 @@ def _has_gateway(link: LinkProposal, nodes: NodesNetwork) -> bool:
 
 
 def _recommended(usable: Sequence[LinkProposal], nodes: NodesNetwork) -> list[LinkProposal]:
-    """Return the best link and a second, independent one, preferably with the same IP version on another card."""
+    """Return the best link and an independent second link, preferably of the same IP version and on another NIC."""
     selected = list(usable[:1])
     others = [link for link in usable[1:] if not _why_not_recommended(link, selected, nodes)]
     others.sort(
@@ -421,7 +427,7 @@ def _recommended(usable: Sequence[LinkProposal], nodes: NodesNetwork) -> list[Li
 
 
 def _why_not_recommended(link: LinkProposal, selected: Sequence[LinkProposal], nodes: NodesNetwork) -> str:
-    """Return why the link is not recommended in addition to `selected`, or "" if it could be."""
+    """Return the reason not to recommend `link` alongside the links in `selected`, or "" if there is no objection."""
     for other in selected:
         if why := why_not_redundant(link, other):
             return why
@@ -436,7 +442,10 @@ def _why_not_recommended(link: LinkProposal, selected: Sequence[LinkProposal], n
 
 
 def why_not_redundant(link: LinkProposal, other: LinkProposal) -> str:
-    """Return why the link adds no redundancy to `other` (shared interface or overlapping network), or ""."""
+    """Return why `link` adds no redundancy to `other`, or "" if the two links are independent.
+
+    Links are not independent if they share an interface or their networks overlap.
+    """
     shared = _shared_wires(link, other)
     if shared:
         return f"it uses the same interface as {other.network} ({shared})"

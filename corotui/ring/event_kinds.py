@@ -116,7 +116,7 @@ class EventFields:
     link: int | None = None
     """The link number."""
     scope: LinkScope | None = None
-    """Whether the link is affected between all nodes, to one node, or between one pair."""
+    """Whether the event affects the link between all nodes, to one node, or between one pair of nodes."""
     peers: tuple[str, ...] = ()
     """The nodes that lost the link to the affected node."""
     seconds: float | None = None
@@ -126,7 +126,7 @@ class EventFields:
     usual: int | None = None
     """The normal value of the metric that `value` reports."""
     votes: int | None = None
-    """The votes of the nodes, without the quorum device."""
+    """The sum of the nodes' votes, excluding the votes of the quorum device."""
     votes_needed: int | None = None
     """The votes needed for quorum."""
     changes: tuple[str, ...] = ()
@@ -148,6 +148,6 @@ class Wording:
     """The description of an event."""
 
     text: str
-    """What happened."""
+    """A sentence that describes what happened."""
     detail: str = ""
-    """The cause or the consequence."""
+    """The cause or the consequence of the event."""

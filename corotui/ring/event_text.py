@@ -75,7 +75,7 @@ _SOURCES: Mapping[EventSource, str] = {
 
 
 def current_wording(kind: EventKind, node: str | None, fields: EventFields, source: EventSource) -> Wording:
-    """Return the sentence for an event, and its detail."""
+    """Return the human-readable summary and detail of an event."""
     seconds = fields.seconds or 0.0
     text = _TEXTS[kind].format(
         node=node or "the whole cluster",

@@ -28,7 +28,7 @@ sshd may start after corosync, and connection attempts to a node that was down f
 
 @dataclass(frozen=True, slots=True)
 class _Fault:
-    """A faulty state of a node, with the events for its beginning and its end."""
+    """A kind of node fault, with the event kinds that report its beginning and its end."""
 
     begins: EventKind
     severity: Severity
@@ -46,7 +46,7 @@ class NodeTracker:
     def __init__(self) -> None:
         self._reported: dict[str, _Fault | None] = {}
         self._since: dict[str, float] = {}
-        """The start time of each node's fault that has not been reported yet."""
+        """For each node with a fault that has not been reported yet, the time at which the fault began."""
         self._pauses: dict[str, tuple[float, int]] = {}
         """For each member, the time at which it joined and the time of its last known scheduling pause."""
         self._clock_jumps: dict[str, tuple[float, float]] = {}
@@ -54,7 +54,10 @@ class NodeTracker:
     def update(
         self, views: tuple[NodeView, ...], members: Mapping[str, float], ring_id: str, at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Return events for faults that began or ended. `members` has the join time of each member of `ring_id`."""
+        """Return events for node faults that began or ended.
+
+        `members` has the time at which each member of the membership `ring_id` joined.
+        """
         events = []
         for view in views:
             name = view.name
@@ -126,13 +129,13 @@ class DeviceTracker:
 
     def __init__(self) -> None:
         self._votes: bool | None = None
-        """Whether the quorum device was voting when last reported; None until a member has reported a device."""
+        """Whether the quorum device was voting according to the last report; None until a member reports a device."""
         self._differs_since: float | None = None
 
     def update(
         self, views: tuple[NodeView, ...], members: Collection[str], at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Return an event if the vote was lost or restored."""
+        """Return an event if the quorum device's vote was lost or restored."""
         with_device = [view for view in responding_views(views) if view.name in members and view.device is not None]
         if not with_device:
             self._votes = self._differs_since = None
@@ -215,7 +218,10 @@ class LateTokenTracker:
     def update(
         self, views: tuple[NodeView, ...], explained_at: float, at: float, timers: RingTimers
     ) -> list[RingEvent]:
-        """Return a late-token event if no other event followed. `explained_at` is the time of the last other event."""
+        """Return an event for a late token unless another event followed it.
+
+        `explained_at` is the time of the most recent event of any other kind.
+        """
         for view in views:
             if view.late_token is not None and view.late_token != self._known.get(view.name):
                 self._known[view.name] = view.late_token
@@ -240,7 +246,10 @@ class ChangeTracker:
     """
 
     def __init__(self, *, patient: bool = False) -> None:
-        """Set `patient` if updates are frequent, so that events can be delayed until their cause is clear."""
+        """Create a tracker. If `patient` is true, events are delayed until their cause is clear.
+
+        Use `patient` only if updates are frequent.
+        """
         self._debounce = patient
         self._members = MemberTracker()
         self._nodes = NodeTracker()
@@ -254,7 +263,7 @@ class ChangeTracker:
         self._explained_at = -inf
         self._reloaded_at = -inf  # a reload can delay the token
         self.due = inf
-        """The time at which a delayed event may become due, even if no node reports a change."""
+        """The next time at which a delayed event may need to be reported, even if no node reports a change."""
 
     def update(self, ring: Ring, at: float) -> tuple[RingEvent, ...]:
         """Return the events since the previous state, causes before effects. The first state produces no events."""
@@ -291,12 +300,12 @@ class ChangeTracker:
         return tuple(events)
 
     def update_membership(self, views: tuple[NodeView, ...], at: float) -> list[RingEvent]:
-        """Return only the membership changes, for a state that is too short-lived to evaluate its links and nodes."""
+        """Return only the membership events, for a cluster state too short-lived to evaluate its links and nodes."""
         self._members.observe(views)
         return self._members.update(views, at)
 
     def _reformed(self, at: float, timers: RingTimers) -> list[RingEvent]:
-        """Return the event for a new membership with the same members, unless another event explains it."""
+        """Return the event for a membership that re-formed with the same members, unless another event explains why."""
         event = self._members.reformed
         if event is None or (self._debounce and at - event.at < 2 * SETTLING):
             return []

@@ -47,13 +47,13 @@ class ExpectedRing:
     names: Mapping[int, str] = field(default_factory=dict)
     """The node names from corosync.conf, by node ID."""
     total_votes: int | None = None
-    """Votes of all nodes and the quorum device; None if they are not checked."""
+    """The total votes of all nodes and the quorum device; None if the total is not checked."""
     expected_votes: int | None = None
-    """Votes that every node expects; None if they are not checked."""
+    """The expected_votes value that every node must report; None if the value is not checked."""
     device_votes: int = 0
     """The quorum device's share of `total_votes`; 0 without a device."""
     needs_device: bool = True
-    """Whether the cluster is healthy only if its quorum device votes. A rollout does not wait for that vote."""
+    """Whether the cluster is healthy only if its quorum device votes. A rollout does not wait for the device's vote."""
     absent: tuple[str, ...] = ()
     """Nodes in corosync.conf that the operator chose to skip. Links to these nodes are ignored."""
 
@@ -76,7 +76,7 @@ def ring_from_conf(
     *,
     absent: Sequence[str] = (),
 ) -> ExpectedRing:
-    """Return the expected state like `expected_ring`, from node names only. `names` maps node IDs to names.
+    """Return the expected state of a cluster like `expected_ring`, given only node names. `names` maps IDs to names.
 
     Votes are not checked without a file, without votequorum, or with 1.x, which counts them differently
     (DEFAULT_EXPECTED_VOTES_V1). votequorum keeps the expected votes at the highest number of votes that it has seen

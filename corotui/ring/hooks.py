@@ -44,19 +44,22 @@ class Hook:
     kinds: tuple[EventKind, ...] = ()
     """The event kinds that trigger the hook; empty for all kinds."""
     severity: Severity = Severity.INFO
-    """The minimum severity of an event."""
+    """The minimum severity of the events that trigger the hook."""
     wait: float = 5.0
     """Seconds to wait after the first event, so that related events are sent in one call."""
     interval: float = 60.0
-    """Minimum seconds between two calls."""
+    """Minimum seconds between two calls of the hook."""
 
     @property
     def label(self) -> str:
-        """The name of the hook in messages: the program, or only the host of the URL, whose path may be a secret."""
+        """The name of the hook in messages: the program name, or the URL's host. The URL's path may be a secret."""
         return self.command[0] if self.command else urlsplit(self.url).hostname or "webhook"
 
     def matches(self, event: RingEvent) -> bool:
-        """True if the event passes all filters. A pattern may match its current wording or that of earlier releases."""
+        """True if the event passes all of the hook's filters.
+
+        A pattern may match the current wording of the event or the wording of earlier releases.
+        """
         if event.severity.rank > self.severity.rank:
             return False
         if self.kinds and event.kinds.isdisjoint(self.kinds):
@@ -66,7 +69,7 @@ class Hook:
 
 
 def read_hooks(path: Path) -> tuple[Hook, ...]:
-    """Return the hooks in a file. The file must not be writable by other users, because its commands are run.
+    """Return the hooks defined in a file. Other users must not be able to write the file, as it contains commands.
 
     Raises FileError if the file is unreadable or invalid, and UntrustedFileError if other users can write to it.
     """
@@ -138,12 +141,12 @@ def _kind(name: str, path: str, key: str) -> EventKind:
 
 
 MAX_EVENTS: Final = 100
-"""The maximum number of events in one call. Older events are only counted."""
+"""The maximum number of events sent in one hook call. Older events are counted but not sent."""
 _MAX_PENDING = 10_000  # events that are queued while calls fail
 RETRY_AFTER: Final = 10.0
-"""Minimum seconds before a failed call is retried."""
+"""Minimum seconds before a failed hook call is retried."""
 MAX_SECONDS: Final = 30
-"""The timeout of a call, in seconds."""
+"""The timeout of a hook call, in seconds."""
 
 
 def message(cluster: str, changes: Sequence[RingEvent]) -> bytes:
@@ -169,7 +172,7 @@ def _line(event: RingEvent) -> str:
 
 
 async def call(hook: Hook, body: bytes) -> None:
-    """Deliver the payload. Raises WorkError if the command fails or the webhook rejects the request."""
+    """Send the payload to a hook. Raises WorkError if the command fails or the webhook rejects the request."""
     if hook.command:
         await _run(hook, body)
     else:
@@ -177,7 +180,7 @@ async def call(hook: Hook, body: bytes) -> None:
 
 
 async def _run(hook: Hook, body: bytes) -> None:
-    """Run the command in its own process group, so that a timeout also kills its child processes."""
+    """Run a hook's command in its own process group, so that a timeout also kills the command's child processes."""
     try:
         process = await asyncio.create_subprocess_exec(
             *hook.command,
@@ -224,7 +227,7 @@ def _post(hook: Hook, body: bytes) -> None:
 
 
 _SHUTDOWN_TIMEOUT: Final = 10.0
-"""Seconds allowed for the final calls when monitoring ends."""
+"""Seconds allowed for the final hook calls when monitoring ends."""
 
 
 @asynccontextmanager

@@ -23,7 +23,7 @@ _KEY = "json_key"
 _SCHEMA_TYPES = {str: "string", bool: "boolean", int: "integer", float: "number", NoneType: "null"}
 
 TRANSIENT: Final = {_KEY: None}
-"""Metadata of a field that is neither printed nor stored."""
+"""Field metadata that excludes a dataclass field from JSON output and from the stored history."""
 
 
 def json_key(key: str) -> Mapping[str, str]:
@@ -33,7 +33,7 @@ def json_key(key: str) -> Mapping[str, str]:
 
 @cache
 def _keys(kind: Any) -> Mapping[str, str]:  # Any: a dataclass
-    """Return the JSON key of each field that has one, by field name."""
+    """Map the field names of a dataclass to their JSON keys, omitting fields that are excluded from JSON."""
     keys = {field.name: field.metadata.get(_KEY, field.name) for field in fields(kind)}
     return {name: key for name, key in keys.items() if key is not None}
 
@@ -53,12 +53,12 @@ def to_json_form(value: object) -> Any:  # Any: JSON
 
 
 def from_json_form(kind: type[_T], document: object) -> _T:
-    """Return the dataclass that `to_json_form` wrote. Missing fields get their defaults. Raises ValueError."""
+    """Rebuild a dataclass from the output of `to_json_form`. Missing fields get their defaults. Raises ValueError."""
     return decode(kind, _with_field_names(kind, document))
 
 
 def _with_field_names(hint: Any, value: Any) -> Any:  # Any: a type, and JSON for it
-    """Return the JSON with field names in place of keys, at every depth."""
+    """Return a JSON value with its keys replaced by dataclass field names, including in nested values."""
     if not isinstance(value, dict | list):
         return value
     arguments = get_args(hint)
@@ -101,7 +101,10 @@ def _object_schema(kind: Any) -> dict[str, Any]:
 
 @cache
 def _field_docstrings(kind: Any) -> Mapping[str, str]:
-    """Return the docstring of each field. Python does not keep them, so they are read from the source, if installed."""
+    """Return the docstring of each dataclass field.
+
+    Python discards field docstrings, so they are read from the source file, if that is installed.
+    """
     try:
         definition = ast.parse(inspect.getsource(kind)).body[0]
     except OSError:

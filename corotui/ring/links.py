@@ -39,7 +39,7 @@ class Outage:
 
     @property
     def node(self) -> str | None:
-        """The one node that all lost connections have in common, or None if there is no such node."""
+        """The one node that all lost connections have in common, or None if they have no node in common."""
         return self.nodes[0] if self.scope is LinkScope.NODE else None
 
     @property
@@ -61,7 +61,7 @@ class Outage:
 
     @property
     def peers(self) -> tuple[str, ...]:
-        """The nodes that lost their connection to `node`; empty if `node` is None."""
+        """The peers that lost their connection to the affected node; empty if no single node is affected."""
         if self.node is None:
             return ()
         return tuple(sorted({name for ends in self.pairs for name in ends[1:]} - {self.node}))
@@ -163,7 +163,7 @@ class RingTimers:
     new_ring: float = 0.0
     """The maximum time from a node failure to the new membership: 1.5 times (token + consensus), plus 2 s."""
     all_ends: float = 0.0
-    """The time between the first and the last end of a link detecting its loss: knet's ping interval."""
+    """The maximum time between the first and the last node detecting a lost link. This is knet's ping interval."""
     ssh: float = 0.0
     """The time to reconnect to a node if only its SSH connection was lost."""
 
@@ -184,7 +184,7 @@ def ring_timers(views: Iterable[NodeView]) -> RingTimers:
 
 
 def _timer(view: NodeView, name: str) -> float:
-    """Return a running totem timer of the node in seconds, 0 if it is unknown."""
+    """Return the value in seconds of a totem timer in the node's running configuration, or 0 if it is unknown."""
     return (tools.parse_int(view.settings.get(f"runtime.config.totem.{name}")) or 0) / 1000
 
 
@@ -200,7 +200,7 @@ class LinkTracker:
     """
 
     _down: dict[LinkEnds, float] = field(default_factory=dict)
-    """Links that are down but not reported yet, with the time at which the first end detected the loss."""
+    """Links that are down but not yet reported, each with the time at which a node first detected the failure."""
     _outages: list[Outage] = field(default_factory=list)
     _seen_up: set[LinkEnds] = field(default_factory=set)
     """Links that have been up since their nodes joined. Other links may still be coming up."""
@@ -259,7 +259,7 @@ class LinkTracker:
         return timers.all_ends if others and ends in self._seen_up else timers.new_ring
 
     def _follow(self, outage: Outage, links: Mapping[LinkEnds, bool], at: float) -> list[RingEvent]:
-        """Return follow-up events for a reported outage: the link is up, stays down, or has stopped flapping."""
+        """Return follow-up events for a link outage: the link is up again, is still down, or has stopped flapping."""
         is_down = not all(links[ends] for ends in outage.pairs)
         if outage.up_since is None and not is_down:
             outage.up_since = at
@@ -297,17 +297,17 @@ class _Baseline:
     normal: EventKind
     """The kind of event to emit when a link's metric returns to the normal range."""
     times: int
-    """A value is abnormal if it exceeds the baseline by this factor and also by `margin`."""
+    """The factor by which an abnormal value exceeds the baseline. The difference must also exceed `margin`."""
     margin: int
-    """The minimum absolute difference from the baseline."""
+    """The minimum absolute difference from the baseline for a value to count as abnormal."""
     _seen: dict[LinkEnds, deque[int]] = field(default_factory=dict)
     _since: dict[LinkEnds, float] = field(default_factory=dict)
-    """The time at which each link left or re-entered the normal range, if that has not been reported yet."""
+    """The time at which each link's metric left or re-entered the normal range, for changes not yet reported."""
     _reported: dict[LinkEnds, EventFields] = field(default_factory=dict)
     """For each link that was reported as abnormal, the event fields that identify its group of links."""
 
     def update(self, values: Mapping[LinkEnds, int], at: float) -> list[RingEvent]:
-        """Return events for links that left or re-entered the normal range, grouping links with a common node."""
+        """Return events for links whose metric left or re-entered the normal range, grouped by common node."""
         reported = list(dict.fromkeys(self._reported.values()))
         left: dict[LinkEnds, tuple[int, int]] = {}  # the value and the usual value
         self._seen = {ends: seen for ends, seen in self._seen.items() if ends in values}
@@ -343,7 +343,7 @@ class _Baseline:
 def _groups(
     links: Collection[LinkEnds], all_links: Collection[LinkEnds]
 ) -> list[tuple[EventFields, Collection[LinkEnds]]]:
-    """Return the links grouped by what they have in common, each group with the fields that identify it."""
+    """Group links by the nodes that they have in common, and return each group with its identifying event fields."""
     if _ALL_NODES in links:
         return [(EventFields(), links)]
     return [(outage.fields, outage.pairs) for outage in link_outages(links, all_links)]
@@ -360,7 +360,7 @@ class MetricTracker:
         self._checked_at = 0.0
 
     def update(self, views: tuple[NodeView, ...], members: Collection[str], at: float) -> list[RingEvent]:
-        """Return events for metrics between members that became high or returned to normal."""
+        """Return events for latency, packet loss or retransmits between members that rose or returned to normal."""
         elapsed = at - self._checked_at
         if 0 <= elapsed < _CHECK_INTERVAL:
             return []

@@ -47,7 +47,7 @@ class MergedLog:
 async def follow_logs(
     connections: Connections, nodes_now: Callable[[], Sequence[str]]
 ) -> AsyncGenerator[LoggedLine, None]:
-    """Yield the recent lines of all nodes and then every new line, until closed. Reconnects to lost nodes.
+    """Yield the recent log lines of all nodes and then every new line, until closed. Reconnects to lost nodes.
 
     `nodes_now` returns the current node names. A new node is followed as soon as another node logs that it joined.
     """

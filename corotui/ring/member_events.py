@@ -31,9 +31,9 @@ class MemberTracker:
         self.joined_at: dict[str, float] = {}
         """The time at which each current member joined; 0 for nodes that were already members when tracking began."""
         self.reformed: RingEvent | None = None
-        """The pending event for a new membership with the same members."""
+        """The event, not yet reported, for a membership that re-formed with the same members."""
         self._last_views: dict[str, NodeView] = {}
-        """For each node, its last view that agreed with the membership being tracked at the time."""
+        """For each node, the last view that matched the membership that was being tracked at that time."""
         self._token_losses: dict[str, int] = {}
         """Each node's count of lost tokens when it first reported the tracked membership."""
         self._exited: set[str] = set()
@@ -43,7 +43,7 @@ class MemberTracker:
         self._skipped: dict[str, Partition] = {}
         """Newer memberships that too few nodes have reported so far, by ring ID. Minority partitions are excluded."""
         self._quorum: QuorumChange | None = None
-        """LOST or UNKNOWN while the tracked membership has no quorum, otherwise None."""
+        """The quorum state (LOST or UNKNOWN) while the tracked membership has no quorum, otherwise None."""
         self._moved_at: float | None = None
         """The time since which some nodes, but not all, have reported a new membership."""
 
@@ -65,7 +65,7 @@ class MemberTracker:
                 self._skipped.setdefault(part.ring_id, part)
 
     def settles_at(self, views: Sequence[NodeView], at: float) -> float | None:
-        """Return the time until which to wait if only some nodes report a new membership so far; otherwise None."""
+        """Return the deadline for lagging nodes to report a new membership; None if there is no need to wait."""
         usable = self._usable(views)
         moved = [view for view in usable if self.ring is not None and view.ring_id != self.ring.ring_id]
         if not 0 < len(moved) < len(usable):
@@ -140,7 +140,7 @@ class MemberTracker:
         return last is None or not _is_older(view.ring_id, last.ring_id)
 
     def _rings_since(self, view: NodeView) -> int | None:
-        """Return how many memberships the node has entered since it last reported the tracked one; None if unknown."""
+        """Return how many memberships the node has entered since it last reported the tracked membership, or None."""
         last = self._last_views.get(view.name)
         if last is None or last.ring_id == view.ring_id or last.rings_formed is None or view.rings_formed is None:
             return None
@@ -160,7 +160,7 @@ class MemberTracker:
         return view.name in self._exited or self._rings_since(view) == 0
 
     def _followed(self, parts: Sequence[Partition]) -> Partition | None:
-        """Choose the membership to track. In a tie, prefer the one that continues the current membership."""
+        """Choose the membership to track. In a tie, prefer the partition that continues the current membership."""
         if self.ring is None:
             return next((part for part in parts if part.quorate), next(iter(parts), None))
         quorate = [part for part in parts if part.quorate]
@@ -184,7 +184,7 @@ class MemberTracker:
         return [] if self._token_was_lost(ring.members, usable) else self._unreported_step(old, ring, usable)
 
     def _precedes(self, part: Partition, old: Partition, ring: Partition, usable: Sequence[NodeView]) -> bool:
-        """True if `part` is an intermediate membership between `old` and `ring`, not one side of a healed partition."""
+        """True if `part` is a membership that existed between `old` and `ring`, not one side of a past split."""
         if set(part.reporters).isdisjoint(ring.members):
             return False
         if part.quorate:
@@ -262,10 +262,10 @@ class MemberTracker:
     def _partitioned(
         self, old: Partition, ring: Partition, usable: Sequence[NodeView], *, token_lost: bool
     ) -> set[str]:
-        """Return the nodes whose daemon continues to run, separated from `ring`.
+        """Return the nodes that are cut off from the membership `ring` but are still running corosync.
 
-        A restarted daemon is also alone, so that is not enough. A partition also causes a token loss, or increases
-        the separated daemon's count of memberships.
+        Being alone does not prove this, since a restarted daemon is alone too. A partition also causes a token loss, or
+        increases the separated daemon's count of memberships.
         """
         has_counters = any(name in self._token_losses for name in ring.members)
         separated = set()

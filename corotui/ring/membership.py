@@ -87,7 +87,7 @@ def _is_unconfigured(view: NodeView) -> bool:
 
 
 def _without_votes(view: NodeView) -> NodeView:
-    """Return the view without quorum and votes, so that an unconfigured node is not mistaken for a split brain."""
+    """Return a node's view with quorum and votes cleared, so an unconfigured node is not mistaken for a split brain."""
     return replace(view, quorate=False, expected_votes=None, total_votes=None, quorum=None)
 
 
@@ -104,7 +104,7 @@ class Partition:
     quorate: bool
     """Whether the nodes report quorum."""
     is_complete: bool = False
-    """Whether the nodes form a cluster of their own: they expect no more votes and have no links to non-members."""
+    """Whether the partition is a cluster of its own: it expects no further votes and has no links to non-members."""
 
 
 def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
@@ -186,17 +186,17 @@ class StopForecast:
     keeps_quorum: bool
     """Whether the remaining nodes keep quorum."""
     votes_left: int | None = None
-    """Votes of the remaining nodes and of the quorum device if it votes now; None if they cannot be counted."""
+    """The votes left after the nodes stop, including those of a voting quorum device; None if they are unknown."""
     votes: int = 0
     """The cluster's current total votes."""
     quorum: int | None = None
-    """Votes that the remaining nodes need; None if votes are not counted."""
+    """The votes that the remaining nodes need for quorum; None if votes are not counted."""
     reason: str = ""
-    """Why the result does not depend on votes, or which votes were not counted; otherwise empty."""
+    """An explanation if the forecast does not depend on votes or ignores some votes; otherwise empty."""
 
     @property
     def sentence(self) -> str:
-        """A short summary, such as "quorum kept: 2 of 3 votes, 2 needed"."""
+        """A short summary of the forecast, such as "quorum kept: 2 of 3 votes, 2 needed"."""
         kept = "quorum kept" if self.keeps_quorum else "quorum lost"
         if self.votes_left is None or self.quorum is None:
             return f"{kept} ({self.reason})" if self.reason else kept

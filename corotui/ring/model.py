@@ -33,11 +33,11 @@ class LinkView:
     latency: int | None = field(default=None, metadata=json_key("latency_us"))
     """Average round-trip time in microseconds; None if this corosync version does not report it."""
     mtu: int | None = None
-    """The MTU in bytes."""
+    """The MTU of the link, in bytes."""
     down_count: int | None = None
-    """Number of times the link went down since corosync started; None if corosync does not count them."""
+    """Number of times the link went down since corosync started; None if corosync does not count link failures."""
     loss: int | None = field(default=None, metadata=json_key("loss_percent"))
-    """Percentage of recent pings without a reply, None if they were not counted."""
+    """Percentage of recent pings without a reply; None if pings were not counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class DeviceView:
     votes_here: bool = False
     """Whether the device votes for this node's partition."""
     votes: int | None = None
-    """Votes of the device that this node counts, None if no member has a device registered."""
+    """The quorum device's votes as counted by this node; None if no member has a device registered."""
 
 
 class ErrorReason(StrEnum):
@@ -103,7 +103,7 @@ class NodeView:
     votes: int | None = None
     """Votes of this node."""
     expected_votes: int | None = None
-    """Expected votes; None if unknown."""
+    """The number of votes that the node expects the cluster to have; None if unknown."""
     total_votes: int | None = None
     """Votes of all members."""
     quorum: int | None = None
@@ -115,15 +115,15 @@ class NodeView:
     error: str = ""
     """Why the node did not respond, or which part of its output could not be parsed."""
     error_reason: ErrorReason | None = None
-    """The kind of `error`, None if there is no error."""
+    """The category of the failure in `error`; None if there is no error."""
     token_losses: int | None = None
-    """Lost tokens since corosync started."""
+    """Number of times the token was lost since corosync started."""
     rings_formed: int | None = None
-    """Memberships that the node has entered since corosync started, None if unknown."""
+    """Number of memberships that the node has entered since corosync started; None if unknown."""
     join_counts: tuple[int, ...] = ()
     """How often each of `members` has joined since corosync started on this node; empty if unknown."""
     left_out: tuple[str, ...] = ()
-    """One message for each output that exceeded a size limit."""
+    """One message for each command whose output exceeded a size limit."""
     device: DeviceView | None = None
     """The quorum device; None if the node has none."""
     settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
@@ -151,11 +151,14 @@ class NodeView:
 
     @property
     def configured_peers(self) -> frozenset[str]:
-        """The peers that have knet links, up or down. Empty for other transports, which only know the members."""
+        """The peers to which the node has knet links, up or down.
+
+        Empty for other transports, which list only members.
+        """
         return frozenset(link.peer for link in self.links if link.down_count is not None)
 
     def ends(self, link: LinkView) -> LinkEnds:
-        """Return the identity of one of the node's links, which is the same for both ends of the link."""
+        """Return the link number and the two sorted node names, which identify a link in the same way on both nodes."""
         return (link.link, min(self.name, link.peer), max(self.name, link.peer))
 
     def peers_without_link(self, kept: Callable[[int], bool]) -> list[str]:
@@ -197,7 +200,7 @@ class Ring:
     quorate: bool
     """Whether the cluster has quorum."""
     expected_count: int
-    """Number of nodes of the cluster."""
+    """The number of nodes that the cluster should have."""
     members: tuple[str, ...]
     """Names of the members of the largest quorate partition."""
     nodes: tuple[NodeView, ...]
@@ -205,7 +208,7 @@ class Ring:
     findings: tuple[Finding, ...] = ()
     """Problems of the cluster as a whole."""
     unheard: tuple[str, ...] = ()
-    """Unreachable nodes that may have quorum; empty if the quorum state is certain."""
+    """Unreachable nodes that together may have quorum; empty if the quorum state is certain."""
     pacemaker: Pacemaker | None = None
     """The Pacemaker state; None if Pacemaker was not queried or is not installed."""
     pacemaker_severity: Severity = Severity.OK
@@ -218,12 +221,12 @@ class Ring:
 
     @property
     def any_reachable(self) -> bool:
-        """True if any node is reachable. Otherwise `quorate` is False, but the real quorum state is unknown."""
+        """True if any node is reachable. If none is, `quorate` is False although the real quorum state is unknown."""
         return any(node.reachable for node in self.nodes)
 
     @property
     def quorum_text(self) -> str:
-        """The quorum state for display."""
+        """The cluster's quorum state as text for display."""
         if self.quorate:
             return "quorate"
         return "quorum unknown" if self.unheard else "no quorum"
@@ -248,16 +251,16 @@ class Ring:
 
 @dataclass(frozen=True, slots=True)
 class RingEvent:
-    """A change in the cluster. Code uses its kind and fields; its sentences are rendered from them."""
+    """A change in the cluster. Code uses the event's kind and fields, from which the description is also generated."""
 
     at: float
     """The time of the event, in Unix seconds by this machine's clock."""
     kind: EventKind
-    """What happened."""
+    """The kind of the event."""
     severity: Severity = Severity.INFO
     """The severity of the event."""
     node: str | None = None
-    """The affected node, None if there are several or none."""
+    """The affected node; None if the event affects several nodes or none."""
     fields: EventFields = field(default_factory=EventFields)
     """The structured data of the event. Which fields are set depends on `kind`."""
     source: EventSource = EventSource.LIVE
@@ -267,7 +270,7 @@ class RingEvent:
 
     @property
     def kinds(self) -> frozenset[EventKind]:
-        """The event's kind, plus the kind of its quorum change if it includes one."""
+        """The event's kind, followed by the kind of the accompanying quorum change, if any."""
         if self.fields.quorum is None:
             return frozenset({self.kind})
         return frozenset({self.kind, self.fields.quorum.kind})
@@ -344,7 +347,7 @@ class LoggedLine:
     node: str
     """Name of the node."""
     text: str
-    """The message."""
+    """The text of the log message."""
 
 
 def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:

@@ -45,17 +45,17 @@ class NodeReport:
     taken_at: float
     """The time of the node's response, in Unix seconds by this machine's clock."""
     sections: Mapping[str, OutputSection]
-    """The raw output by section."""
+    """The raw output of corosync's tools, by section name."""
     cmap: Mapping[str, str]
     """The contents of corosync's configuration map (cmap), or of the object database in corosync 1.4."""
     stats: Mapping[str, str]
     """The corosync statistics that corotui uses, by key."""
     status: tools.CfgtoolStatus | None
-    """Output of `corosync-cfgtool -s`; None if it did not run. It is skipped if the statistics include the links."""
+    """Output of `corosync-cfgtool -s`, or None. The command is skipped if the statistics include the link states."""
     quorum: tools.QuorumStatus | None
     """Output of `corosync-quorumtool -s`; None if it did not run."""
     left_out: tuple[str, ...] = ()
-    """One message for each output that exceeded a size limit."""
+    """One message for each command whose output exceeded a size limit."""
     late_token: tuple[float, float] | None = None
     """The time and length of the last long token delay, as in `NodeView.late_token`."""
     clock_jump: tuple[float, float] | None = None
@@ -75,7 +75,7 @@ class NodeReport:
 
 
 def parse_report(node: str, sections: Mapping[str, OutputSection], taken_at: float) -> NodeReport:
-    """Parse the sections. Never raises; unparsable output is skipped and remains available in `sections`."""
+    """Parse a node's script output into a report. Never raises; unparsable output is kept in `sections`."""
     text = partial(text_of, sections)
     values = tools.parse_map(text("cmap")) if "cmap" in sections else tools.parse_objects(text("objects"))
     stats = tools.parse_map(text("stats"))
@@ -200,7 +200,10 @@ def _device(report: NodeReport, quorum: tools.QuorumStatus) -> DeviceView | None
 def _quorate(
     report: NodeReport, quorum: tools.QuorumStatus, ids: tuple[int, ...], known: Mapping[int, str]
 ) -> tuple[tuple[str, ...], bool]:
-    """Return the votequorum flags and the quorum state. Without a quorum provider, a majority of nodes is required."""
+    """Return the votequorum flags and whether the node has quorum.
+
+    Without a quorum provider, the node counts as quorate if a majority of the nodes are members.
+    """
     provider = report.cmap.get("quorum.provider", quorum.provider)
     if not provider and report.cmap and not quorum.flags:
         return (*quorum.flags, NO_PROVIDER), 2 * len(ids) > max(len(known), _member_blocks(report), 1)

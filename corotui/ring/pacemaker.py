@@ -72,12 +72,15 @@ class PacemakerStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """The author and time of a setting."""
+    """Who changed a Pacemaker setting, and when."""
 
     since: float
-    """When the setting was made, in Unix seconds by the node's clock. It may be older than the node's history shows."""
+    """When the setting was made, in Unix seconds by the node's clock.
+
+    The setting may be older if the node's configuration history does not go back far enough.
+    """
     by: str
-    """The user, tool and node, such as "root with crm_standby on node1"; empty if unknown."""
+    """The user, tool and node that made the setting, such as "root with crm_standby on node1"; empty if unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +143,7 @@ class Resource:
     changes: Mapping[str, float] = field(default_factory=dict, compare=False)
     """The time of the last start or stop on each node, in Unix seconds by this machine's clock."""
     seconds: float = field(default=0.0, compare=False)
-    """The combined duration of the last stop and start, as recorded by Pacemaker."""
+    """The combined duration in seconds of the resource's last stop and start, as recorded by Pacemaker."""
 
     @property
     def is_fence_device(self) -> bool:
@@ -166,14 +169,14 @@ class Resource:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A failed action. Pacemaker lists it until it is cleaned up, even after recovery."""
+    """A failed Pacemaker action. Pacemaker lists the failure until it is cleaned up, even after recovery."""
 
     resource: str
     """The resource ID, or the target node of a fence action."""
     node: str
     """The node on which the action ran."""
     task: str
-    """The action: start, monitor, reboot …"""
+    """The name of the failed action, such as start, monitor or reboot."""
     reason: str
     """The failure reason that the agent reported."""
 
@@ -183,15 +186,15 @@ class Pacemaker:
     """The Pacemaker state as reported by one node."""
 
     standing: PacemakerStatus
-    """The overall state."""
+    """The overall state of Pacemaker."""
     asked: str = ""
     """Name of the queried node."""
     taken_at: float = 0.0
     """The time of the query, in Unix seconds by this machine's clock."""
     tool: str = ""
-    """The management tool on that node: pcs, crm, or empty for Pacemaker's own tools."""
+    """The management tool on the queried node: "pcs", "crm", or "" for Pacemaker's own tools."""
     quorate: bool = False
-    """Whether the DC's partition has quorum."""
+    """Whether the partition of Pacemaker's designated controller (DC) has quorum."""
     maintenance: bool = False
     """Whether the whole cluster is in maintenance mode, in which resources keep running unmanaged."""
     stops_all: bool = False
@@ -211,21 +214,24 @@ class Pacemaker:
     bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Nodes on which a resource may not run, by resource."""
     origins: Mapping[str, Origin] = field(default_factory=dict)
-    """The origin of each active setting, by key: "maintenance-mode", "standby NODE" or "maintenance NODE"."""
+    """Who enabled each maintenance or standby setting, and when.
+
+    The keys are "maintenance-mode", "standby NODE" and "maintenance NODE".
+    """
 
     @property
     def services(self) -> tuple[Resource, ...]:
-        """The resources without fence devices."""
+        """All resources except fence devices."""
         return tuple(resource for resource in self.resources if not resource.is_fence_device)
 
     @property
     def members(self) -> tuple[PacemakerNode, ...]:
-        """The nodes that are also corosync members."""
+        """The Pacemaker nodes that are also corosync members, which excludes remote nodes."""
         return tuple(node for node in self.nodes if not node.is_remote)
 
     @property
     def is_healthy(self) -> bool:
-        """True if the state is known, the cluster has quorum and every member is online."""
+        """True if Pacemaker's state is known, the cluster has quorum and every member is online."""
         return self.standing is PacemakerStatus.KNOWN and self.quorate and all(node.online for node in self.members)
 
     @property
@@ -303,7 +309,7 @@ async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pace
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacemaker | None:
-    """Parse the output of the script. Never raises; if the output is unparsable, Pacemaker counts as stopped."""
+    """Parse the output of the Pacemaker query. Never raises; if parsing fails, Pacemaker counts as stopped."""
     tools = lines_of(text_of(sections, "tools"))
     if "crm_mon" not in tools:
         return None
@@ -318,7 +324,10 @@ def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacema
 
 
 def parse_status(text: str, now: float) -> Pacemaker | None:
-    """Parse the XML that `crm_mon` printed at `now`; return None if it could not connect or the output is invalid."""
+    """Parse the XML that `crm_mon` printed at `now`.
+
+    Return None if `crm_mon` failed to connect or the XML is invalid.
+    """
     try:
         if "<!DOCTYPE" in text:  # no release prints a DTD, and entities could expand without limit
             return None
@@ -392,7 +401,7 @@ def _node(element: ET.Element) -> PacemakerNode:
 
 
 def _time(text: str) -> float | None:
-    """Parse a time by the node's clock: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
+    """Parse a Pacemaker timestamp from a node: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
     for form in ("%a %b %d %H:%M:%S %Y", "%Y-%m-%d %H:%M:%SZ"):
         with suppress(ValueError, OverflowError):
             return time.mktime(time.strptime(text, form))
@@ -461,7 +470,7 @@ def _nodes_with_role(instances: Sequence[ET.Element], roles: Collection[str]) ->
 
 
 def _origins(text: str) -> Iterator[tuple[str, Origin]]:
-    """Yield the origin of each setting in the current configuration.
+    """Yield the origin (author and time) of each setting in the current Pacemaker configuration.
 
     The origin is the oldest configuration in the unbroken series of configurations that have the setting.
     """

@@ -24,7 +24,7 @@ _PRINTED = {
     "off": "Unsupported",
     "required": "Required",
 }
-"""Values of algorithm and tls as corosync-qdevice-tool prints them."""
+"""The values of the `algorithm` and `tls` options as corosync-qdevice-tool prints them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Certificate:
     """A certificate in a node's database, as certutil prints it."""
 
     subject: str = ""
-    """The common name. For the cluster certificate, it must equal the cluster name."""
+    """The certificate's common name. For the cluster certificate, this must equal the cluster name."""
     issuer: str = ""
     """The common name of the CA that signed the certificate."""
     not_before: float = 0.0
@@ -50,15 +50,15 @@ class QdeviceStatus:
     host: str = ""
     """Host and port of qnetd."""
     algorithm: str = ""
-    """The voting algorithm as printed: "LMS" or "Fifty-Fifty split"."""
+    """The voting algorithm as corosync-qdevice-tool prints it: "LMS" or "Fifty-Fifty split"."""
     state: str = ""
     """The connection state: "Connected", "Connecting" or "Connect failed"."""
     tls: str = ""
-    """Whether the connection is encrypted, as printed."""
+    """Whether the connection to qnetd is encrypted, as corosync-qdevice-tool prints it."""
     tls_setting: str = ""
-    """The tls setting that the daemon was started with, as printed, such as "Required"."""
+    """The `tls` setting that corosync-qdevice was started with, in the tool's spelling, such as "Required"."""
     casts_vote: bool = False
-    """Whether the daemon is casting its vote."""
+    """Whether corosync-qdevice is casting its vote."""
 
     @property
     def is_connected(self) -> bool:
@@ -77,19 +77,19 @@ class QdeviceReport:
     port: int = QNETD_PORT
     """TCP port of qnetd."""
     algorithm: str = ""
-    """The configured algorithm: ffsplit, lms."""
+    """The configured voting algorithm of the quorum device: ffsplit or lms."""
     model: str = ""
     """The device model; empty if no device is configured."""
     tls: str = "on"
-    """The configured tls: on, off, required."""
+    """The configured value of the quorum device's `tls` option: on, off or required."""
     installed: bool = False
     """Whether the corosync-qdevice service exists."""
     active: str = ""
-    """The service state, such as active, inactive or failed; empty if unknown."""
+    """The state of the corosync-qdevice service, such as active, inactive or failed; empty if unknown."""
     enabled: bool = False
-    """Whether the service starts at boot."""
+    """Whether the corosync-qdevice service starts at boot."""
     status: QdeviceStatus | None = None
-    """The daemon's status; None if it does not respond."""
+    """The status of corosync-qdevice; None if the daemon does not respond."""
     certificate: Certificate | None = None
     """The cluster certificate; None if it is missing or could not be read."""
     tells_certificates: bool = False
@@ -195,7 +195,7 @@ fi
 """
 
 SCRIPT = FramedScript(QDEVICE_SECTIONS, name="qdevice")
-"""A read-only script that queries a node's quorum device, or only the package if no device is configured."""
+"""A read-only script that queries a node's quorum device. If none is configured, it checks only the package."""
 
 
 _FIELD = re.compile(r"^\s{0,12}([A-Z][A-Za-z -]{1,40}?)\s*:\s*(.*?)\s*$")
@@ -383,7 +383,7 @@ def _certificate(report: QdeviceReport, cluster_name: str) -> Iterator[Finding]:
 
 
 def _new_authority(report: QdeviceReport) -> Remedy:
-    """Return the remedy that replaces qnetd's CA. `qdevice add` keeps an existing CA, so it must be removed first."""
+    """Return the remedy that replaces qnetd's CA. The old CA is removed first, because `qdevice add` would keep it."""
     return Remedy(
         title="recreate the certificates on the qnetd host",
         privileged=False,

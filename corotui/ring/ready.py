@@ -33,7 +33,7 @@ class Need(StrEnum):
 
     @property
     def words(self) -> str:
-        """A short description of the change and its impact."""
+        """A short description of the configuration change that corosync 3.2 requires, and of its impact."""
         return {
             Need.NOTHING: "ready for corosync 3.2",
             Need.ENCRYPTION: "needs encryption for corosync 3.2 (no downtime)",
@@ -43,7 +43,7 @@ class Need(StrEnum):
 
 
 def find_need(values: Mapping[str, str], release: Version = DEFAULT_RELEASE) -> Need:
-    """Return the change that a corosync 3 cluster with these cmap values needs."""
+    """Return the change that a corosync 3 cluster with these cmap values needs before it can run corosync 3.2."""
     cmap = Cmap(values)
     if effective_transport(cmap, release) != "knet":
         return Need.KNET
@@ -51,7 +51,7 @@ def find_need(values: Mapping[str, str], release: Version = DEFAULT_RELEASE) -> 
 
 
 def ring_need(ring: Ring) -> Need | None:
-    """Return the change that a cluster needs, based on its running configuration; None if no daemon reports one."""
+    """Return the change that the running cluster needs for corosync 3.2; None if no node reports its configuration."""
     needs = []
     for node in ring.nodes:
         release = version_or_none(node.corosync_version)

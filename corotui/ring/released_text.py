@@ -56,7 +56,7 @@ RELEASED_TEXTS: Final[Mapping[EventKind, str]] = {
     EventKind.OPERATION: "{title}",
     EventKind.NOT_MONITORED: "nobody looked",
 }
-"""The sentence that earlier releases printed for each event kind. Kinds added later use their current sentence."""
+"""The sentence that earlier releases printed for each event kind. Newer kinds use the current wording."""
 RELEASED_CLUSTER_TEXTS: Final[Mapping[EventKind, str]] = {
     EventKind.MAINTENANCE_STARTED: "maintenance-mode began",
     EventKind.MAINTENANCE_ENDED: "maintenance-mode ended",
@@ -84,7 +84,7 @@ _MAX_CHANGES = 5
 
 
 def released_wording(kind: EventKind, node: str | None, fields: EventFields, source: EventSource) -> Wording | None:
-    """Return the text and detail that earlier releases printed for an event; None if they lacked that kind of event."""
+    """Return the text and detail that earlier releases printed for an event; None if its kind did not exist then."""
     template = RELEASED_TEXTS.get(kind)
     if template is None:
         return None

@@ -49,7 +49,7 @@ def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
 
 
 def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
-    """Return the findings for Pacemaker. There are none until a DC is elected, because the state is unknown."""
+    """Return the findings for Pacemaker; empty until Pacemaker has elected a designated controller (DC)."""
     if state.standing is PacemakerStatus.STARTING:
         return ()
     if state.standing is PacemakerStatus.UNUSED:
@@ -73,7 +73,7 @@ def _command_remedy(title: str, kind: str, state: Pacemaker, *names: str) -> Rem
 
 
 def _origin(state: Pacemaker, setting: str) -> tuple[Evidence, ...]:
-    """Return evidence of when and by whom a setting was made; empty if unknown."""
+    """Return evidence of when and by whom a Pacemaker setting was made; empty if unknown."""
     origin = state.origins.get(setting)
     if origin is None:
         return ()
@@ -96,7 +96,7 @@ def _stopped(severity: Severity, nodes: Sequence[str], why: str) -> Finding:
 
 
 def _renamed(stopped: Finding, name: str) -> Finding:
-    """Return the finding for a node that Pacemaker knows as `name`. A running Pacemaker rejects renamed nodes."""
+    """Return the finding for a renamed node that Pacemaker still knows as `name`, and therefore rejects."""
     manual = "Restore the previous node name in corosync.conf, or restart Pacemaker on all nodes simultaneously."
     return replace(
         stopped,
@@ -324,7 +324,10 @@ class ResourceTracker:
 
 
 def _mode_event(setting: str, origin: Origin | None, at: float) -> RingEvent:
-    """Return the event for a key of `Pacemaker.origins`. `origin` is None if the setting was removed."""
+    """Return the event for a change of maintenance or standby mode.
+
+    `setting` is a key of `Pacemaker.origins`. `origin` is None if the setting was removed.
+    """
     attribute, _, node = setting.partition(" ")
     is_standby = attribute == "standby"
     if origin is None:

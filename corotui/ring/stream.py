@@ -36,17 +36,17 @@ HEARTBEAT_SECONDS: Final = 6
 SAMPLE: Final = 12
 """Seconds between two samples of the statistics. With 16 nodes, a sample costs each node about 0.05 s of CPU."""
 LEASE: Final = 120
-"""Seconds without a keepalive after which the script exits. sshd may not notice that the network is down."""
+"""Seconds without a keepalive after which the monitoring script exits. sshd may not notice a network failure."""
 
 
 def start_command() -> str:
-    """Return the command that reads and runs the script on a node."""
+    """Return the command that reads the monitoring script from stdin and runs it on a node."""
     return reading_command("corotui-ring")
 
 
 @cache
 def node_part() -> str:
-    """Return the script for the node, including its settings."""
+    """Return the monitoring script that runs on a node, including its settings."""
     settings = f"beat={HEARTBEAT_SECONDS}\nrest={SAMPLE // HEARTBEAT_SECONDS}\nlease={LEASE // HEARTBEAT_SECONDS}\n"
     text = read_script("corotui.ring", "node_part.sh")
     return f"{settings}{with_functions(text)}\n#end"
@@ -112,7 +112,7 @@ class _NodeStream:
         return replace(self._report, taken_at=time.time(), stats={**stats, **known})
 
     async def fetch_on_change(self, shell: Shell) -> None:
-        """Fetch the report after each change."""
+        """Fetch the node's report each time the node signals a change."""
         try:
             while True:
                 await self._changed.wait()
@@ -132,7 +132,7 @@ class _NodeStream:
             self._finish(error)
 
     async def listen(self, session: LineSession) -> None:
-        """Read lines until the session ends, and send keepalives."""
+        """Read the output of the node's monitoring script until the session ends, and send keepalives."""
         count = 0
         try:
             while True:

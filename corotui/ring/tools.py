@@ -50,7 +50,7 @@ def member_addresses(values: Mapping[str, str]) -> dict[int, str]:
 
 
 def member_ids(values: Mapping[str, str]) -> tuple[int, ...]:
-    """Return the sorted node IDs of the current members. Former members stay in the map with a different status."""
+    """Return the sorted node IDs of the current members. Former members remain in cmap with a different status."""
     return tuple(
         sorted(
             int(match[1]) for key, value in values.items() if value == "joined" and (match := _MEMBER_STATUS.match(key))
@@ -59,7 +59,7 @@ def member_ids(values: Mapping[str, str]) -> tuple[int, ...]:
 
 
 def join_counts(values: Mapping[str, str], ids: Sequence[int]) -> tuple[int, ...]:
-    """Return how often each of these nodes has joined since the daemon started; empty if the map lacks a count."""
+    """Return how often each of these nodes has joined since corosync started; empty if cmap lacks any of the counts."""
     counts = []
     for node_id in ids:
         key = f"members.{node_id}.join_count"
@@ -99,7 +99,7 @@ def last_pause(stats: Mapping[str, str]) -> tuple[int, float] | None:
 
 @dataclass(frozen=True, slots=True)
 class QuorumMember:
-    """A line of the membership table."""
+    """A row of the membership table that `corosync-quorumtool -s` prints."""
 
     node_id: int
     """The member's node ID."""
@@ -129,7 +129,7 @@ class QuorumStatus:
     votes: int | None = None
     """Votes of the local node."""
     expected_votes: int | None = None
-    """Expected votes."""
+    """The number of votes that votequorum expects the cluster to have."""
     total_votes: int | None = None
     """Votes of all members."""
     quorum: int | None = None
@@ -139,7 +139,7 @@ class QuorumStatus:
     members: tuple[QuorumMember, ...] = ()
     """The membership table."""
     device_votes: int | None = None
-    """Votes that the quorum device casts here, None if no device is registered on any member."""
+    """The votes that the quorum device casts on this node; None if no device is registered on any member."""
 
 
 RING_ID = re.compile(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
@@ -202,12 +202,12 @@ def _first_number(text: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class CfgtoolStatus:
-    """The output of `corosync-cfgtool -s`. If a running daemon has no links or rings, it failed to bind."""
+    """The output of `corosync-cfgtool -s`. A running daemon without links or rings failed to bind to its address."""
 
     node_id: int | None = None
     """The ID of the local node; None if it is not printed."""
     transport: str = ""
-    """knet, udp or udpu; empty if it is not printed (1.x, 2.x)."""
+    """The transport (knet, udp or udpu); empty if the tool does not print it, as in corosync 1.x and 2.x."""
     links: Mapping[int, Mapping[int, str]] = field(default_factory=dict)
     """The state of each link, by link number and peer node ID (corosync 3.x).
 

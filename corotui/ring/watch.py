@@ -85,12 +85,12 @@ class _WatchState:
         self.ring: Ring | None = None
         """The last cluster state, without Pacemaker."""
         self.members_changed = asyncio.Event()
-        """Set when the membership or the quorum state changes."""
+        """An event that is set when the membership or the quorum state changes."""
         self.pacemaker: Pacemaker | None = None
-        """The last state of Pacemaker, None if there is none."""
+        """The last known state of Pacemaker, or None if no state is known."""
 
     def poller_ended(self, poller: asyncio.Task[None]) -> None:
-        """Wake all waiters. A poller ends only because of a bug or when the watch is closed."""
+        """Wake all waiting tasks when a polling task ends, which happens only on a bug or when monitoring is closed."""
         self._poller_ended = True
         self._changed.set()
 
@@ -180,7 +180,7 @@ async def _follow_pacemaker(connections: Connections, state: _WatchState) -> Non
 
 
 async def _reports(connections: Connections, name: str, interval: float) -> AsyncGenerator[NodeReport, None]:
-    """Yield the reports that a node pushes. If it cannot push, poll the node for a few minutes instead."""
+    """Yield the reports that a node pushes. If the node cannot push reports, poll it for a few minutes instead."""
     shell = await connections.shell(name)
     first = await fetch_report(shell, Purpose.POLL)
     yield first  # do not delay this report until the node starts pushing

@@ -58,9 +58,9 @@ _EXIT_MESSAGES = (
     "shut-down-by-sysadmin",
     "exiting-normally",
 )
-"""Keys of the messages that record how a daemon exited, most informative first."""
+"""Message dictionary keys of the log messages that record how a daemon exited, most informative first."""
 _RESTRICTS = re.compile(r"=|Exec|^\S+[^:]$")
-"""Matches a drop-in that sets a limit, a condition or a command, or whose settings were not stored in the report."""
+"""Matches a systemd drop-in that sets a limit, a condition or a command, or whose settings a report did not store."""
 _PLACE = re.compile(r"(corosync\.conf:\d+)")
 _FILE = re.compile(r"/etc/corosync/[^\s:]+")
 CONF_REASONS = (start_reasons.CONF, start_reasons.NODELIST, start_reasons.VERSION)
@@ -136,8 +136,8 @@ def service_in_transition(context: DiagnosisContext, node: NodeEvidence) -> Iter
 def _is_slow(context: DiagnosisContext, node: NodeEvidence) -> bool:
     """True if corosync may be working although its tools time out.
 
-    That is the case if other commands also timed out, if a tool timed out in the middle of its output, or if another
-    node reports this node as a member.
+    This applies if other commands also timed out, if a tool timed out in the middle of its output, or if another node
+    reports this node as a member.
     """
     output = node.report.sections.get("cmap", MISSING_SECTION) if node.report is not None else MISSING_SECTION
     views = [other.view for other in context.nodes if other is not node and not other.view.hung]
@@ -182,7 +182,7 @@ def out_of_descriptors(context: DiagnosisContext, node: NodeEvidence) -> Iterato
 
 
 def hung(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`daemon-hung`: the process exists but does not respond. A daemon stuck in the gather state also matches."""
+    """`daemon-hung`: corosync is running but does not respond, which includes being stuck in totem's gather state."""
     if _is_slow(context, node):
         return
     evidence = [Evidence("corosync's tools timed out after 5 s", node.name, "timeout 5 corosync-cmapctl")]
@@ -229,7 +229,7 @@ def _explain_frozen(node: NodeEvidence) -> tuple[str, str, Remedy]:
 
 
 def running_outside_service(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`already-running`: a corosync started outside the service holds the lock, so the service exits with 18.
+    """`already-running`: a corosync started outside the service holds the lock file, so the service exits with 18.
 
     A service that is starting is skipped, because systemd does not know its main process yet.
     """
@@ -381,7 +381,7 @@ def unit_changes(node: NodeEvidence) -> list[Evidence]:
 
 
 def _since_start(node: NodeEvidence, node_id: int | None) -> list[str]:
-    """Return the journal lines since the last start, excluding the messages about the shutdown of other nodes."""
+    """Return the journal lines since corosync last started, excluding messages about the shutdown of other nodes."""
     own = f"Node {node_id} was"
     lines = [
         line
@@ -403,11 +403,11 @@ class StartFailure:
     text: str
     """corosync's error message."""
     subject: str
-    """The path, name or number that the message refers to, if any."""
+    """The path, name or number that corosync's error message refers to, if any."""
     evidence: tuple[Evidence, ...]
-    """The sources that confirm the reason: `corosync -t`, the log and the exit code of the service."""
+    """The evidence for the start failure, from `corosync -t`, the log and the exit code of the service."""
     certain: bool
-    """True if two sources agree, or if `corosync -t` rejects the current files."""
+    """True if two sources agree on the reason for the failure, or if `corosync -t` rejects the current files."""
 
 
 def find_start_failure(node: NodeEvidence) -> StartFailure | None:
@@ -438,7 +438,7 @@ def find_start_failure(node: NodeEvidence) -> StartFailure | None:
 
 
 def _logged_reason(node: NodeEvidence) -> Reason | None:
-    """Return the last failure reason in the journal or log file, if it is from the last start and still applies."""
+    """Return the logged reason why corosync's last start failed, or None if there is none or it no longer applies."""
     reason = _last_reason(node.journal) or _last_reason(node.log)
     if reason is None or (reason.code == start_reasons.RUNNING and not node.processes):
         return None  # the other daemon has exited
@@ -547,7 +547,10 @@ def _explain_failure(
 
 
 def _first_conf_error(context: DiagnosisContext, node: NodeEvidence) -> str:
-    """Return the first error that `corotui conf check` finds. Unlike corosync, it always gives the line number."""
+    """Return the first error that `corotui conf check` finds in the node's corosync.conf.
+
+    Unlike corosync's own message, this error always includes the line number.
+    """
     found = conf_diagnostics(parse(node.conf or b""), context.release, {node.name: node.facts})
     return next(
         (f"{finding.place}: {finding.what} {finding.why}" for finding in found if finding.severity is Severity.ERROR),
@@ -585,7 +588,7 @@ def _key_remedy(context: DiagnosisContext, node: NodeEvidence) -> Remedy:
 
 
 def _hosts_remedy(context: DiagnosisContext, node: NodeEvidence, name: str) -> Remedy:
-    """Return a remedy that adds the name to /etc/hosts, or manual instructions if no other node can resolve it."""
+    """Return a remedy that adds a host name to /etc/hosts, or manual steps if no other node can resolve the name."""
     known = [ip for other in context.nodes for ip in context.resolve(name, other.name) if not ip.is_loopback]
     if known and parse_address(name) is None:
         correct = correct_names_remedy(node.name, {name: str(known[0])})

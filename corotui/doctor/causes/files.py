@@ -95,7 +95,7 @@ def conf_not_applied(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _differing_nodes(context: DiagnosisContext) -> dict[str, tuple[SettingChange, ...]]:
-    """Return the differences for each node whose file differs from the reference configuration."""
+    """Return the differences for each node whose corosync.conf differs from the reference configuration."""
     return {
         node.name: changes
         for node in context.nodes
@@ -106,7 +106,7 @@ def _differing_nodes(context: DiagnosisContext) -> dict[str, tuple[SettingChange
 
 
 def _is_partly_applied(context: DiagnosisContext, lacking: Mapping[str, object]) -> bool:
-    """True if some nodes, but only a minority, have the cluster directory's file."""
+    """True if some nodes, but only a minority, have the cluster directory's corosync.conf."""
     return (
         bool(context.conf)
         and context.conf == context.reference_conf
@@ -167,7 +167,7 @@ def _differs(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[Se
 
 
 def _splitting_changes(context: DiagnosisContext, name: str, changes: Sequence[SettingChange]) -> list[SettingChange]:
-    """Return the differences that prevent a node from communicating with the others on at least one link.
+    """Return the corosync.conf differences that cut a node off from the other nodes on at least one link.
 
     With the udp transport this includes the cluster name, because corosync derives the default multicast address from
     it (corosync.conf(5)).
@@ -183,7 +183,7 @@ def _splitting_changes(context: DiagnosisContext, name: str, changes: Sequence[S
 
 
 def list_changes(node: str, changes: Sequence[SettingChange]) -> Iterator[Evidence]:
-    """Return evidence for each difference between a node's file and the reference configuration."""
+    """Return evidence for each difference between a node's corosync.conf and the reference configuration."""
     return (Evidence(_compare(change, "in the reference configuration"), node, "corosync.conf") for change in changes)
 
 
@@ -196,7 +196,7 @@ def _compare(change: SettingChange, where: str) -> str:
 
 
 def _splits_link(change: SettingChange) -> bool:
-    """True if nodes with the old and the new value cannot communicate on at least one link."""
+    """True if two nodes that disagree on this setting cannot communicate on at least one link."""
     return change.splits_cluster or change.is_presence or change.moved_link is not None
 
 
@@ -225,7 +225,7 @@ def _not_rolled_out(context: DiagnosisContext, lacking: dict[str, tuple[SettingC
 
 
 def _directory_differs(context: DiagnosisContext, conf: bytes, changes: Sequence[SettingChange]) -> Finding:
-    """Return the finding for a cluster directory file that no node has, or that is older than the nodes' file."""
+    """Return the finding that the cluster directory's corosync.conf is on no node, or is older than the nodes' file."""
     holders = _list_names(context.reference_nodes)
     newer = is_older(conf, context.reference_conf or b"", context.release)
     pull = f"`corotui pull --from {context.reference_nodes[0]}`"
@@ -265,7 +265,7 @@ def _list_names(names: Sequence[str]) -> str:
 
 
 def encryption_enforced(context: DiagnosisContext) -> Iterator[Finding]:
-    """`encryption-enforced`: a node was upgraded to a corosync that requires encryption, but the cluster has none."""
+    """`encryption-enforced`: a node was upgraded to a corosync that requires encryption in an unencrypted cluster."""
     strict = [node for node in context.nodes if node.facts.corosync.enforces_encryption]
     others = [node.name for node in context.nodes if node not in strict and node.facts.corosync.version]
     if not others or not find_need(context.reference_summary.cmap, context.release):
@@ -289,9 +289,9 @@ def encryption_enforced(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
-    """`authkey-differs`: the cluster uses encryption, and a node has a different key.
+    """`authkey-differs`: the cluster uses encryption, and a node has a different authkey.
 
-    `authkey-missing`: a node has no key. corosync may still be running with the key that it loaded at startup.
+    `authkey-missing`: a node has no authkey. corosync may still be running with the authkey that it loaded at startup.
     """
     hashes = {node.name: key.sha256 for node in context.nodes if (key := context.authkey(node)) and key.sha256}
     best = _cluster_key(hashes, context.ring.members)
@@ -322,7 +322,7 @@ def authkey_wrong(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _cluster_key(hashes: Mapping[str, str], members: Sequence[str]) -> str | None:
-    """Return the SHA-256 of the key that most members have, or that most nodes have if there are no members."""
+    """Return the SHA-256 of the authkey that most members have, or that most nodes have if there are no members."""
     inside = Counter(hashes[name] for name in members if name in hashes)
     most = max(inside.values(), default=0)
     return majority_value({name: value for name, value in hashes.items() if inside[value] == most}, members)
@@ -394,14 +394,14 @@ def running_conf_differs(context: DiagnosisContext, node: NodeEvidence) -> Itera
 
 
 def _unloaded_settings(context: DiagnosisContext, node: NodeEvidence) -> Sequence[SettingChange]:
-    """Return the settings in the node's file that corosync has not loaded. Empty if the file itself is wrong."""
+    """Return the settings in the node's corosync.conf that corosync has not loaded; empty if that file is wrong."""
     if node.conf is None or context.differences.get(node.name):
         return ()
     return context.unloaded_changes(node, node.conf) or ()
 
 
 def _splitting_values(context: DiagnosisContext, node: NodeEvidence) -> list[SettingChange]:
-    """Return the running settings that keep a node out of the cluster.
+    """Return the settings that keep a node out of the cluster because corosync has not loaded their new values.
 
     Settings that the members have not loaded either are excluded, because all of them still use the same old value.
     """
@@ -414,7 +414,7 @@ def _splitting_values(context: DiagnosisContext, node: NodeEvidence) -> list[Set
 
 
 def _load_remedy(context: DiagnosisContext, node: NodeEvidence, changes: Sequence[SettingChange]) -> Remedy:
-    """Return the remedy that makes corosync load the changed settings from its file."""
+    """Return the remedy that makes corosync load the changed settings from corosync.conf."""
     if context.ring.members and context.is_outside_ring(node.name):
         return remedies.start(context, node, f"restart corosync on {node.name}")
     return remedies.roll_out(context, node, changes)

@@ -1,4 +1,4 @@
-"""Checks shared with `corotui check`. A result is an error if it affects a node now, and otherwise a warning."""
+"""Checks shared with `corotui check`. A finding is an error if it currently affects a node, otherwise a warning."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ _LOOPBACK = "name-on-loopback"
 _NAMES = ("name-wrong", _LOOPBACK)
 """Codes of findings about name resolution. corosync resolves names only when it starts."""
 _ON_LINKS = frozenset({"address-twice", _PORT, *_INTERFACES, *_NAMES})
-"""Codes of findings that can take a link down."""
+"""Codes of findings about faults that can take a link down."""
 _VOTES = frozenset({"conf-expected-votes", "conf-two-node-nodes", "conf-two-node-tie-breaker"})
 _MTU_MISMATCH = "mtu-differs"  # corosync hangs during path MTU discovery (3.1.7 with knet 1.25)
 _WITHOUT_LINK = "corosync is running without this link. Another link carries the traffic, so redundancy is lost."
@@ -109,7 +109,7 @@ def check(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def link_findings(context: DiagnosisContext) -> Iterator[Finding]:
-    """Return the findings of `corotui check` that can take a link down."""
+    """Return the findings of `corotui check` about faults that can take a link down."""
     return (finding for finding in context.checked if finding.code in _ON_LINKS - {_PORT})
 
 
@@ -119,12 +119,12 @@ def port_held(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def disk_full(context: DiagnosisContext) -> Iterator[Finding]:
-    """`disk-room`: a full disk that is affecting a node now."""
+    """`disk-room`: a disk is full, and this currently affects the node."""
     return (finding for finding in other_findings(context, Severity.ERROR) if finding.code == "disk-room")
 
 
 def mtu_hang(context: DiagnosisContext) -> Iterator[Finding]:
-    """`mtu-differs`: an MTU mismatch has caused corosync to hang. After a restart it would hang again."""
+    """`mtu-differs`: an MTU mismatch has caused corosync to hang. A restarted corosync would hang again."""
     for finding in filter(_causes_hang, context.checked):
         names = format_list([node.name for node in context.nodes if node.view.hung])
         why = (
@@ -165,7 +165,7 @@ def _without_own_ports(context: DiagnosisContext, node: NodeEvidence) -> NodeFac
 
 
 def _without_literals(facts: NodeFacts) -> NodeFacts:
-    """Drop the lookups of IP literals from corosync.conf, which the checks would treat as host names."""
+    """Return the facts without the lookups of IP addresses, which the checks would mistake for host names."""
     resolves = {text: ips for text, ips in facts.resolves.items() if parse_address(text) is None}
     return replace(facts, resolves=resolves)
 

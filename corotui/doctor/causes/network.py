@@ -114,7 +114,7 @@ def _restore_address(context: DiagnosisContext, node: NodeEvidence, ip: IpAddres
 
 
 def _address_instructions(node: NodeEvidence, ip: IpAddress, missing_interface: str, instead: list[IpAddress]) -> str:
-    """Return manual steps for a lost address. `instead` are the node's other addresses in the same subnet."""
+    """Return manual steps to restore a node's missing address. `instead` lists its other addresses in that subnet."""
     new = f"the node's new address ({instead[0]})" if instead else "the node's new address"
     steps = (
         f"Assign {ip} to {node.name} again. Alternatively, put {new} in the cluster directory's corosync.conf "
@@ -298,12 +298,12 @@ def duplicate_address(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _is_unique_neighbor(node: NodeEvidence, mac: str) -> bool:
-    """True if the MAC address belongs to only one neighbor. A router with proxy ARP answers for several."""
+    """True if a MAC address appears only once in the node's neighbor table. Proxy ARP makes one appear repeatedly."""
     return [*node.neighbours.values()].count(mac) == 1
 
 
 _MAX_DROP_RATIO = 0.05
-"""The fraction of dropped packets that indicates a fault. The queue of a healthy machine drops far fewer."""
+"""The fraction of packets dropped by a transmit queue that indicates a fault. A healthy queue drops far fewer."""
 
 
 def queue_drops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
@@ -418,7 +418,7 @@ def _firewall(context: DiagnosisContext, node: NodeEvidence, blocked: FirewallBl
 
 
 def firewall_while_hung(context: DiagnosisContext) -> Iterator[Finding]:
-    """`host-firewall`: check the rules for every pair of nodes if daemons are hung and link states are unknown.
+    """`host-firewall`: check the firewall rules for all node pairs if corosync is hung and link states are unknown.
 
     One pair that cannot communicate can hang all daemons in an endless membership change (3.1.7).
     """
@@ -435,7 +435,7 @@ def firewall_rules(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _blocking_rules(context: DiagnosisContext, links: Iterable[LinkEnds]) -> dict[Chain, dict[LinkEnds, str]]:
-    """Return the rules that definitely drop the traffic of these links, grouped by chain."""
+    """Return the firewall rules that definitely drop the traffic of the given links, grouped by chain."""
     found: dict[Chain, dict[LinkEnds, str]] = {}
     for ends in links:
         number = ends[0]
@@ -459,7 +459,7 @@ def _with_one_link(context: DiagnosisContext, node: NodeEvidence, link: int) -> 
 
 
 def _rule_findings(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iterator[Finding]:
-    """Yield one `host-firewall` or `host-firewall-out` finding per chain, listing the peers that it blocks."""
+    """Yield a `host-firewall` or `host-firewall-out` finding for each firewall chain, listing the blocked peers."""
     for (node, place, incoming), rules in _blocking_rules(context, links).items():
         port = format_list(sorted({str(link_port(context, ends[0])) for ends in rules}))
         peers = sorted({name for ends in rules for name in ends[1:]} - {node})

@@ -110,7 +110,7 @@ def _blocked_directions(context: DiagnosisContext, pair: Pair) -> set[Cell]:
 
 
 def _is_about_to_join(context: DiagnosisContext, name: str, names: Sequence[str]) -> bool:
-    """True if the node exchanges packets with all others but has not formed a membership with them."""
+    """True if the node exchanges packets with all other nodes but has not yet formed a membership with them."""
     node = context.node(name)
     others = [other for other in names if other != name]
     return (
@@ -214,7 +214,7 @@ def _common_nodes(pairs: Iterable[Pair]) -> set[str]:
 def _describe_losses(
     context: DiagnosisContext, lossy: Mapping[LinkEnds, PingCount], apart: Collection[Pair]
 ) -> Iterator[Finding]:
-    """Yield one finding if a single node loses packets with several peers, and otherwise one finding per pair."""
+    """Yield packet loss findings: one if a single node loses packets to several peers, otherwise one per node pair."""
     all_pairs = sorted({ends[1:] for ends in lossy})
     common = _common_nodes(all_pairs)
     node = common.pop() if len(common) == 1 else None
@@ -287,7 +287,7 @@ _FLAP_WINDOW = 60.0  # seconds
 _MIN_FLAPS = 3
 _INTERFACES = {"interface-down", "no-carrier"}
 _MIN_CARRIER_CHANGES = 2 * _MIN_FLAPS
-"""The number of carrier changes on an interface that went down and up _MIN_FLAPS times."""
+"""The minimum number of carrier changes for an interface to count as flapping. Each flap is two changes."""
 
 
 def _has_flapping_interface(node: NodeEvidence) -> bool:
@@ -443,7 +443,7 @@ def _interface_mtu(context: DiagnosisContext, node: NodeEvidence, link: LinkView
 def _mtu_findings(
     what: str, why: str, signs: Mapping[LinkEnds, list[Evidence]], links: Collection[LinkEnds]
 ) -> Iterator[Finding]:
-    """Yield one finding for each group of links with the same symptom, such as all links of one node."""
+    """Yield one MTU finding for each group of links with the same symptom, such as all links of one node."""
     groups: dict[str, list[Outage]] = {}
     for outage in link_outages(signs, links):
         groups.setdefault(outage.ends, []).append(outage)

@@ -98,7 +98,7 @@ def unexpected_members_or_votes(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _reload_votes(context: DiagnosisContext) -> tuple[Remedy, ...]:
-    """Return a reload remedy, which restores the votes from corosync.conf and undoes corosync-quorumtool's changes."""
+    """Return a remedy that reloads corosync.conf, which undoes vote changes made with corosync-quorumtool."""
     member = next((node.name for node in context.nodes if node.is_running), None)
     if member is None or not context.can_reload():
         return ()
@@ -134,7 +134,7 @@ def unexplained(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Findi
 
 
 def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`answer-unusable`: the tools on a member report a different membership than the other members do."""
+    """`answer-unusable`: corosync's tools report a different membership on one member than on the other members."""
     members = {*context.ring.members}
     view = node.view
     if node.name not in members - context.explained or (view.running and view.quorate and {*view.members} == members):
@@ -154,7 +154,7 @@ def answer_unusable(context: DiagnosisContext, node: NodeEvidence) -> Iterator[F
 
 
 def unhealthy_without_cause(context: DiagnosisContext) -> Iterator[Finding]:
-    """Repeat the findings of `corotui status` if no cause was found, so an unhealthy cluster never passes.
+    """Yield the findings of `corotui status` if no cause was found, so an unhealthy cluster is not shown as healthy.
 
     A loss of quorum is reported by `with_quorum_loss` instead.
     """
@@ -194,7 +194,7 @@ def pacemaker_problems(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def membership_forming(context: DiagnosisContext) -> Iterator[Finding]:
-    """`settling`: the nodes are forming a new membership, while their tools still list the previous members."""
+    """`settling`: the nodes are forming a new membership, but corosync's tools still list the previous members."""
     forming = [node for node in context.nodes if node.is_forming and node.view.running]
     if forming and not context.has_error:
         yield Finding(
@@ -244,7 +244,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
 
 
 def paused_between_samples(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`scheduling-pause`: corosync was paused between two samples, so the network did not cause unanswered pings."""
+    """`scheduling-pause`: corosync was paused between two samples, which explains unanswered pings."""
     if node.view.last_pause and node.now - node.view.last_pause[0] / 1000 < node.seconds_between:
         yield from scheduling_pause(context, node)
 
@@ -281,7 +281,10 @@ def recently_lost(context: DiagnosisContext) -> Iterator[Finding]:
 
 
 def _was_stopped(node: NodeEvidence | None, at: float) -> bool:
-    """True if corosync shut down cleanly at about that time. Its leave message can be lost if all nodes restart."""
+    """True if corosync on the node shut down cleanly at about the time `at`.
+
+    The other nodes may still log a failure, because the leave message can be lost if all nodes restart.
+    """
     return node is not None and any(
         abs(at - logged_at(line) + node.clock_offset) < _DETECTION_TIME and matches_entry(line, "exiting-normally")
         for line in node.journal
@@ -317,7 +320,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
 def _departures(
     context: DiagnosisContext, events: Callable[[Sequence[str]], Iterable[tuple[str, set[str]]]]
 ) -> dict[str, tuple[str, list[float]]]:
-    """For each node that left the cluster, return the peer that logged this most often and the departure times.
+    """For each node that left the cluster, return the peer that logged the most departures, and their times.
 
     The times are by the local clock.
 
@@ -361,7 +364,7 @@ def _losses(lines: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
 
 
 def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
-    """True if a finding with one of these severities shows a membership change, and all errors are transient."""
+    """True if a finding of one of the given severities shows a membership change, and all errors are transient."""
     changes = (SETTLING, VIEWS_DISAGREE)
     return any(finding.code in changes and finding.severity in severities for finding in findings) and all(
         finding.code in TRANSIENT_CODES for finding in findings if finding.severity is Severity.ERROR
@@ -369,9 +372,10 @@ def is_settling(findings: Sequence[Finding], *severities: Severity) -> bool:
 
 
 def with_quorum_loss(context: DiagnosisContext, findings: Sequence[Finding]) -> list[Finding]:
-    """Add the loss of quorum to the first persistent error, or put `majority-lost` first if there is none.
+    """Return the findings with the loss of quorum mentioned in the first persistent error.
 
-    If unreachable nodes might have quorum, `quorum-unknown` is appended instead.
+    If there is no persistent error, a `majority-lost` finding is inserted first. If unreachable nodes might have
+    quorum, `quorum-unknown` is appended instead.
     """
     running = [node for node in context.nodes if node.is_running]
     unknown = [finding for finding in context.ring.findings if finding.code == QUORUM_UNKNOWN]
@@ -391,7 +395,7 @@ def with_quorum_loss(context: DiagnosisContext, findings: Sequence[Finding]) -> 
 
 
 def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> Iterator[Finding]:
-    """`waits-for-all`: nodes have enough votes, but get quorum only after they have seen all other nodes."""
+    """`waits-for-all`: the running nodes have enough votes, but wait_for_all withholds quorum until all nodes join."""
     waiting = [
         node
         for node in running

@@ -27,7 +27,7 @@ class ProbePath:
     port: int
     """The configured or proposed UDP port of the link."""
     probed_port: int
-    """The port that the probe uses. It differs from `port` if a program, such as corosync, is using that."""
+    """The UDP port that the probe uses. This differs from `port` if a program such as corosync is using `port`."""
     ends: tuple[Endpoint, ...]
     """The nodes' endpoints on this link."""
 
@@ -63,13 +63,13 @@ class EndObservation:
     state: EndState
     tool: ProbeTool = ProbeTool.NONE
     detail: str = ""
-    """Details of the state, such as the program using the port or a connection error."""
+    """Details of the endpoint's state, such as the program that is using the port or a connection error."""
     interface_up: bool | None = None
     """True if the interface had a carrier after the probe. None if unknown."""
 
 
 class SendError(StrEnum):
-    """The reason why sending failed. The values are errno names."""
+    """The reason why a probe packet could not be sent. The values are errno names."""
 
     NONE = ""
     FILTERED = "EPERM"  # the sender's packet filter drops outgoing packets
@@ -87,7 +87,7 @@ class RoundTrips:
     minimum: float
     median: float
     p99: float
-    """The 99th percentile."""
+    """The 99th percentile of the round-trip times, in ms."""
     jitter: float
     """Mean difference between consecutive round-trip times."""
 
@@ -105,19 +105,19 @@ class PairObservation:
     port: int
     """The UDP port of the link, as in `ProbePath.port`."""
     sent: int = 0
-    """Packets accepted by the sender's kernel."""
+    """Number of probe packets that the sender's kernel accepted."""
     arrived: int = 0
-    """Distinct packets received."""
+    """Number of distinct probe packets received."""
     duplicates: int = 0
-    """Packets received more than once."""
+    """Number of probe packets received more than once."""
     reordered: int = 0
-    """Packets received out of order."""
+    """Number of probe packets received out of order."""
     milliseconds: RoundTrips | None = None
     """Round-trip times, or None if no reply was received."""
     largest: int | None = None
     """Size in bytes of the largest IP packet that arrived unfragmented. None if not determined."""
     wanted: int | None = None
-    """Size in bytes of the largest IP packet that both MTUs allow. None if unknown."""
+    """Size in bytes of the largest IP packet that the MTUs of both interfaces allow. None if unknown."""
     error: SendError = SendError.NONE
     """Why packets were not sent or were rejected."""
     rejected_by: str = ""
@@ -125,7 +125,7 @@ class PairObservation:
     source: str = ""
     """The packets' source address, if it differs from the sender's address on this link."""
     ring_connected: bool | None = None
-    """True if corosync on both nodes reports this link as connected. None unless both report a status."""
+    """Whether corosync on both nodes reports this link as connected. None if either node reports no link status."""
 
     @property
     def loss(self) -> float:
@@ -134,7 +134,7 @@ class PairObservation:
 
     @property
     def is_limited(self) -> bool:
-        """True if packets that both MTUs allow are known not to arrive.
+        """True if large packets are known to be lost although they fit the MTUs of both interfaces.
 
         Each size is tried 6 times, so the result is unreliable if general loss is 30% or more.
         """
@@ -155,7 +155,7 @@ class Observations:
     """Everything that one probe observed."""
 
     paths: tuple[ProbePath, ...]
-    """The paths, which were probed simultaneously."""
+    """The links and ports that were probed, all simultaneously."""
     ends: tuple[EndObservation, ...]
     """One observation for each endpoint of each path."""
     pairs: tuple[PairObservation, ...]
@@ -169,7 +169,7 @@ class Observations:
 
 
 def proposed_paths(links: Sequence[LinkProposal], *, grammar: int = DEFAULT_RELEASE.grammar) -> tuple[ProbePath, ...]:
-    """Return the paths for these links, starting with link 0, with the ports that a new configuration would use."""
+    """Return the probe paths for these links, numbered from 0, with the ports that a new configuration would use."""
     ports = [new_ring_port(number, grammar) for number in range(len(links))]
     return tuple(
         ProbePath(number, port, port, link.endpoints)
@@ -180,7 +180,7 @@ def proposed_paths(links: Sequence[LinkProposal], *, grammar: int = DEFAULT_RELE
 def configured_paths(
     conf: ConfSummary, facts: Mapping[str, NodeFacts], proposals: Sequence[LinkProposal] = ()
 ) -> tuple[ProbePath, ...]:
-    """Return the paths of a configuration, skipping nodes and addresses that are not in `facts`.
+    """Return the probe paths for a corosync.conf, skipping nodes and addresses that are not in `facts`.
 
     `proposals` are the nodes' networks. They are needed for corosync 1.x files that specify only `bindnetaddr`.
     """
@@ -201,7 +201,7 @@ def configured_paths(
 
 
 def on_free_ports(paths: Sequence[ProbePath], facts: Mapping[str, NodeFacts]) -> tuple[ProbePath, ...]:
-    """Return the paths, moving the probe to the next port that is free on all nodes if a cluster port is in use."""
+    """Return the probe paths, replacing each port that is in use with the next port that is free on all nodes."""
     taken = {use.port for node in facts.values() for use in node.ports if use.protocol == "udp"}
     free = (port for port in count(max([path.port for path in paths], default=0) + 1) if port not in taken)
     return tuple(replace(path, probed_port=next(free)) if path.port in taken else path for path in paths)

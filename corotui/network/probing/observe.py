@@ -49,7 +49,7 @@ from corotui.ssh.remote_script import RemoteScript, read_script, reading_command
 from corotui.ssh.shell import LineSession, Shell
 
 SENDING_SECONDS = 0.8
-"""How long the nodes send the packets that are counted."""
+"""The number of seconds for which the nodes send the probe packets that are counted."""
 _MAX_PACKETS = 250  # per peer and path
 _MIN_PACKETS = 100
 _BUDGET = 4000  # total packets per node, unless that leaves fewer than _MIN_PACKETS per peer
@@ -67,7 +67,7 @@ def start_command() -> str:
 
 
 def shell_part() -> str:
-    """Return the shell script that the remote command reads first."""
+    """Return the shell script that starts the probe on a node by choosing an interpreter."""
     return f"{with_functions(_text('node_part.sh'))}\n#end"
 
 
@@ -102,26 +102,26 @@ def settings(node: str, paths: Sequence[ProbePath], nonce: str, qnetd: QnetdServ
 
 
 def payload(one: Endpoint, other: Endpoint) -> int:
-    """Return the UDP payload size that fills a packet of the smaller MTU, or 0 if neither MTU is known."""
+    """Return the UDP payload size that fills a packet at the smaller of two endpoints' MTUs; 0 if neither is known."""
     mtus = [end.mtu for end in (one, other) if end.mtu is not None]
     return min(max(min(mtus), _MIN_MTU) - HEADERS[one.address.version], _MAX_PAYLOAD) if mtus else 0
 
 
 Key = tuple[int, int]
-"""The index of a path, and the index of the peer among its endpoints."""
+"""Identifies a probed peer by the index of the path and the index of the peer among the path's endpoints."""
 
 
 class Sent(NamedTuple):
     """A node's report of what it sent to one peer."""
 
     packets: int = 0
-    """Small packets accepted by the kernel."""
+    """Number of small probe packets that the kernel accepted."""
     error: SendError = SendError.NONE
-    """Why other packets could not be sent."""
+    """The reason why some probe packets could not be sent."""
     rejected_by: str = ""
     """Address of the host that replied with an ICMP error, or ""."""
     largest: int = 0
-    """Payload size of the largest packet that arrived, or 0 if the search did not finish."""
+    """Payload size of the largest packet that arrived, or 0 if the search for that size did not finish."""
 
 
 class Received(NamedTuple):
@@ -130,22 +130,22 @@ class Received(NamedTuple):
     arrived: int = 0
     """Number of distinct small packets received."""
     duplicates: int = 0
-    """Packets received more than once."""
+    """Number of probe packets received more than once."""
     reordered: int = 0
-    """Packets received out of order."""
+    """Number of probe packets received out of order."""
     source: str = ""
     """The packets' source address, or "" if none arrived."""
 
 
 @dataclass(slots=True)
 class NodeResult:
-    """Everything that one node reported."""
+    """Everything that one node reported during a probe."""
 
     tool: ProbeTool = ProbeTool.NONE
     late: bool = False
     """True if the node was not ready when the probe started."""
     failure: str = ""
-    """Why the node did not take part or stopped early, or ""."""
+    """Why the node did not take part in the probe or stopped early; empty if the node completed the probe."""
     ends: dict[int, tuple[EndState, str]] = field(default_factory=dict)
     """The state of the node's endpoint and its details, by path index."""
     sent: dict[Key, Sent] = field(default_factory=dict)
@@ -159,7 +159,7 @@ class NodeResult:
     carrier: dict[int, bool] = field(default_factory=dict)
     """Whether the interface had a carrier after the probe, by path index."""
     size: int = 0
-    """Number of characters read so far, including line endings."""
+    """Number of characters of the node's output read so far, including line endings."""
 
     def end(self, path: int) -> tuple[EndState, str]:
         """Return the state of the node's endpoint on a path, and its details."""
@@ -202,9 +202,9 @@ class NodeResult:
 _RING_LINK = re.compile(r"\((\S+)->(\S+)\)\s+enabled\s+(connected|disconnected)\b")
 
 STEPS = ("listen", "send", "count")
-"""The steps that each node performs, in order."""
+"""The steps that each node performs during a probe, in order."""
 TIMEOUT = 20.0
-"""Seconds to wait after the first node is ready before starting without the remaining nodes."""
+"""Seconds to wait after the first node is ready before starting the probe without the remaining nodes."""
 _RESPONSE_TIMEOUT = 60.0  # seconds per response; even under load, the slowest takes only a few
 _MAX_OUTPUT_BYTES = 1 << 20  # total per node
 
@@ -277,7 +277,7 @@ class _Probe:
             await self._leave(late)
 
     async def _leave(self, node: str) -> None:
-        """Stop waiting for this node."""
+        """Remove a node from the probe, so that the other nodes no longer wait for it."""
         async with self._change:
             self._awaited.discard(node)
             self._change.notify_all()
@@ -320,7 +320,7 @@ class _Probe:
         self._report_step(node, 3)
 
     def _report_step(self, node: str, step: int) -> None:
-        """Report that a node has finished the previous step and started this one."""
+        """Report that a node has finished the previous step of the probe and started `step`."""
         if step > 0:
             self._report(StepChanged(step=STEPS[step - 1], state=ProgressState.DONE, node=node))
         if step < len(STEPS):
@@ -388,7 +388,7 @@ def _pair(path: ProbePath, number: int, one: int, other: int, results: dict[str,
 
 
 def _ring_connected(one: Endpoint, other: Endpoint, results: dict[str, NodeResult]) -> bool | None:
-    """Return whether corosync on both nodes reports their link as connected, or None unless both report it."""
+    """Return whether corosync on both nodes reports their link as connected; None if either reports no status."""
     here = str(one.address)
     there = str(other.address)
     states = (results[one.node].ring_links.get((here, there)), results[other.node].ring_links.get((there, here)))
@@ -397,12 +397,12 @@ def _ring_connected(one: Endpoint, other: Endpoint, results: dict[str, NodeResul
 
 @dataclass(frozen=True, slots=True)
 class SizeTrial:
-    """A large-packet test against one address."""
+    """A test of whether large packets reach one address."""
 
     address: str
     """IP address of the other node."""
     port: int
-    """A UDP port that is unused on that node."""
+    """A UDP port that is unused on the receiving node."""
     size: int
     """Payload size in bytes, excluding the UDP and IP headers."""
 

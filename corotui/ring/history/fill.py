@@ -34,7 +34,7 @@ from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_of
 from corotui.ssh.shell import Shell
 
 LONGEST = 7 * 24 * 3600
-"""How far back journals are read, in seconds."""
+"""How far back the nodes' journals are read to reconstruct a monitoring gap, in seconds."""
 _MAX_LINES = 3_000  # the number of most recent lines that are read from each node
 _LINE = re.compile(r"([0-9]{1,12}\.[0-9]{1,9}) \S+ [^:]+: +(.*)", re.ASCII)
 
@@ -55,7 +55,7 @@ section journal journal "$2"
 
 
 async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[LoggedLine, ...]]:
-    """Return the cluster-related lines since `since`, oldest first, for each node with a readable journal."""
+    """Return the cluster-related journal lines since `since`, oldest first, for each node with a readable journal."""
 
     async def fetch_journal(shell: Shell) -> tuple[LoggedLine, ...] | None:
         age = min(LONGEST, int(time.time() - since) + 1)
@@ -89,7 +89,7 @@ _MAX_ATTEMPTS: Final = 30
 async def fill_last_gap(
     shells: Shells, directory: Directory, expected: ExpectedRing, since: float
 ) -> tuple[RingEvent, ...]:
-    """Store and return the events of the gap before the watch that began at `since`.
+    """Reconstruct, store and return the events of the gap that ended when monitoring resumed at `since`.
 
     The result is empty if there was no gap or no journal is readable. In that case the history has only the differences
     between the states before and after the gap.
@@ -108,9 +108,9 @@ async def fill_last_gap(
 
 
 def _gap_before(directory: Directory, since: float) -> tuple[Gap, Ring] | None:
-    """Return the gap before the watch that began at `since`, and the last cluster state before that gap.
+    """Return the gap that ended when monitoring resumed at `since`, and the last cluster state before the gap.
 
-    Return None until that watch has written to the history, or if the cluster was never monitored before.
+    Return None until monitoring has written to the history, or if the cluster was never monitored before.
     """
     if not history_path(directory).exists():
         return None

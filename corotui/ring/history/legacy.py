@@ -53,8 +53,8 @@ def legacy_event(
 ) -> RingEvent:
     """Return the event for a history row without a kind.
 
-    The event keeps the stored wording. Its fields are those that identify it, without durations and measurements. A
-    sentence that is not recognized has the kind UNKNOWN.
+    The event keeps the stored wording. Only the fields that identify the event are set; durations and measurements are
+    not. A sentence that is not recognized has the kind UNKNOWN.
     """
     sources = (source for source, mark in RELEASED_SOURCES.items() if detail.endswith(mark))
     kind, fields = _parse(text)

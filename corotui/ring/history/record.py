@@ -33,9 +33,9 @@ from corotui.ring.model import Ring, RingEvent
 LONGEST_PAUSE: Final = 3.0
 """Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""
 SAMPLE_INTERVAL: Final = 0.7
-"""Minimum seconds between two samples while nothing changes.
+"""Minimum seconds between two stored samples while the cluster state does not change.
 
-A watch that polls once a second therefore stores every state. A killed process loses at most this much history.
+Monitoring that polls once a second therefore stores every state. A killed process loses at most this much history.
 """
 _MAX_PENDING = 5_000  # states and events that are queued while the disk is full
 
@@ -55,7 +55,7 @@ def longest_pause(interval: float) -> float:
 async def recording(
     directory: Directory, expected: ExpectedRing, *, interval: float, report: EventSink
 ) -> AsyncIterator[Callable[[Ring | RingEvent], None]]:
-    """Yield a function that queues each state and event of a watch. Pending items are written on exit.
+    """Yield a function that queues cluster states and events for the history. Pending items are written on exit.
 
     `interval` is the number of seconds between two states. If the history cannot be written, `report` receives a Note
     and the watch continues.
@@ -76,7 +76,7 @@ async def recording(
 
 
 class _Recorder:
-    """Queues states and events, and runs one write at a time."""
+    """Queues cluster states and events, and writes them to the history one transaction at a time."""
 
     def __init__(self, directory: Directory, expected: ExpectedRing, interval: float, report: EventSink) -> None:
         self._loop = asyncio.get_running_loop()
@@ -97,7 +97,7 @@ class _Recorder:
         self._kept_at = 0.0  # time of the last state that was written or queued
 
     def add(self, change: Ring | RingEvent) -> None:
-        """Queue a state or an event. One state per second is kept, plus every state that produced an event."""
+        """Queue a cluster state or an event. One state per second is kept, plus every state that produced an event."""
         if isinstance(change, RingEvent):
             self._keep_ring()
             self._pending.append((change.at, change))
@@ -119,12 +119,12 @@ class _Recorder:
         self._wake.set()
 
     def close(self) -> None:
-        """Make `run` write the pending items and return."""
+        """Make `run` write the queued states and events to the history and return."""
         self._is_closed = True
         self._wake.set()
 
     async def run(self) -> None:
-        """Write queued items until closed."""
+        """Write the queued states and events to the history until `close` is called."""
         is_last = False
         while not is_last:
             await self._wake.wait()
@@ -157,7 +157,7 @@ class _Recorder:
             os.close(self._lock)
 
     def _write(self, watched: Watched, changes: Sequence[Seen]) -> bool:
-        """Write all items in one transaction. Return False if another corotui process is recording."""
+        """Write states and events to the history in one transaction. Return False if another process is recording."""
         if self._history is None:
             self._history = RingHistory(self._directory, self._report_from_thread)
         samples = [make_sample(change, self._expected, at) for at, change in changes if isinstance(change, Ring)]
@@ -180,7 +180,7 @@ class _Recorder:
         return True
 
     def _changes_before(self, first: RingSample, since: float) -> Sequence[RingEvent]:
-        """Return the changes between the end of the previous monitoring period and the start of this one at `since`."""
+        """Return the cluster changes between the last monitoring period and the one that began at `since`."""
         assert self._history is not None
         last = self._history.sample_at(first.at)
         if last is None or last.at >= since:

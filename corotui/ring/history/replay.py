@@ -22,9 +22,9 @@ _SETTLED: Final = 1.5
 _LONGEST: Final = 6.0
 """The maximum time span of a group of log lines that are replayed together, in seconds."""
 _LONGEST_STOP: Final = 30.0
-"""The maximum seconds from the first line of a clean shutdown until the other nodes log the new membership."""
+"""The maximum time in seconds from the first log line of a clean shutdown until peers log the new membership."""
 _MAX_LINES: Final = 10_000
-"""The number of most recent lines that are replayed, for all nodes together."""
+"""The maximum number of journal lines that are replayed, for all nodes together. The newest lines are used."""
 _MEMBERS = re.compile(r"\[QUORUM\] Members\[(\d{1,4})\]: ([\d ]+)", re.ASCII)
 _FORMED = re.compile(r"A new membership \(([\w.:/]{1,60})\) was formed", re.ASCII)
 _LINK = re.compile(r"host: (\d{1,10}) link: (\d) is (up|down)", re.ASCII)
@@ -48,7 +48,7 @@ class _Step:
 def replay(
     before: Ring, journals: Mapping[str, Iterable[LoggedLine]], expected: ExpectedRing, until: float
 ) -> tuple[tuple[RingEvent, ...], Ring]:
-    """Return the events up to the time `until`, and the cluster state after them.
+    """Replay the journals up to the time `until`, and return the events and the resulting cluster state.
 
     `before` is the last observed state. Nodes without a journal count as unreachable all the time.
     """
@@ -100,7 +100,7 @@ def _steps(lines: Iterable[LoggedLine]) -> list[_Step]:
 
 
 def _groups(steps: Iterable[_Step]) -> Iterator[list[_Step]]:
-    """Yield the steps in groups that are close in time. Links and nodes are evaluated at the end of each group."""
+    """Yield the replay steps in groups that are close in time. Links and nodes are evaluated after each group."""
     group: list[_Step] = []
     for step in steps:
         if group and (step.at - group[-1].at > _SETTLED or step.at - group[0].at > _LONGEST):
@@ -129,7 +129,7 @@ def _phases(group: Sequence[_Step]) -> list[list[_Step]]:
 
 
 def _without_orderly_stops(events: Sequence[RingEvent]) -> Iterator[RingEvent]:
-    """Yield the events, omitting a daemon's stop and start if the other nodes have logged that it left."""
+    """Yield the events, omitting the stop and start of corosync on a node if its peers logged that the node left."""
     departures = [event for event in events if event.kind is EventKind.NODE_LEFT]
     leaving: set[str | None] = set()
     for event in events:

@@ -48,9 +48,9 @@ class RingSample:
     at: float
     """The time of the sample, in Unix seconds by this machine's clock."""
     state: Mapping[str, Any]  # Any: JSON
-    """The expected state and the views of the nodes, without their metrics."""
+    """The expected cluster state and the view of each node, excluding the metrics."""
     state_id: int
-    """Hash of the state: equal states have the same hash."""
+    """A hash of the cluster state. Equal states have the same hash."""
     figures: Sequence[Any]  # Any: JSON
     """The metrics of each node: report age in seconds, retransmits, lost tokens, and link latency, failures and loss.
 
@@ -114,7 +114,7 @@ class Watched:
     ended: float
     """The time of the last observation, in Unix seconds."""
     until: float = 0.0
-    """The time by which the next entry is due, in Unix seconds. If none is written by then, monitoring has ended."""
+    """The deadline for the next history entry, in Unix seconds. If none is written by then, monitoring has ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,9 +190,9 @@ Among samples older than `age`, one per step and every state change are kept.
 All samples of the last hour are kept, one per second.
 """
 MAX_SIZE: Final = 256 << 20
-"""The size limit in bytes. If the file is larger, the oldest samples are removed regardless of their age."""
+"""The size limit of history.db in bytes. Above it, the oldest samples are removed regardless of their age."""
 MAX_EVENTS: Final = 500_000
-"""The number of most recent events that are kept. They take about 70 MB."""
+"""The maximum number of events in the history. This many events take about 70 MB."""
 _TABLES = {
     "ring": (
         """
@@ -254,9 +254,9 @@ class HistoryEntry:
 
 
 class HistoryReader:
-    """A connection to the history of a directory. Close it, or use it as a context manager.
+    """A connection for reading the history of a cluster directory. Close it, or use it as a context manager.
 
-    Any thread may use it, one at a time.
+    Any thread may use the connection, but only one thread at a time.
     """
 
     def __init__(self, database: StateDatabase) -> None:
@@ -292,7 +292,7 @@ class HistoryReader:
         return tuple(self.events(row[0] if row else 0.0, until))[-most:]
 
     def next_change(self, at: float, *, back: bool) -> float | None:
-        """Return the time of the first event after `at`, or of the last event before it if `back`; otherwise None."""
+        """Return the time of the event after `at` (before `at` if `back` is true), or None if there is no event."""
         query = "SELECT max(at) FROM event WHERE at < ?" if back else "SELECT min(at) FROM event WHERE at > ?"
         found: float | None = self._database.execute(query, (at,)).fetchone()[0]
         return found
@@ -308,7 +308,7 @@ class HistoryReader:
         return tuple(Watched(*row) for row in rows)
 
     def sample_at(self, at: float) -> RingSample | None:
-        """Return the last sample at or before a time, None if all samples are newer."""
+        """Return the last sample at or before the given time, or None if all samples are newer."""
         row = self._database.execute(
             "SELECT sample.at, state.state, state.id, figures FROM sample JOIN state ON state.id = sample.state"
             " WHERE sample.at <= ? ORDER BY sample.at DESC LIMIT 1",
@@ -376,7 +376,10 @@ class RingHistory(HistoryReader):
                 )
 
     def fill_gap(self, gap: Gap, events: Iterable[RingEvent]) -> bool:
-        """Replace the inferred events of a gap. Return False if the gap already has events from the journals."""
+        """Replace the inferred events of a monitoring gap with `events`, which were reconstructed from the journals.
+
+        Returns False if the gap already has events from the journals.
+        """
         until = (gap.ended or 0.0) + SAME_EVENT
         with self._database as database:
             database.execute("BEGIN IMMEDIATE")
@@ -410,7 +413,10 @@ class RingHistory(HistoryReader):
         self._next_cleanup = now + _CLEANUP_INTERVAL
 
     def _thin(self, age: int, step: int, now: float) -> None:
-        """Remove samples older than `age` seconds, except the first of each `step` (ms) and of each new state."""
+        """Thin out samples older than `age` seconds.
+
+        The first sample in each interval of `step` ms and the first sample of each new state are kept.
+        """
         self._database.execute(
             "DELETE FROM sample WHERE at IN (SELECT at FROM"
             " (SELECT at, state, lag(at) OVER by_time AS last, lag(state) OVER by_time AS state_before FROM sample"
@@ -456,9 +462,9 @@ _EVENTS: Final = 100
 METRIC_STEPS: Final = 24
 """The number of steps into which a period is divided for link metrics."""
 _MAX_SAMPLE_AGE: Final = 60.0
-"""The maximum seconds by which a sample may precede a step and still represent that step."""
+"""The maximum age in seconds of a sample that is used for a time step of the link metrics."""
 LinkMetrics = Mapping[tuple[int, str], Sequence[LinkView | None]]
-"""The link's state at the end of each step, by link number and peer; None for steps that were not monitored."""
+"""Each link's state at the end of each time step, by link number and peer; None for unmonitored steps."""
 _SPAN: Final = 24 * 3600
 """The length of a timeline, in seconds."""
 CELLS: Final = 288
@@ -484,7 +490,7 @@ class PastRing:
     """The cluster state at a past point in time."""
 
     at: float
-    """The requested time, in Unix seconds."""
+    """The time for which the cluster state was requested, in Unix seconds."""
     seen_at: float
     """The time of the last observation at or before `at`, in Unix seconds."""
     ring: Ring
@@ -497,14 +503,14 @@ class PastRing:
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A past cluster state with its surrounding timeline."""
+    """A past cluster state, with the timeline of events around that time."""
 
     past: PastRing
     line: TimeLine
 
 
 def load_moment(directory: Directory, at: float, now: float, *, changes: int = 0) -> Moment | None:
-    """Return the cluster state at a past time; None if it predates the history or there is no such event.
+    """Return the cluster state at a past time; None if the history lacks that time or the requested event.
 
     `changes` selects the time: -1 for the last event before `at`, 1 for the next event after it, 0 for `at` itself.
     Raises the errors of `read_history`.
