@@ -17,7 +17,7 @@ from corotui.cluster.model import name_fault
 from corotui.errors import FileError, UsageError
 
 Candidate = tuple[str, str]
-"""A completion and its description. ":file" and ":directory" tell the shell to complete paths itself."""
+"""A shell completion and its description. The values ":file" and ":directory" make the shell complete paths itself."""
 SHELLS = ("bash", "zsh", "fish")
 DIRECTORY: Candidate = (":directory", "")
 

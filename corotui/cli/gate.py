@@ -26,16 +26,19 @@ PROCEED = "Run this plan?"
 
 @dataclass(frozen=True)
 class Change(Generic[P]):
-    """A plan that a command has made and printed."""
+    """A planned change to the cluster, which a command has printed and which is awaiting approval."""
 
     plan: P
     execute: Callable[[Approved[P]], Awaitable[Outcome]]
     question: str = PROCEED
     """The confirmation prompt, or "" if the plan changes nothing."""
     inherited: Overrides = NO_OVERRIDES
-    """Overrides that were approved earlier and still apply."""
+    """The safety checks that the operator has already overridden, and that remain overridden for this plan."""
     needs_yes: bool = True
-    """False if the plan may run without a terminal and without --yes, because it continues an approved change."""
+    """True if the plan requires --yes when there is no terminal.
+
+    False for a plan that continues a change that the operator has already approved.
+    """
 
 
 class DryRunEnded(Exception):
@@ -55,7 +58,7 @@ class Gate:
 
     @property
     def interrupted(self) -> bool:
-        """True if a signal has requested a stop."""
+        """True if the process has received a signal to stop the command."""
         return any(check() for check in self._signal_checks)
 
     @property
@@ -67,8 +70,9 @@ class Gate:
     async def run(self, prepare: Callable[[], Awaitable[Change[P]]]) -> Outcome:
         """Plan a change with `prepare`, have it approved, and run it.
 
-        If the plan is out of date by then, start again with a new plan; without a prompt, raise PlanChangedError.
-        Before the first plan runs, a signal ends the command immediately. Afterwards it stops the work at a safe point.
+        If the plan is out of date when it is approved, start again with a new plan; without a prompt, raise
+        PlanChangedError. Before the first plan runs, a signal ends the command immediately. Afterwards it stops the
+        work at a safe point.
         """
         while True:
             change = await prepare()

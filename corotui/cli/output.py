@@ -29,7 +29,7 @@ from corotui.errors import CorotuiError
 from corotui.ssh.prompts import Secret, overwrite
 
 VERSION = 1
-"""The "schema" value of every JSON document. It increases when a key is removed."""
+"""The "schema" value of every JSON document. It increases when a JSON key is removed."""
 
 
 class OutputError(OSError):
@@ -50,7 +50,7 @@ class Output:
         self.prompts_cancelled = False
         """True after a stop request: the active prompt and all later prompts end as if the input were closed.
 
-        A rollback uses the passwords that were already entered. If it needs another, `corotui recover` prompts for it.
+        A rollback uses the passwords that were already entered. `corotui recover` prompts for any other password.
         """
         self.ignore_write_errors = False
         """True if write errors from a lost terminal or closed pipe are ignored, so that they cannot abort a change."""

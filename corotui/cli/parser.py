@@ -17,7 +17,7 @@ CURSOR = "\0"
 
 
 class CursorReached(Exception):
-    """Raised when the parser reaches the argument that CURSOR belongs to."""
+    """Raised during shell completion when the parser reaches the argument that is being completed."""
 
     def __init__(self, argument: argparse.Action) -> None:
         super().__init__()
@@ -29,7 +29,7 @@ class Help:
     """The documentation of a command or subcommand."""
 
     summary: str
-    """One line in the imperative, without a final period."""
+    """A one-line summary of the command, in the imperative and without a final period."""
     description: str
     examples: Mapping[str, str]
     """Maps each example command line to a description of what it does."""
@@ -59,7 +59,7 @@ def _wrap(text: str, width: int) -> list[str]:
 
 
 class Parser(argparse.ArgumentParser):
-    """An ArgumentParser whose messages can safely quote any argument. Subparsers have the same class.
+    """An ArgumentParser whose error messages can safely quote untrusted arguments. Subparsers have the same class.
 
     Every parser with --help also has --json and --quiet, which may appear before or after a subcommand.
     """
@@ -135,7 +135,10 @@ class Parser(argparse.ArgumentParser):
 
 
 def subcommands(action: argparse.Action) -> Mapping[str, Parser]:
-    """Return the parsers of the subcommands that this argument selects. The result is empty for other arguments."""
+    """Return the parsers of the subcommands that an argument selects.
+
+    The result is empty if the argument does not select a subcommand.
+    """
     return action.choices if isinstance(action.choices, dict) else {}
 
 

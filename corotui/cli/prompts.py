@@ -12,7 +12,7 @@ from corotui.ssh.prompts import Secret, SudoAnswer
 
 
 async def confirm(out: Output, question: str, *, yes: bool, refusal: str) -> None:
-    """Prompt for confirmation unless `yes` is set. Raises RefusedError with `refusal` if it is not given.
+    """Prompt for confirmation unless `yes` is set. Raises RefusedError with `refusal` if the operator does not confirm.
 
     There is no prompt with --json, because the plan goes to a program and the operator has not seen it.
     """

@@ -12,7 +12,11 @@ from corotui.ring.model import DeviceView, NodeView, event_schema
 
 
 def load_schemas() -> dict[str, Any]:  # Any: JSON
-    """Return the documents of each command ("verbs"), their schemas ("documents") and the shared objects ("$defs")."""
+    """Return the JSON Schemas of all --json output.
+
+    "verbs" lists the JSON documents that each command prints, "documents" holds the schema of each document, and
+    "$defs" holds the shared definitions.
+    """
     known: dict[str, Any] = json.loads(Path(__file__).with_name("schemas.json").read_text(encoding="utf-8"))
     known["$defs"]["NodeView"] = json_schema(NodeView)
     known["$defs"]["DeviceView"] = json_schema(DeviceView)

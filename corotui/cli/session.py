@@ -61,7 +61,7 @@ async def open_workflow(
 
 
 def print_note(out: Output, event: Event) -> None:
-    """Print the event if it is a Note."""
+    """Print the message of a Note event. Other events are ignored."""
     if isinstance(event, Note):
         out.info(f"{event.node}: {event.text}" if event.node else event.text)
 
@@ -103,7 +103,7 @@ class StepReporter:
         self._written: set[str] = set()
 
     def event(self, event: Event) -> None:
-        """Handle one event. This method is an EventSink."""
+        """Record or print one workflow event. This method can be used as an EventSink."""
         if self._out.json:
             self._out.event(event)
             return
@@ -129,7 +129,7 @@ class StepReporter:
             self._out.show_status(f"  {text} ..." if text else "")
 
     def close(self) -> None:
-        """Print all steps that have not been printed yet."""
+        """Print the results of all workflow steps that have not been printed yet."""
         for step in list(self._steps):
             self._write(step)
         self._out.show_status("")

@@ -1,4 +1,4 @@
-"""Collect the diagnostics of a file: errors that corosync rejects, and problems that it silently accepts."""
+"""Collect the diagnostics of corosync.conf: errors that corosync rejects, and problems that it silently accepts."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ _RESTATES = {
     "address-is-name": ("node-address",),
     "bindnet-address": ("node-address",),
 }
-"""Maps a lint code to the codes of the daemon errors that make it redundant if they are on the same line."""
+"""Maps each lint code to the codes of daemon errors that report the same problem.
+
+The lint diagnostic is redundant if one of those errors is on the same line.
+"""
 _LINTS = (
     names_and_values.lint_names,
     names_and_values.lint_values,
@@ -65,7 +68,7 @@ _LINTS = (
 def check(
     document: Document, *, release: Version = DEFAULT_RELEASE, environment: Environment = NO_ENVIRONMENT
 ) -> tuple[Diagnostic, ...]:
-    """Return the diagnostics in file order. Never raises, for any input.
+    """Return the diagnostics of corosync.conf in file order. Never raises, for any input.
 
     `environment` describes the hosts and the network. Without it, checks that depend on a host are skipped.
     """
@@ -146,7 +149,10 @@ def _lint(document: Document, release: Version, environment: Environment) -> lis
 def _find(
     document: Document, release: Version, environment: Environment, refused: list[Diagnostic]
 ) -> list[Diagnostic]:
-    """Return the daemon errors and lint diagnostics. File-wide damage is not included."""
+    """Return the daemon errors and lint diagnostics of corosync.conf.
+
+    Damage that affects the whole file, such as a wrong encoding, is not included.
+    """
     linted = _lint(document, release, environment)
     if any(item.code == "link-count" and item.stage == "start" for item in linted):
         # The lint reports each affected node. The daemon's own messages cover only one node and are misleading.
@@ -188,7 +194,7 @@ def _without_consequences(
 
 
 def diagnose_damage(document: Document, release: Version, stage: Stage) -> Diagnostic | None:
-    """Return one diagnostic for all file-wide damage, or None if the file is undamaged.
+    """Return one diagnostic for all damage that affects the whole corosync.conf, or None if the file is undamaged.
 
     `stage` is the stage at which corosync rejects the file, or "wrong" if corosync accepts it.
     """
@@ -266,7 +272,7 @@ def _sorted(found: list[Diagnostic]) -> tuple[Diagnostic, ...]:
 
 
 def refusals(document: Document, release: Version, host: Host | None = None) -> list[Diagnostic]:
-    """Return a diagnostic for each error that this release reports while parsing or starting."""
+    """Return a diagnostic for each error that the given corosync release reports while parsing or starting."""
     predicted = predict_errors(document, release, host)
     started = (*predicted.test_errors, *predicted.startup_errors)
     return [to_diagnostic(document, error, "parser", release) for error in predicted.parse_errors] + [
@@ -313,7 +319,7 @@ def _truncate(text: str) -> str:
 
 
 def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix | None:
-    """Return the fix for a line that the daemon rejects, or None if there is no certain fix."""
+    """Return the fix for a line that corosync rejects, or None if no fix is known to be correct."""
     match code:
         case _ if "fix" in _CODE_INFO[code]:
             return remove_line(line)
@@ -363,7 +369,7 @@ _QUANTITY = re.compile(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECAS
 
 
 def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | None:
-    """Return a fix that sets the intended value, or None if that value is uncertain."""
+    """Return a fix that replaces an invalid value with the intended value, or None if the intended value is unknown."""
     known = [option for option in options.find_by_name(line.key) if option.is_known(release)]
     word = line.value.lower()
     values = ["1", "0"] if is_number else [value for option in known for value in option.values_in(release)]

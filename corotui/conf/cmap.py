@@ -31,7 +31,7 @@ _INVALID_ID: Final = 0xFFFFFFFF
 
 
 class CmapEntry(NamedTuple):
-    """A value in the map, with the line that set it."""
+    """A value in the cmap, with the line of corosync.conf that set the value."""
 
     value: str | int
     """The value, as an int if corosync stores it as a number."""
@@ -44,9 +44,9 @@ class DaemonError(NamedTuple):
     code: str
     """The diagnostic code."""
     text: str
-    """The daemon's message."""
+    """The error message that corosync prints."""
     line: int
-    """The line that causes the error, or 0."""
+    """The line of corosync.conf that causes the error, or 0 if no single line does."""
     exit_code: int = 8
 
     @property
@@ -56,33 +56,36 @@ class DaemonError(NamedTuple):
 
 
 class Cmap:
-    """The map of one file, and the errors that occurred while loading it."""
+    """The cmap that corosync builds from one corosync.conf, and the errors that occurred while loading the file."""
 
     __slots__ = ("duplicates", "entries", "errors", "node_count")
 
     def __init__(self, running: Mapping[str, str] = MappingProxyType({})) -> None:
-        """`running` holds initial values, as text, from the map of a running daemon."""
+        """Create a cmap. `running` holds initial values, as text, from the cmap of a running daemon."""
         self.entries = {key: CmapEntry(value, 0) for key, value in running.items()}
-        """Values by full key. The last assignment wins."""
+        """The values by full cmap key. If a key is set more than once, the last value is kept."""
         self.errors: list[DaemonError] = []
-        """Errors in the daemon's order. The daemon reports only the first one per run."""
+        """The errors, in the order in which corosync finds them. corosync itself reports only the first error."""
         self.duplicates: list[tuple[str, int, int]] = []
-        """Keys that were set twice, as (key, line of the overwritten value, line of the effective value)."""
+        """The cmap keys that were set twice, as (key, line of the overwritten value, line of the effective value)."""
         self.node_count = 0
         """Number of nodes in the nodelist."""
 
     def text(self, key: str) -> str | None:
-        """Return the string value of a key, or None if the key is missing or holds a number."""
+        """Return the string value of a cmap key, or None if the key is missing or holds a number."""
         entry = self.entries.get(key)
         return entry.value if entry is not None and isinstance(entry.value, str) else None
 
     def number(self, key: str, default: int = 0) -> int:
-        """Return the numeric value of a key. Like the daemon, use `default` if the key is missing or holds a string."""
+        """Return the numeric value of a cmap key.
+
+        Like corosync, use `default` if the key is missing or holds a string.
+        """
         entry = self.entries.get(key)
         return entry.value if entry is not None and isinstance(entry.value, int) else default
 
     def line(self, *keys: str) -> int:
-        """Return the line that set the first of these keys that exists, or 0."""
+        """Return the line number of the first cmap key in `keys` that is set, or 0 if none of them is set."""
         return next((self.entries[key].line for key in keys if key in self.entries), 0)
 
 
@@ -146,7 +149,7 @@ Earlier releases apply a section's rules to an unknown nested section too, inclu
 
 
 def load_map(lines: Iterable[ConfLine], release: Version) -> Cmap:
-    """Return the map that this corosync release builds from the lines."""
+    """Return the cmap that the given corosync release builds from the lines of corosync.conf."""
     loader = _Loader(release)
     number = 0
     for line in lines:
@@ -165,7 +168,7 @@ def load_map(lines: Iterable[ConfLine], release: Version) -> Cmap:
 
 
 class _Loader:
-    """Builds a map line by line.
+    """Builds a cmap line by line.
 
     `path` is the path of the current section. `rules` is the path of the section whose storage rules apply, or "".
     """
@@ -188,14 +191,14 @@ class _Loader:
         self.cmap.errors.append(DaemonError(code, text, line))
 
     def crash(self, line: int, *, is_double_free: bool = False) -> None:
-        """Record that the parser crashes."""
+        """Record an error that crashes corosync's parser."""
         if is_double_free:
             self.cmap.errors.append(DaemonError("crash", "free(): double free detected", line, SIGABRT_EXIT))
         else:
             self.cmap.errors.append(DaemonError("crash", "Segmentation fault", line, SIGSEGV_EXIT))
 
     def open_section(self, line: ConfLine) -> None:
-        """Handle an opening brace."""
+        """Start a section when the parser reads its opening brace."""
         name = line.key
         if self.release.grammar > 1:
             if len(self.path) + len(name) + 1 >= MAX_CMAP_KEY:
@@ -293,7 +296,10 @@ class _Loader:
         return option is not None and option.is_known(self.release)
 
     def _is_parsed(self, option: Option) -> bool:
-        """True if the parser validates the option. corosync 3 still validates some numbers that it does not use."""
+        """True if corosync's parser validates the option.
+
+        corosync 3 still validates some numeric options that it no longer uses.
+        """
         if option.is_known(self.release):
             return True
         if self.release.grammar < 3 or option.kind != "number":
@@ -303,7 +309,10 @@ class _Loader:
         return option.key in ("totem.nodeid", "totem.threads")
 
     def _typed(self, key: str, line: ConfLine) -> str | int | None:
-        """Return the stored form of a value. Record an error if it is invalid, and return None for a bad number."""
+        """Convert a value to the type in which corosync stores it.
+
+        An invalid value is recorded as an error. Return None for an invalid number.
+        """
         text = line.value
         option = options.find(key)
         if option is None or not option.strict or (option.kind != "number" and key not in _CHOICES):
@@ -372,7 +381,7 @@ class _Loader:
         self.deferred = []
 
     def _put(self, key: str, value: str | int, line: int) -> None:
-        """Store a value. An invalid key is an error in 3.x and is ignored in 2.x."""
+        """Store a value in the cmap. An invalid cmap key is an error in corosync 3.x and is ignored in 2.x."""
         entries = self.cmap.entries
         if self.release.grammar > 1 and not _KEY(key):
             if self.release.grammar >= 3:

@@ -25,10 +25,10 @@ QNETD_PORT: Final = 5403
 """TCP port of corosync-qnetd (corosync-qnetd(8))."""
 
 MIN_KEY_SIZE: Final = 128
-"""The minimum key size in bytes. corosync requires 1024 bits (exec/totemconfig.c)."""
+"""The minimum size of the authkey in bytes. corosync requires 1024 bits (exec/totemconfig.c)."""
 
 DEFAULT_RELEASE: Final = Version(3, 1, 7)
-"""The release to assume if the actual release is unknown. Current stable distributions ship it."""
+"""The corosync release to assume if the actual release is unknown. Current stable distributions ship this release."""
 
 MAX_NODES: Final = 384
 """The maximum cluster size. Vendors support 16 to 32 nodes.

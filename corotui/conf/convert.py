@@ -63,29 +63,36 @@ _NAME_NEEDED = (
 
 @dataclass(frozen=True, slots=True)
 class ConversionEntry:
-    """One entry of a conversion report."""
+    """One entry in the report of a conversion of corosync.conf to corosync 3."""
 
     what: str
-    """`"dropped"`, `"changed"`, `"added"`, `"kept"`, or `"refused"` for a line that corosync 3 still rejects."""
+    """What the conversion did with the option or section.
+
+    One of "dropped", "changed", "added", "kept" and "refused". "refused" marks a line that corosync 3 still rejects.
+    """
     text: str
-    """The option or section."""
+    """The option or section of corosync.conf that the report entry describes."""
     why: str
-    """The reason for the entry."""
+    """The reason why the option or section was dropped, changed, added, kept or refused."""
     line: int = 0
-    """The line in the old file, or 0 for added and refused entries."""
+    """The line number in the original corosync.conf, or 0 for an "added" or "refused" entry."""
 
 
 @dataclass(slots=True)
 class Conversion:
-    """The result of a conversion."""
+    """The result of converting corosync.conf for corosync 3."""
 
     document: Document
-    """The new file."""
+    """The converted corosync.conf."""
     report: list[ConversionEntry] = field(default_factory=list)
-    """The entries in the order of the old file, followed by the additions."""
+    """The conversion report's entries in the order of the original file, followed by entries for added options.
+    """
 
     def note(self, what: str, text: str | ConfLine, why: str) -> None:
-        """Add a report entry for a line or for another part of the file."""
+        """Add an entry to the conversion report.
+
+        `text` is a line of corosync.conf or a description of part of the file.
+        """
         if isinstance(text, str):
             self.report.append(ConversionEntry(what, text, why))
         else:
@@ -112,7 +119,7 @@ def find_refusals(document: Document, release: Version | None = None) -> tuple[D
 
 
 def _older_release(document: Document) -> Version:
-    """Return the release to assume for a file that predates corosync 3."""
+    """Return the corosync release to assume for a corosync.conf that was written for 1.x or 2.x."""
     return Version(2, 4, 6) if document.sections("nodelist") else Version(1, 4, 10)
 
 
@@ -199,7 +206,10 @@ def _option(line: ConfLine, key: str, out: Conversion, release: Version) -> Iter
 
 
 def _interface(document: Document, section: Section, out: Conversion) -> Iterator[TextEdit]:
-    """Yield edits that reduce an interface section to its port, or remove the section if it uses the default port."""
+    """Yield edits that remove everything but the port from an interface section.
+
+    The whole section is removed if it uses the default port.
+    """
     port = section.option("mcastport")
     ring = section.option("linknumber") or section.option("ringnumber")
     for line in section.options:

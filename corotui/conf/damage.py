@@ -23,24 +23,24 @@ from corotui.conf.version import Version
 
 
 class Damage(NamedTuple):
-    """Damage that affects the whole file."""
+    """Damage that affects the whole corosync.conf, such as a wrong encoding or line numbers copied with the text."""
 
     codes: tuple[str, ...]
     """One diagnostic code for each kind of damage."""
     text: str
-    """The whole text with the damage repaired."""
+    """The whole text of corosync.conf with the damage repaired."""
     is_refused: bool
     """True if corosync rejects the file because of the damage."""
 
 
 _ENCODINGS = ("utf-16", "byte-order-mark")
-"""The codes of encoding damage. These repairs are always applied, because the detection is certain."""
+"""The diagnostic codes for a wrong file encoding. Encodings are always repaired, because they are detected reliably."""
 _NEVER_INTENDED = ("odd-blank", "invisible", "quotes", "trailing-comment")
-"""Damage that corosync may accept as part of a name or value, but that is never intentional."""
+"""The kinds of copy-and-paste damage that corosync may accept in a name or value, but that are never intentional."""
 
 
 def find_damage(document: Document, release: Version, *, is_refused: bool) -> Damage | None:
-    """Return the file-wide damage, or None. `is_refused` is true if corosync rejects the file.
+    """Return the damage that affects the whole file, or None. `is_refused` is true if corosync rejects the file.
 
     A repair is kept only if it reduces the number of daemon errors. Repairs in `_NEVER_INTENDED` are also kept if that
     number stays the same.
@@ -146,7 +146,7 @@ def _with_braces(text: str) -> str:
 
 
 def _replace(pattern: str, new: str) -> Callable[[str], str]:
-    """Return a function that replaces a pattern outside comments."""
+    """Return a function that replaces each match of `pattern` with `new`, except in comment lines."""
     find = re.compile(f"(?m)^[ \t]*#.*|{pattern}")
     return partial(find.sub, lambda match: match[0] if match[0].lstrip()[:1] == "#" else match.expand(new))
 

@@ -18,7 +18,7 @@ class Severity(StrEnum):
     WARNING = "warning"
     """The cluster works, but problems are likely."""
     INFO = "info"
-    """For information only."""
+    """The diagnostic or finding is for information only."""
     OK = "ok"
     """The check passed. Diagnostics of a file never have this severity."""
 
@@ -39,12 +39,12 @@ Part = Literal["line", "key", "value"]
 
 @dataclass(frozen=True, slots=True)
 class Fix:
-    """An automatic fix that is known to be correct."""
+    """An automatic fix for a problem in corosync.conf. Only fixes that are known to be correct are offered."""
 
     title: str
-    """An imperative phrase, such as "add a colon"."""
+    """A description of the fix in the imperative, such as "add a colon"."""
     edits: tuple[TextEdit, ...]
-    """Non-overlapping edits in file order."""
+    """The edits that make up the fix. They are in file order and do not overlap."""
 
     def apply(self, data: bytes) -> bytes:
         """Return the file content with the edits applied."""
@@ -79,10 +79,10 @@ def add_below(document: Document, line: ConfLine, option: str) -> Fix:
 
 @dataclass(frozen=True, slots=True)
 class Diagnostic:
-    """A problem in the file. A missing option is reported at line 1 or at its section."""
+    """A problem in corosync.conf. A missing option is reported at line 1 or at the section that should contain it."""
 
     code: str
-    """The stable kebab-case code, described in `codes.toml`."""
+    """The stable kebab-case diagnostic code, described in `codes.toml`."""
     severity: Severity
     """How severe the problem is."""
     line: int
@@ -94,26 +94,26 @@ class Diagnostic:
     message: str
     """A short sentence that describes the problem."""
     why: str
-    """The consequence and what to do, or "" if the message is sufficient."""
+    """The consequence of the problem and what to do about it, or "" if the message needs no further explanation."""
     stage: Stage
     """When corosync rejects the file: "parser", "start", or "wrong" if corosync accepts it."""
     fix: Fix | None = None
-    """The automatic fix, or None if there is no certain fix."""
+    """The automatic fix for the problem, or None if no fix is known to be correct."""
     secondary: bool = False
     """True if this diagnostic is a consequence of another diagnostic, or is unreliable until the other is fixed."""
 
     def to_json(self) -> dict[str, object]:
-        """Return all fields, with `fix` as an object or null."""
+        """Return the diagnostic as a JSON object, with `fix` as an object or null."""
         return {**asdict(self), "fix": self.fix.to_json() if self.fix else None}
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A position in the file, with methods that create diagnostics for it."""
+    """A position in corosync.conf, with methods that create diagnostics at that position."""
 
     document: Document
     line: ConfLine | int
-    """The line or its number. 0 refers to the whole file."""
+    """A line of corosync.conf, or a line number. The number 0 refers to the whole file."""
     part: Part = "line"
     """The part of the line that a diagnostic underlines."""
 

@@ -1,4 +1,4 @@
-"""A parsed corosync.conf: its lines, sections, nodes and options, and the daemon's map of it."""
+"""A parsed corosync.conf, with its lines, sections, nodes and options, and the cmap that corosync builds from it."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _NBSP_IS_BLANK = Version(3, 1, 8)
 
 @dataclass(slots=True)
 class Section:
-    """A section, or the whole file (`Document.root`)."""
+    """A section of corosync.conf, or the whole file (`Document.root`)."""
 
     name: str
-    """The section name, or "" for the root."""
+    """The section name, or "" for the root section, which is the whole file."""
     path: str
-    """The dotted path of the section, or "" for the root."""
+    """The dotted path of the section, or "" for the root section, which is the whole file."""
     head: ConfLine
-    """The line with the opening brace. For the root, a placeholder with line number 0."""
+    """The line with the section's opening brace. The root section has a placeholder with line number 0."""
     end: ConfLine | None = None
     """The line with the closing brace, or None if the brace is missing."""
     options: list[ConfLine] = field(default_factory=list)
@@ -60,7 +60,7 @@ class Document:
 
     @cached_property
     def lines(self) -> tuple[ConfLine, ...]:
-        """All lines in file order. Together they cover every byte."""
+        """All lines of corosync.conf in order. Every byte of the file belongs to one of these lines."""
         return tuple(split_lines(self.text))
 
     @cached_property
@@ -88,7 +88,7 @@ class Document:
 
     @cached_property
     def options_by_key(self) -> dict[str, ConfLine]:
-        """The last line that sets each option, by full key such as "totem.token"."""
+        """The last line that sets each option, by full option path such as "totem.token"."""
         found = ((child_path(section.path, line.key), line) for section in self.root.walk() for line in section.options)
         return dict(sorted(found, key=lambda option: option[1].number))
 
@@ -100,7 +100,7 @@ class Document:
         return to_display(self.text[line.start : line.end])
 
     def cmap(self, release: Version = DEFAULT_RELEASE) -> Cmap:
-        """Return the map that this corosync release builds from the file."""
+        """Return the cmap that the given corosync release builds from the file."""
         if release not in self._cmaps:
             lines: Sequence[ConfLine] = self.lines
             if release.grammar < 3:
@@ -119,7 +119,7 @@ class Document:
 
 @lru_cache(maxsize=8)  # nodes usually have the same file, and a plan parses it several times per node
 def parse(data: bytes) -> Document:
-    """Parse a file in linear time. Never raises."""
+    """Parse corosync.conf in linear time. Never raises an exception."""
     return Document(data)
 
 
@@ -137,9 +137,9 @@ class ConfNode:
     nodeid: int | None
     """The node ID, or None if it is missing or not a number."""
     addresses: Mapping[int, str]
-    """The address as written in the file, by link number."""
+    """The node's addresses as written in corosync.conf, by link number."""
     position: int
-    """The index in the nodelist, starting at 0."""
+    """The node's index in the nodelist, starting at 0."""
     votes: int = 1
     """The node's quorum_votes."""
     line: int = 0
@@ -164,7 +164,7 @@ class ConfNode:
 
 @lru_cache(maxsize=8)  # the console calls this on every key press; it takes 0.5 ms with 32 nodes
 def conf_nodes(document: Document) -> tuple[ConfNode, ...]:
-    """Return the nodes in file order. A 1.x file has no nodelist; see `member_addresses`."""
+    """Return the nodes of the nodelist in file order. A 1.x file has no nodelist; see `member_addresses`."""
     return tuple(
         _node({line.key: to_display(line.value) for line in section.options}, position, section.head.number)
         for position, section in enumerate(document.sections("nodelist.node"))
@@ -203,7 +203,7 @@ def numbered_nodes(document: Document) -> dict[int, ConfNode]:
 
 
 def nodes_in_map(values: Mapping[str, str]) -> list[ConfNode]:
-    """Return the nodelist in a daemon's map, in order."""
+    """Return the nodes of the nodelist in a daemon's cmap, in order."""
     by_position: dict[int, dict[str, str]] = {}
     for key, value in values.items():
         if match := _NODE_KEY(key):

@@ -32,12 +32,12 @@ from corotui.errors import UsageError
 
 @dataclass(frozen=True, slots=True)
 class EditResult:
-    """The result of an edit."""
+    """The result of editing corosync.conf."""
 
     document: Document
-    """The new file."""
+    """The edited corosync.conf."""
     notes: tuple[str, ...] = ()
-    """Sentences about related changes, or about steps that the operator still has to take."""
+    """Messages for the operator about other changes that the edit required, or about steps that remain to be taken."""
 
 
 def splice(document: Document, edits: Iterable[TextEdit]) -> EditResult:
@@ -52,7 +52,7 @@ def edit_error(what: str, next_step: str) -> UsageError:
 
 
 def _checked(text: str, what: str = "A value") -> str:
-    """Return the text if it is valid as a name or value. Raise UsageError otherwise."""
+    """Return the text if it can be written to corosync.conf as a name or value. Raise UsageError otherwise."""
     if any(character in text for character in "{\n\r\0"):
         raise edit_error(f"{what} cannot contain an opening brace or a line break", "Remove that character.")
     if text != text.strip(" \t"):
@@ -281,11 +281,14 @@ def _without_links(document: Document, links: Collection[int]) -> Iterator[TextE
 # Nodes, and the settings that depend on the number of nodes.
 
 _TWO_NODE_COMMENTS = (TWO_NODE_COMMENT, "# Either node goes on alone if the other fails; the first start needs both.")
-"""The comment that corotui generates above two_node, in its current wording and in that of earlier versions."""
+"""The comments that current and earlier versions of corotui write above the two_node option."""
 
 
 def remove_listed_node(document: Document, node: ConfNode) -> EditResult:
-    """Remove a node's section, and update the votes and config_version. Raises UsageError for the only node."""
+    """Remove a node's section from the nodelist, and update the votes and config_version.
+
+    Raises UsageError if the node is the only node in the nodelist.
+    """
     sections = document.sections("nodelist.node")
     if len(sections) < 2:
         raise edit_error("The only node in the nodelist cannot be removed", "Add another node first.")
@@ -411,7 +414,10 @@ def _with_two_node(document: Document) -> Document:
 
 
 def repair_document(document: Document) -> EditResult:
-    """Repair file-wide damage that makes corosync reject the file. Any other file is returned unchanged."""
+    """Repair damage that affects the whole file, such as a wrong encoding, if corosync rejects the damaged file.
+
+    Otherwise return the file unchanged.
+    """
     cause = diagnose_damage(document, DEFAULT_RELEASE, "parser")
     if cause is None or cause.fix is None or cause.stage == "wrong":
         return EditResult(document)

@@ -18,18 +18,18 @@ from corotui.conf.options import Option
 from corotui.conf.version import Version
 
 LONGER_TOKEN_SINCE: Final = Version(3, 1, 0)
-"""The first release with a default token timeout of 3000 ms instead of 1000 ms."""
+"""The first corosync release with a default token timeout of 3000 ms instead of 1000 ms."""
 CRYPTO_RELOADS_SINCE: Final = Version(3, 1)
 """The first release that applies encryption settings on reload. Earlier releases read them only at startup."""
 DEFAULT_EXPECTED_VOTES_V1: Final = 1024
-"""The default of expected_votes in 1.x."""
+"""The default of expected_votes in corosync 1.x."""
 _SECAUTH_READ_SINCE = Version(3, 0, 2)
 _ADDRESS = re.compile(r"nodelist\.node\.\d+\.ring(\d+)_addr").fullmatch
 _MEMBER = re.compile(r"totem\.interface\.(\d+)\.member\.\d+").fullmatch
 
 
 def effective_transport(cmap: Cmap, release: Version) -> str:
-    """Return the configured transport, or the default of the release."""
+    """Return the configured transport, or the default transport of the given corosync release."""
     default = "knet" if release.grammar >= 3 else "udp"
     transport = cmap.text("totem.transport") or default
     if release.grammar >= 3:
@@ -99,15 +99,15 @@ class Timers:
     hold: int
     """How long the ring's representative node holds the token while the cluster is idle."""
     join: int
-    """How long to wait for join messages."""
+    """How long a node waits for join messages, in ms."""
     consensus: int
     """How long nodes try to agree on a new membership."""
     merge: int
-    """How long to wait before checking for another partition."""
+    """How long corosync waits before checking for another partition, in ms."""
     downcheck: int
-    """The interval between checks of a network interface that is down."""
+    """The interval in ms between checks of a network interface that is down."""
     max_network_delay: int
-    """The maximum network delay."""
+    """The maximum network delay that corosync expects, in ms."""
     token_warning: int
     """The percentage of `token` after which corosync logs a warning."""
     retransmits: int
@@ -233,7 +233,7 @@ class QuorumConfig:
     expected: int
     """The expected votes at startup."""
     quorum: int
-    """The votes that a partition needs after all nodes have joined the cluster."""
+    """The votes that a partition needs for quorum after all nodes have joined the cluster."""
     two_node: bool
     """True if two_node is in effect."""
     wait_for_all: bool
@@ -245,7 +245,10 @@ class QuorumConfig:
     may_fail: int
     """How many nodes can fail one at a time without loss of quorum, if those with the most votes fail first."""
     note: str
-    """A qualification to append to the sentence "N nodes may fail", or ""."""
+    """A clause that is appended to the sentence "N nodes may fail" to state a condition or exception.
+
+    Empty if there is nothing to add.
+    """
 
     @property
     def votes(self) -> int:
@@ -313,11 +316,11 @@ class ConfEffects:
     """The cluster behavior that can be derived from the configuration file alone. Times are in milliseconds."""
 
     nodes: int
-    """The number of nodes."""
+    """The number of nodes in the cluster."""
     links: tuple[int, ...]
-    """The link numbers."""
+    """The numbers of the links that corosync.conf defines."""
     transport: str
-    """The effective transport."""
+    """The transport that corosync uses, whether configured or by default."""
     encrypted: bool
     """True if packets are encrypted, or at least authenticated with the authkey."""
     token_ms: int
@@ -333,30 +336,36 @@ class ConfEffects:
     ring_forms_ms: int
     """The estimated time for the cluster to form after all nodes start simultaneously."""
     ring_limit_ms: int
-    """The timeout for waiting until the cluster has formed."""
+    """The maximum time to wait for the cluster to form, in ms."""
     votes: int | None
-    """The total votes, or None without votequorum, in which case every partition is quorate."""
+    """The total number of votes in the cluster.
+
+    None if votequorum is not used, in which case every partition is quorate.
+    """
     expected_votes: int | None
     """The expected votes at startup, or None without votequorum."""
     quorum: int | None
-    """The votes that a partition needs, or None without votequorum."""
+    """The number of votes that a partition needs for quorum, or None if votequorum is not used."""
     may_fail: int
     """How many nodes can fail one at a time without loss of quorum, if those with the most votes fail first."""
     may_fail_words: str
-    """`may_fail` as human-readable text."""
+    """A human-readable statement of how many nodes can fail without loss of quorum."""
     two_node: bool
     """True if two_node is in effect."""
     wait_for_all: bool
     """True if wait_for_all is in effect."""
 
     def to_json(self) -> dict[str, object]:
-        """Return all fields, with the keys of `link_down_ms` as strings."""
+        """Return the fields as a JSON object, with the link numbers in `link_down_ms` converted to strings."""
         down = {str(link): ms for link, ms in self.link_down_ms.items()}
         return {**asdict(self), "links": list(self.links), "link_down_ms": down}
 
 
 def compute_effects(document: Document, *, release: Version = DEFAULT_RELEASE) -> ConfEffects:
-    """Return the effects of the file in this release. Never raises, even if the daemon would reject the file."""
+    """Return the timeouts, votes and transport that result from corosync.conf in the given release.
+
+    Never raises an exception, even if corosync would reject the file.
+    """
     cmap = document.cmap(release)
     links = conf_links(cmap, release)
     members = next((link.member_count for link in links if link.number == 0), 0)

@@ -32,7 +32,7 @@ class NodeSpec:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSpec:
-    """The input for a new configuration."""
+    """The nodes and settings from which a new corosync.conf is generated."""
 
     cluster_name: str
     nodes: tuple[NodeSpec, ...]
@@ -41,13 +41,13 @@ class ClusterSpec:
     crypto: bool = True
     """True to encrypt cluster traffic."""
     networks: tuple[str, ...] = ()
-    """The network of each link, such as "10.0.0.0/24". Only 1.x needs this."""
+    """The network of each link, such as "10.0.0.0/24". Only corosync 1.x needs the networks."""
     cloud: bool = False
     """True to use a longer token timeout, because cloud instances can pause for seconds."""
 
 
 def generate_conf(spec: ClusterSpec) -> bytes:
-    """Return a new file: knet for 3.x, udpu with a nodelist for 2.x, udpu with member sections for 1.x.
+    """Return a new corosync.conf: knet for 3.x, udpu with a nodelist for 2.x, udpu with member sections for 1.x.
 
     Raises UsageError if there are no nodes, if a name, ID or address is duplicated, if a value cannot be written, or if
     corosync would reject an address.
@@ -75,7 +75,7 @@ _LOGGING = """logging {
 
 
 def _totem(spec: ClusterSpec) -> str:
-    """Return the start of the file, up to the end of the totem section."""
+    """Return the text of a new corosync.conf, from the first line to the end of the totem section."""
     grammar = spec.release.grammar
     links = range(len(spec.nodes[0].addresses))
     text = "# Keep this file identical on all nodes. Put comments on separate lines.\n"
@@ -163,7 +163,10 @@ def _invalid_input(what: str) -> UsageError:
 
 
 def _validate_spec(spec: ClusterSpec) -> None:
-    """Reject input that cannot be written to a file. `check` validates the generated file afterwards."""
+    """Reject a cluster specification that cannot be written to corosync.conf.
+
+    `check` validates the generated file afterwards.
+    """
     if not spec.nodes or len({len(node.addresses) for node in spec.nodes}) > 1 or not spec.nodes[0].addresses:
         raise _invalid_input("Every node needs an address on each link.")
     addresses = [address for node in spec.nodes for address in node.addresses]

@@ -39,9 +39,9 @@ class Host:
     authkey_bytes: int | None = None
     """The size of /etc/corosync/authkey in bytes, or None if the file does not exist."""
     files: Mapping[str, int] | None = None
-    """The sizes of other files in bytes, by path, or None if unknown."""
+    """The sizes in bytes of the host's files other than the authkey, by path, or None if unknown."""
     directories: tuple[str, ...] | None = None
-    """Directories that exist in addition to the standard directories, or None if unknown."""
+    """Directories that exist on the host in addition to the standard directories, or None if unknown."""
     users: Mapping[str, int] | None = None
     """User IDs by name, or None if unknown."""
     groups: Mapping[str, int] | None = None
@@ -49,9 +49,9 @@ class Host:
     reverse_dns: Mapping[str, str] = field(default_factory=dict)
     """The result of a reverse lookup for each address."""
     authkey_known: bool = True
-    """True if `authkey_bytes` is known."""
+    """True if the size of the host's authkey is known, or the authkey is known to be missing."""
     assumed: tuple[str, ...] = ()
-    """The assumptions made about facts that were not provided, each as a phrase without a final period."""
+    """The assumptions made about host facts that were not provided, each as a phrase without a final period."""
     crypto_models: tuple[str, ...] = ("nss", "openssl")
     """The crypto models that the host's kronosnet supports."""
     compression_models: tuple[str, ...] = ("zlib", "lz4", "lz4hc", "lzo2", "lzma", "bzip2", "zstd")
@@ -101,11 +101,11 @@ _FORMS = {
     "compression_models": _TEXTS,
 }
 HOST_KEYS: Final = tuple(_FORMS)
-"""The keys of a facts file."""
+"""The JSON keys that are allowed in the file that describes a host (`--facts`)."""
 
 
 def host_from_json(value: object, path: str) -> Host:
-    """Build a host from the JSON of a facts file. Raises FileError with the invalid key.
+    """Build a host from the JSON of a facts file. Raises FileError if a value is invalid.
 
     Every key is optional. A fact that is missing or null is assumed to cause no error, except that a null
     `authkey_bytes` means that there is no authkey.
@@ -171,7 +171,7 @@ def intended_address(text: str) -> str:
 
 
 def address_problem(text: str) -> str:
-    """Return why a text is not a usable address or host name, or "" if it is valid.
+    """Describe what is wrong with an address or host name. Return "" if the text is valid.
 
     The result completes a sentence that begins with the text.
     """

@@ -52,13 +52,16 @@ class SettingChange:
     what: str
     """The stable identifier of the change in JSON output, such as "totem.token" or "node node3 added"."""
     old: str | None
-    """The old value, or None if it was not set."""
+    """The setting's old value, or None if the setting was absent before the change."""
     new: str | None
-    """The new value, or None if it is not set."""
+    """The setting's new value, or None if the setting is absent after the change."""
     apply_method: ApplyMethod
     """How the change takes effect; see `APPLY_METHODS`."""
     why: str = ""
-    """Why `apply_method` is needed, or what to do. Empty if no explanation is needed."""
+    """An explanation of why the change needs `apply_method`, or of what the operator must do.
+
+    Empty if no explanation is needed.
+    """
     moved_link: int | None = None
     """The link that can be removed and added again by two reloads, which applies the change without a full stop.
 
@@ -96,7 +99,7 @@ class SettingChange:
 
     @property
     def phrase(self) -> str:
-        """A short form for lists and histories: "node3 added", "token 3000 -> 5000".
+        """A short description of the change for lists and histories: "node3 added", "token 3000 -> 5000".
 
         Do not change the wording. It is part of the reload event, which hook patterns match.
         """
@@ -133,12 +136,12 @@ class SettingChange:
 
 @dataclass(frozen=True, slots=True)
 class ConfDiff:
-    """All changes between two files."""
+    """All setting changes between two versions of corosync.conf."""
 
     changes: tuple[SettingChange, ...]
     """The changes, most disruptive first."""
     apply_method: ApplyMethod
-    """The method that applies all changes."""
+    """The method, such as a reload or a restart, that is required for all of the changes to take effect."""
 
     @property
     def apply_method_text(self) -> str:
@@ -158,7 +161,7 @@ def diff_documents(old: Document, new: Document, *, release: Version = DEFAULT_R
 
 
 def diff_running(running: Mapping[str, str], new: Document, *, release: Version = DEFAULT_RELEASE) -> ConfDiff | None:
-    """Return what changes if a daemon with the map `running` loads the new file.
+    """Return what changes if a daemon with the cmap `running` loads the new file.
 
     Return None if only one of the two has a nodelist, because added and removed nodes cannot be determined.
     """
@@ -171,7 +174,7 @@ def diff_running(running: Mapping[str, str], new: Document, *, release: Version 
 
 
 def diff_maps(before: Mapping[str, str], after: Mapping[str, str]) -> ConfDiff:
-    """Return the changes between two states of a daemon's map."""
+    """Return the changes between two states of a daemon's cmap."""
     old = _Settings(_running_options(before, Cmap(), DEFAULT_RELEASE), nodes_in_map(before))
     new = _Settings(_running_options(after, Cmap(), DEFAULT_RELEASE), nodes_in_map(after))
     return _diff(old, new, DEFAULT_RELEASE)

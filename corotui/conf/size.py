@@ -18,13 +18,13 @@ MAX_CONF_SECTIONS: Final = 1_000
 
 
 class Excess(NamedTuple):
-    """The point at which a file exceeds a limit."""
+    """The position at which corosync.conf exceeds a size limit."""
 
     offset: int
-    """Number of bytes that are within the limits."""
+    """The number of bytes at the start of the file that are within the size limits."""
     line: int
     limit: str
-    """The limit with its unit, such as "1,000 sections"."""
+    """The size limit that was exceeded, with its unit, such as "1,000 sections"."""
 
 
 def find_excess(data: bytes) -> Excess | None:

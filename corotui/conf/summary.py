@@ -1,4 +1,4 @@
-"""Summarize a corosync.conf for a rollout: key, directories, nodes, cmap values and file mode."""
+"""Summarize what a rollout needs from corosync.conf: the authkey, directories, nodes, cmap values and file mode."""
 
 from __future__ import annotations
 
@@ -22,13 +22,16 @@ class ConfSummary:
     cluster_name: str | None = None
     """totem.cluster_name, or None if it is not set."""
     needs_key: bool = False
-    """True if corosync reads the key file."""
+    """True if corosync reads the authkey file."""
     key_path: str = AUTHKEY_PATH
-    """The path of the key file."""
+    """The path of the authkey file."""
     logfiles: tuple[str, ...] = ()
-    """All log files. corosync opens them regardless of to_logfile, and exits with code 7 if it cannot."""
+    """The paths of all log files in corosync.conf.
+
+    corosync opens these files regardless of to_logfile, and exits with code 7 if it cannot open one.
+    """
     directories: tuple[str, ...] = ()
-    """Directories that must exist before corosync starts. The key's directory comes last.
+    """Directories that must exist before corosync starts. The authkey's directory comes last.
 
     `corosync -t` needs them too, because it opens the log files.
     """
@@ -43,13 +46,16 @@ class ConfSummary:
 
     @property
     def is_package_sample(self) -> bool:
-        """True for a single node on loopback, as in the default configuration of Debian's package."""
+        """True if the configuration has a single node on loopback, like the default file in Debian's package."""
         return is_alone_on_loopback(self.addresses.values())
 
 
 @lru_cache(maxsize=32)  # a plan calls this several times per node, and most nodes have the same file
 def summarize(conf: bytes, release: Version) -> ConfSummary:
-    """Summarize a file as this release reads it. Never raises; invalid settings are omitted."""
+    """Summarize corosync.conf as the given release reads it.
+
+    Invalid settings are omitted, and never raise an exception.
+    """
     document = parse(conf)
     cmap = document.cmap(release)
     values = {key: str(entry.value) for key, entry in cmap.entries.items()}
@@ -107,7 +113,7 @@ _INLINE_KEY = re.compile(rb"^[ \t]*key[ \t]*:", re.MULTILINE)
 
 
 def has_inline_key(conf: bytes) -> bool:
-    """True if the file may contain the cluster's key (`totem.key`, corosync 3)."""
+    """True if the file may contain the cluster's authkey (`totem.key`, corosync 3)."""
     return _INLINE_KEY.search(conf) is not None
 
 
@@ -115,7 +121,7 @@ def file_mode(conf: bytes, present: int | None) -> int:
     """Return the file mode for writing `conf`.
 
     `present` is the mode of the file being replaced, or None. The result is never more permissive than `present` or
-    0644. A file that contains a key is not world-readable.
+    0644. A file that contains an authkey is not world-readable.
     """
     with_key = has_inline_key(conf)
     if present is None:

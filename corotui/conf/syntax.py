@@ -43,25 +43,25 @@ class TextEdit(NamedTuple):
 
 
 class ConfLine(NamedTuple):
-    """One physical line."""
+    """One physical line of corosync.conf."""
 
     number: int
     """The line number, starting at 1."""
     start: int
-    """The offset of the first byte."""
+    """The file offset of the first byte of the line."""
     end: int
-    """The offset after the last byte, excluding the line ending."""
+    """The file offset after the last byte of the line, excluding the line ending."""
     next_start: int
     """Offset of the next line."""
     kind: LineKind
     key: str = ""
     """The trimmed name of the option or section."""
     key_start: int = 0
-    """The offset of the key, or of its position if the key is empty."""
+    """The file offset of the option or section name. If the name is empty, the offset at which it would start."""
     value: str = ""
     """The trimmed value of the option."""
     value_start: int = 0
-    """The offset of the value, or of its position if the value is empty."""
+    """The file offset of the option's value. If the value is empty, the offset at which it would start."""
     problem: str = ""
     """The daemon's message if corosync 3 rejects the syntax of the line, otherwise ""."""
 

@@ -63,7 +63,7 @@ class Verdict:
     test_message: str
     """The output of `corosync -t`, or "" if the release has no -t option."""
     start: int | Literal["runs"]
-    """The exit code of a real start, or "runs"."""
+    """The exit code with which the corosync daemon fails to start, or "runs" if the daemon starts."""
     start_message: str
     """The error message of a failed start, or "" if the start succeeds."""
     assumed: tuple[str, ...] = ()
@@ -75,22 +75,22 @@ class Verdict:
 
 @dataclass(frozen=True, slots=True)
 class PredictedErrors:
-    """All errors that corosync would report, in its order."""
+    """All errors that corosync would report for a configuration, in the order in which corosync finds them."""
 
     parse_errors: tuple[DaemonError, ...]
-    """Errors from the parser."""
+    """The errors that corosync reports while parsing the file."""
     test_errors: tuple[DaemonError, ...]
     """Errors after parsing that `corosync -t` also reports."""
     startup_errors: tuple[DaemonError, ...]
-    """Errors that only a real start reports."""
+    """The errors that corosync reports only when the daemon starts, and that `corosync -t` does not detect."""
     assumed: tuple[str, ...]
-    """See `Verdict.assumed`."""
+    """The assumptions made about host facts that were not provided, as in `Verdict.assumed`."""
 
 
 def predict_verdict(
     document: Document, *, release: Version = DEFAULT_RELEASE, host: Host | None = None, path: str = "corosync.conf"
 ) -> Verdict:
-    """Predict the first error that `release` prints for the file on one host, or that it runs. Never raises.
+    """Predict whether corosync accepts the file on one host, and the first error if not. Never raises.
 
     `path` is the file name to use in the daemon's messages.
     """
@@ -115,7 +115,7 @@ def predict_verdict(
 
 
 def predict_errors(document: Document, release: Version, host: Host | None = None) -> PredictedErrors:
-    """Return all errors that this release would report, not only the first.
+    """Return all errors that the given corosync release would report, not only the first.
 
     If the host is unknown, the file is checked for the first node. If that finds no error, it is also checked for nodes
     that have a different set of links.
@@ -157,7 +157,7 @@ class _DaemonModel:
     """Simulates one corosync release reading a file on one host, and records its errors."""
 
     def __init__(self, document: Document, release: Version, host: Host | None, position: int = 0) -> None:
-        """If the host is unknown, it is assumed to be the node at `position` in the nodelist."""
+        """Create the simulation. If the host is unknown, it is assumed to be the node at `position` in the nodelist."""
         self.position = position
         self.document = document
         self.release = release
@@ -171,7 +171,7 @@ class _DaemonModel:
         self.links: dict[int, _Link] = {}
 
     def refuse(self, code: str, text: str, *keys: str, line: int = 0, exit_code: int = 8) -> None:
-        """Record an error at the line of the first of `keys` that is set, or else at `line`."""
+        """Record an error at the line of the first cmap key in `keys` that is set. If none is set, use `line`."""
         self.errors.append(DaemonError(code, text, self.cmap.line(*keys) or line, exit_code))
 
     def test(self) -> None:
@@ -201,7 +201,7 @@ class _DaemonModel:
             self._frame_size_v1()
 
     def start(self) -> None:
-        """Record the errors that only a real start reports."""
+        """Record the errors that occur only when the daemon starts, and that `corosync -t` does not detect."""
         self._priority()
         self.errors += flow_control_crashes(self.cmap, self.release)
         if self.release.grammar == 1:
@@ -501,7 +501,7 @@ class _DaemonModel:
             numbers[node.position] = number
 
     def _link(self, link: _Link) -> None:
-        """Validate one link."""
+        """Validate the settings of one link as corosync does."""
         cmap = self.cmap
         base = f"totem.interface.{link.number}."
         if self.transport == "udp" and not self._broadcasts():
@@ -529,7 +529,7 @@ class _DaemonModel:
             self.refuse("families", f"Nodes for link {link.number} have different IP families", line=link.line)
 
     def _link_set(self) -> None:
-        """Validate the rules that involve several links, such as that all nodes have the same number of links."""
+        """Check the rules that involve several links. For example, all nodes must have the same number of links."""
         links = list(self.links.values())
         if self.release.grammar < 3:
             self._ring_set(links)

@@ -48,29 +48,32 @@ class LogEntry:
     """A command on one or more nodes, a line of its output, or a message."""
 
     kind: EntryKind
-    """The type of the entry. "bad" marks a message about a failure."""
+    """The type of the log entry. The type "bad" marks a message about a failure."""
     timestamp: float
-    """The start time, in Unix seconds."""
+    """The Unix time at which the command started or the message was logged."""
     text: str
     """The one-line text that the log shows."""
     nodes: tuple[str, ...] = ()
     """The names of the affected nodes. Empty for the local machine."""
     running: set[tuple[str, int]] = field(default_factory=set)
-    """(node, run number) for each node where the command is still running."""
+    """A (node, run number) pair for each node on which the command is still running."""
     seconds: float | None = None
-    """The longest duration on any node, or None if the command has not finished on any node."""
+    """The command's longest duration on any node in seconds, or None if it has not finished on any node."""
     failures: dict[str, str] = field(default_factory=dict)
-    """Node name -> description of the failure, for the nodes where the command failed."""
+    """A description of the failure for each node on which the command failed, by node name."""
     full_command: str = ""
     """The command with its script, ready to be pasted into a shell."""
     merge_key: str = ""
-    """A key that is equal for the same command on different nodes."""
+    """An identifier that is equal for the same command on different nodes, so that their log entries can be merged."""
     is_summary: bool = False
     """True if `text` summarizes a script instead of quoting the command."""
 
     @property
     def failed(self) -> str:
-        """A description of the failures, or "" if there are none. Lists nodes unless all failed in the same way."""
+        """A description of the command's failures, or "" if there are none.
+
+        The nodes are listed unless all of them failed in the same way.
+        """
         nodes_by_outcome: dict[str, list[str]] = {}
         for node, outcome in self.failures.items():
             nodes_by_outcome.setdefault(outcome, []).append(node)
@@ -96,14 +99,17 @@ def command_with_script(command: str, script: str) -> str:
 
 
 class ActivityLog:
-    """Turns events into entries and keeps the newest ones."""
+    """Converts workflow events into log entries, and keeps only the most recent entries."""
 
     def __init__(self) -> None:
         self.entries: list[LogEntry] = []
         self._running: dict[tuple[str, int], LogEntry] = {}
 
     def add_event(self, event: Event) -> None:
-        """Add an event. Must be fast: it is called for every line that a build prints."""
+        """Add an event to the log.
+
+        This method must be fast, because it is called for every line that a build prints.
+        """
         match event:
             case CommandStarted():
                 self._command_started(event)
@@ -191,7 +197,7 @@ class ActivityLog:
 
 
 def render_log(entries: Sequence[LogEntry], context: RenderContext, node_count: int) -> list[Row]:
-    """Return a row for each entry. `node_count` is the number of nodes in the cluster."""
+    """Return a row for each log entry. `node_count` is the number of nodes in the cluster."""
     names = [format_node_names(entry.nodes, node_count) for entry in entries[-200:]]
     width = min(max([4, *map(len, names)]), 16)
     return [LazyRow(partial(_render_line, entry, context, node_count, width), entry) for entry in entries]
@@ -230,7 +236,7 @@ def render_entry_text(entry: LogEntry, context: RenderContext) -> list[Row]:
 
 
 def render_meaning(text: str, context: RenderContext) -> list[Row]:
-    """Return the message dictionary's explanation of a log line. Empty if the line is unknown."""
+    """Return the explanation of a corosync log line. The result is empty if the message is unknown."""
     from corotui.messages import explain_with_codes  # reads the dictionary
 
     descriptions = [explanation.message.describe() for explanation in explain_with_codes(text)]

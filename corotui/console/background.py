@@ -26,7 +26,10 @@ _all_imported = threading.Event()
 
 
 async def import_remaining_modules() -> None:
-    """Import the remaining modules in a thread. This takes over a second, during which the screen stays responsive."""
+    """Import the modules that were skipped at startup.
+
+    The import takes over a second, so it runs in a thread to keep the screen responsive.
+    """
     if not _all_imported.is_set():
         await asyncio.to_thread(_import_all)
 
@@ -63,7 +66,7 @@ class BackgroundTasks:
 
     @property
     def running(self) -> bool:
-        """True if any task other than a watch is running."""
+        """True if any background task is running, not counting the read-only monitoring tasks."""
         return bool(self._tasks)
 
     @property
@@ -78,7 +81,9 @@ class BackgroundTasks:
         task.add_done_callback(self._ended)
 
     def start_watch(self, name: str, operation: Operation) -> None:
-        """Start a watch, unless a watch with that name is running. A watch can be canceled at any time.
+        """Start a monitoring task (a watch), unless a watch called `name` is running.
+
+        A watch can be canceled at any time.
 
         If a canceled watch with that name is still closing its connections, the new watch waits for it.
         """
@@ -88,19 +93,19 @@ class BackgroundTasks:
             self._watches[name].add_done_callback(self._ended)
 
     def cancel_watch(self, name: str) -> None:
-        """Cancel the watch with that name, if any, without waiting for it to end."""
+        """Cancel the monitoring task with the given name, if there is one, without waiting for the task to end."""
         if name in self._watches:
             self._watches[name].cancel()
 
     async def stop_watches(self) -> None:
-        """Cancel all watches and wait for them to end."""
+        """Cancel all monitoring tasks and wait for them to end."""
         for task in self._watches.values():
             task.cancel()
         if self._watches:
             await asyncio.wait(self._watches.values(), timeout=_WATCH_STOP_TIMEOUT)
 
     async def join(self) -> None:
-        """Wait until all tasks other than watches have ended."""
+        """Wait until all background tasks have ended, except the read-only monitoring tasks."""
         while self._tasks:
             await asyncio.wait(self._tasks)
 

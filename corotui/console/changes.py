@@ -24,7 +24,10 @@ if TYPE_CHECKING:  # the console opens sooner without the planners
 
 
 def can_move(plan: Plan) -> bool:
-    """True if resources can be moved before each restart. Without quorum, no node may start them."""
+    """True if Pacemaker resources can be moved off each node before the node is restarted.
+
+    The cluster must keep quorum, because otherwise no node may start the resources.
+    """
     return bool(plan.kept_resources) and plan.keeps_quorum
 
 
@@ -56,7 +59,7 @@ async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:
 
 
 async def plan_restore(console: Session) -> PlanDialog[Plan]:
-    """Plan the rollout of the previous generation."""
+    """Plan the rollout of the previous generation of corosync.conf."""
     from corotui.rollout.plan.report import diffs_by_content
 
     rollout = console.workflow.rollout
@@ -70,7 +73,7 @@ async def plan_restore(console: Session) -> PlanDialog[Plan]:
 
 
 async def plan_request(console: Session, request: Request, *, move_resources: bool = False) -> PlanDialog[Plan] | None:
-    """Plan a start, stop, restart, upgrade or key rotation."""
+    """Plan a start, stop, restart, upgrade or authkey rotation."""
     workflow = console.workflow
     options = replace(workflow.state.plan_options, move_resources=move_resources, keep_failed=False)
     plan = await workflow.rollout.plan_request(request, options)
@@ -97,7 +100,10 @@ async def plan_device(console: Session, request: DeviceRequest) -> PlanDialog[Qd
 
 
 async def recover(console: Session, *, undo: bool = False) -> None:
-    """Prompt for the recovery of the interrupted rollout, and then of the interrupted quorum device change, if any."""
+    """Prompt to confirm the recovery of the interrupted rollout.
+
+    If a quorum device change was also interrupted, prompt for its recovery afterwards.
+    """
     workflow = console.workflow
     device = workflow.recovery.device_request(undo=undo)
 
@@ -156,7 +162,9 @@ async def fix(
     check_again: Callable[[], Awaitable[Sequence[Finding]]],
     on_fixed: Callable[[Sequence[Finding]], Awaitable[None]],
 ) -> None:
-    """Prompt for the fixes of these findings and run them. `on_fixed` is awaited if all of them ran.
+    """Ask the operator to confirm the fixes for the given findings, and run the fixes.
+
+    `on_fixed` is awaited if all of them ran.
 
     If the plan becomes out of date, `check_again` is called to get the current findings for a new plan.
     """

@@ -61,7 +61,7 @@ _READONLY = "This console is read-only. Start it without --readonly to create a 
 def cluster_rows(
     directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
 ) -> list[Row]:
-    """Return a row for each directory, or instructions for getting started if there is none."""
+    """Return a row for each cluster directory, or instructions for getting started if there are no clusters."""
     if not directories:
         text = "No clusters yet. Each cluster has a directory with a cluster.toml. The nodes need only sshd."
         steps = (context.text(what, first=StyledLine("  ", (key, "key"), "  ")) for key, what in _FIRST_STEPS.items())
@@ -79,7 +79,7 @@ def cluster_names(directories: Sequence[Path], seen: Mapping[Path, ClusterOvervi
 def summary_line(
     directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
 ) -> StyledLine:
-    """Return the header, which counts all clusters and those that need attention."""
+    """Return the header of the cluster list, with the number of clusters and the number that need attention."""
     # `seen` can contain clusters that no longer exist.
     answered = [seen[path] for path in directories if path in seen and not _is_old(seen[path], context)]
     waiting = len(directories) - len(answered)
@@ -113,7 +113,7 @@ def _render_cluster(
 
 
 def _is_old(overview: ClusterOverview, context: RenderContext) -> bool:
-    """True if the status is out of date, for example because another cluster was open or this machine slept."""
+    """True if a cluster's status is out of date, for example because another cluster was open or this machine slept."""
     return context.now - overview.at >= _OLD_AFTER
 
 
@@ -144,7 +144,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         """The `corotui practice` command to run after the list closes. Empty if none was requested."""
         self._here = here
         self.seen: dict[Path, ClusterOverview] = {}
-        """Cluster directory -> its latest status."""
+        """The latest status of each cluster, by cluster directory."""
         self._selected = selected
         self._readonly = readonly
         self._slow = slow
@@ -208,7 +208,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.call_after_refresh(self.request_frame)
 
     def request_frame(self) -> None:
-        """Update the screen from the latest status."""
+        """Redraw the cluster list with the latest status of each cluster."""
         if self.is_attached:
             width = self.app.size.width
             self._header.show(summary_line(self.directories, self.seen, self.style_context.render_context(width)))
@@ -282,7 +282,10 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._open(path)  # runs after the form has closed
 
     def _typed_path(self, folder: str) -> Path:
-        """Return the absolute path for the input. Raises UsageError if it is empty or has an unknown ~user."""
+        """Return the absolute form of a path that the operator typed.
+
+        Raises UsageError if the path is empty or starts with an unknown ~user.
+        """
         if not folder:
             raise UsageError("Enter a directory name.", changed="")
         try:
@@ -330,7 +333,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.action_click_key(default_key(event.key, self._chosen_keys))
 
     def action_click_key(self, key: str) -> None:
-        """Run the action of a key."""
+        """Run the action of a key that was clicked in the footer."""
         for binding in (*self._keys, *self._always):
             if binding.key == key and binding.disabled_reason:
                 self.show_message(binding.disabled_reason)
@@ -342,7 +345,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.console_app.end(0)
 
     def _practice(self, *arguments: str) -> None:
-        """Close the list so that `corotui practice` runs with these arguments."""
+        """Close the cluster list so that `corotui practice` runs with these arguments."""
         self.practice = ("practice", *arguments)
         self.request_quit()
 
@@ -364,13 +367,16 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.console_app.open_dialog(PaletteDialog(entries, "a cluster or a command"))
 
     def _prompt_for_folder(self, create: Callable[[Path], None], text: str) -> None:
-        """Prompt for the directory of a new cluster and pass it to `create`. `text` describes its contents."""
+        """Prompt for the directory of a new cluster and pass the path to `create`.
+
+        `text` describes what the directory will contain.
+        """
         form = FormFields({"folder": "new directory, such as db; also used as the cluster name"}, {})
         dialog = Form("New cluster", text, "create", form, lambda values: create(self._typed_path(values["folder"])))
         self.console_app.open_dialog(dialog)
 
     def _adopt(self) -> None:
-        """Prompt for a node, then for the directory."""
+        """Prompt for a node of the running cluster to import, and then for the new cluster directory."""
 
         def prompt_for_folder(node: Node) -> None:
             text = f"corosync.conf and the node list will be read from {node.name}. No node will be changed."
@@ -385,7 +391,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
 
 def run_list(here: Path, *, readonly: bool, ascii: bool, slow: bool, mouse: bool) -> tuple[int, Sequence[str]]:
-    """Show the list until the operator quits. The list opens again after work that was left running has ended.
+    """Show the cluster list until the operator quits. The list opens again after work that was left running has ended.
 
     Return the exit code and the requested `corotui practice` command, which is empty if there is none.
     """

@@ -1,4 +1,4 @@
-"""The entries of the `:` command line, which runs the best match, and of the Ctrl+P palette."""
+"""The commands and other entries that the `:` command line and the Ctrl+P palette offer."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class CommandScreen(Protocol):
 
     @property
     def console(self) -> Session:
-        """The open cluster."""
+        """The session of the cluster that is open in the console."""
 
     def in_pane(self, step: Step, act: Callable[[StepPane], object]) -> None:
         """Show the pane of a step, then call `act` with that pane."""
@@ -37,14 +37,14 @@ class CommandScreen(Protocol):
         """Open the help of the current pane."""
 
     def cycle_log_size(self) -> None:
-        """Switch the log to its next size."""
+        """Switch the activity log to the next size."""
 
     def use_theme(self, name: str) -> None:
         """Switch to another theme."""
 
 
 def all_entries(screen: CommandScreen) -> list[Entry]:
-    """Return all entries: commands, nodes, findings, corosync.conf options and glossary terms, in that order."""
+    """Return the palette entries in order: commands, nodes, findings, corosync.conf options and glossary terms."""
     from corotui.conf import options
     from corotui.messages.glossary import load_glossary
 
@@ -73,7 +73,7 @@ def _select(screen: CommandScreen, step: Step, about: object) -> None:
 
 
 def run_command(screen: CommandScreen, text: str) -> None:
-    """Run the best match for the input, or report that nothing matches."""
+    """Run the command that best matches the typed text, or report that no command matches."""
     if text.lower().startswith("at "):
         screen.console.attempt(partial(_show_past, screen, text[3:]))
         return
@@ -97,7 +97,10 @@ def describe_option(option: Option) -> str:
 
 
 def _show_past(screen: CommandScreen, time_text: str) -> None:
-    """Run a command such as `:at 03:12`. Raises UsageError if the time is invalid."""
+    """Show the cluster state at a past time, for a command such as `:at 03:12`.
+
+    Raises UsageError if the time is invalid.
+    """
     from corotui.console.panes.ring import RingPane  # imported late to speed up the first frame
 
     at = parse_past(time_text, time.time())
@@ -122,7 +125,7 @@ def _stop_node(console: Session, name: str) -> None:
 
 
 def _press_recovery_key(screen: CommandScreen, key: str) -> None:
-    """Press a recovery key in the Rollout step, or report that no rollout was interrupted."""
+    """Run the Rollout step's recovery action for the given key, or report that no rollout was interrupted."""
     if reason := why_not_interrupted(screen.console.state):
         screen.console.show_message(reason)
     else:

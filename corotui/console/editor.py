@@ -178,7 +178,7 @@ class EditedConf:
         self.round_trips = True
         """True if the editor preserves the loaded bytes. Otherwise the file is shown read-only."""
         self.document = parse(b"")
-        """The parsed text."""
+        """The parsed form of the text in the editor."""
         self.diagnostics: Sequence[Diagnostic] = ()
         """The problems in the text, in line order."""
         self.release = DEFAULT_RELEASE
@@ -187,12 +187,12 @@ class EditedConf:
 
     @property
     def data(self) -> bytes:
-        """The bytes that saving writes."""
+        """The bytes that are written to corosync.conf when the operator saves."""
         return self._editor.text.encode("utf-8", "replace") if self.round_trips else self.original
 
     @property
     def modified(self) -> bool:
-        """True if the text has unsaved changes."""
+        """True if the text in the editor has unsaved changes."""
         return self.data != self.original
 
     def load(self, data: bytes) -> None:

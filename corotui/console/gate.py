@@ -25,18 +25,18 @@ class PlanDialog(Generic[P]):
     lines: Sequence[str] = ()
     """The description of the plan. `confirm_plan` adds the overridden safety checks and the impact."""
     details: Sequence[str] = ()
-    """Text that follows the impact, such as a diff."""
+    """Text that the dialog shows after the plan's impact, such as a diff."""
     commands: Sequence[tuple[str, str]] = ()
     on_move: Callable[[], object] | None = None
-    """Called if the operator wants resources moved first. None if that is not possible."""
+    """Called if the operator chooses to move Pacemaker resources first. None if the resources cannot be moved."""
 
 
 Prepare = Callable[[], Awaitable[PlanDialog[P] | None]]
-"""Makes a plan from the current state of files and nodes. Returns None if there is nothing to do."""
+"""A function that makes a plan from the current files and nodes, or returns None if there is nothing to do."""
 
 
 async def plan_and_confirm(console: Session, prepare: Prepare[P], notice: str = "") -> None:
-    """Make a plan and prompt for it. `notice` is shown above the plan."""
+    """Make a plan and ask the operator to confirm it. `notice` is shown above the plan."""
     dialog = await prepare()
     if dialog is None:
         console.show_message(f"{notice} There is nothing to do.".lstrip())
@@ -45,7 +45,7 @@ async def plan_and_confirm(console: Session, prepare: Prepare[P], notice: str = 
 
 
 def confirm_plan(console: Session, dialog: PlanDialog[P], prepare: Prepare[P], notice: str = "") -> None:
-    """Prompt for a plan and run it if the operator agrees.
+    """Ask the operator to confirm a plan, and run the plan if confirmed.
 
     Raises RefusedError if the plan fails a safety check that cannot be overridden.
 

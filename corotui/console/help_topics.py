@@ -11,11 +11,11 @@ class HelpTopic:
 
     title: str
     about: str
-    """What the screen shows."""
+    """A description of what the screen shows."""
     why: str
     """Why the step is needed, or why it is safe."""
     commands: tuple[str, ...]
-    """The equivalent corotui commands."""
+    """The corotui commands that do the same as the screen."""
     node_commands: tuple[str, ...]
     """The commands that an operator would run on a node to do the same without corotui."""
 
@@ -91,5 +91,5 @@ TOPICS = (
 
 
 def help_topic(title: str) -> HelpTopic:
-    """Return the topic of a screen. Raises KeyError for an unknown title."""
+    """Return the help topic of a screen. Raises KeyError for an unknown title."""
     return {topic.title: topic for topic in TOPICS}[title]

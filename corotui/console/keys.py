@@ -1,4 +1,4 @@
-"""Key bindings, how keys are written, and the map from pressed keys to default keys. `keymap/` reads keys.toml."""
+"""Key bindings, the display names of keys, and the map from pressed keys to default keys. `keymap/` reads keys.toml."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ _NOTICES_AT_START = 2  # what fits in the message bar at 80x24
 
 @dataclass(frozen=True, slots=True)
 class KeyBinding:
-    """A key with its action and its descriptions."""
+    """A keyboard key with the action that it runs and the descriptions shown in the footer and help."""
 
     key: str
-    """The key as Textual names it: "ctrl+s", "question_mark"."""
+    """The name that Textual uses for the keyboard key, such as "ctrl+s" or "question_mark"."""
     label: str
-    """One or two words for the footer."""
+    """One or two words that describe the key's action in the footer."""
     action: Callable[[], object]
-    """Called when the key is pressed, unless it is disabled."""
+    """The function to call when the key is pressed, unless the key is disabled."""
     help: str = ""
-    """A longer description for the help. If empty, the help uses `LETTERS` or the label."""
+    """A longer description of the key's action for the help. If empty, the help uses `LETTERS` or the label."""
     disabled_reason: str = ""
     """The message shown when the key is pressed while disabled. Empty if the key is enabled."""
     own_key: str = ""
@@ -39,7 +39,7 @@ class KeyBinding:
 
 
 def do_nothing() -> None:
-    """Serve as the action of a disabled key."""
+    """Do nothing. Used as the action of a disabled key."""
 
 
 def with_own_keys(keys: Sequence[KeyBinding], chosen: Mapping[str, str]) -> tuple[KeyBinding, ...]:
@@ -48,7 +48,10 @@ def with_own_keys(keys: Sequence[KeyBinding], chosen: Mapping[str, str]) -> tupl
 
 
 def default_key(pressed: str, chosen: Mapping[str, str]) -> str:
-    """Return the default key that a pressed key stands for, or "" if its action has moved to another key."""
+    """Return the default key that corresponds to a pressed key.
+
+    Return "" if keys.toml has moved the pressed key's action to another key.
+    """
     for default, own in chosen.items():
         if own == pressed:
             return default
@@ -136,7 +139,7 @@ LETTERS = {
     "W": "regenerate the text from the links",
     "X": "remove a node that is permanently down",
 }
-"""The meaning of each letter in every step. The help uses it if a binding has no description."""
+"""The meaning that each letter key has in every step. The help shows this text if a binding has no description."""
 _NAMES = {"/": "slash", "\\": "backslash", "@": "at", "-": "minus", "+": "plus", "_": "underscore", "esc": "escape"}
 
 
@@ -145,7 +148,7 @@ class NoticeKind(IntEnum):
 
     INVALID_FILE = auto()
     DISRUPTIVE = auto()
-    """An entry with more than one possible meaning was bound to an action that changes nodes."""
+    """A keys.toml entry with more than one possible meaning was bound to an action that changes nodes."""
     AMBIGUOUS = auto()
     CONFLICT = auto()
     IGNORED = auto()
@@ -161,7 +164,7 @@ class KeyNotice:
 
 @dataclass(frozen=True, slots=True)
 class Keymap:
-    """The keys that the operator has chosen, as Textual names them."""
+    """The key bindings that the operator has chosen in keys.toml, using Textual's key names."""
 
     screen_keys: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """The replacement for each default key, by screen, for actions that the screen handles itself."""
@@ -172,7 +175,7 @@ class Keymap:
 
     @property
     def start_message(self) -> str:
-        """The notices to show when the console starts, or "" if there are none."""
+        """The notices about keys.toml to show when the console starts, or "" if there are none."""
         if not self.notices:
             return ""
         if self.notices[0].kind is NoticeKind.INVALID_FILE:

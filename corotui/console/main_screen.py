@@ -39,7 +39,7 @@ LOG_MIN_HEIGHT = 14  # lines below which the log and the rules are hidden
 
 
 def render_step_list(state: WorkflowState) -> list[Row]:
-    """Return a row for each step."""
+    """Return a row for each workflow step, for the step list of the main screen."""
     rows = []
     for status in state.steps:
         is_current = status.step is state.step
@@ -73,7 +73,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._header = StatusLine()
         self._step_list = RowList(focusable=False)
         self.message_bar = MessageBar()
-        """The message area above the log."""
+        """The message area above the activity log."""
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_rule = HorizontalRule()
         self.rules = (HorizontalRule(), HorizontalRule())
@@ -220,7 +220,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.render_all()
 
     def _apply_breakpoints(self) -> None:
-        """Hide the step list on a narrow screen, and the log and rules on a short one."""
+        """Hide the step list if the screen is narrow. Hide the log and the horizontal lines if the screen is short."""
         width, height = self.app.size
         self._step_list.display = width >= STEP_LIST_MIN_WIDTH
         for rule in self.rules:
@@ -230,13 +230,13 @@ class MainScreen(ConsolePart, Screen[None]):
         self.log_pane.set_screen_height(height)
 
     def cycle_log_size(self) -> None:
-        """Switch the log to its next size."""
+        """Switch the activity log to the next size."""
         self.log_pane.cycle_size()
         self._apply_breakpoints()
         self.render_all()
 
     def render_all(self) -> None:
-        """Update everything that depends on state, log or time."""
+        """Redraw all parts of the screen that depend on the workflow state, the log or the time."""
         if not self.is_attached or self.pane is not self._panes.get(self._wanted):
             return  # the pane is about to change
         console = self.console
@@ -271,7 +271,7 @@ class MainScreen(ConsolePart, Screen[None]):
 
     @property
     def global_keys(self) -> tuple[KeyBinding, ...]:
-        """The keys that work in every pane, in the order of the help."""
+        """The keys that work in every pane, in the order in which the help lists them."""
         return with_own_keys(self._default_global_keys, self._chosen_global_keys)
 
     def _pane_keys(self) -> tuple[KeyBinding, ...]:

@@ -10,14 +10,14 @@ _MAX_ABBREVIATED = 40  # longer texts are not matched by abbreviation
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A search result that can be run."""
+    """A command, node or other item that the operator can search for and run."""
 
     text: str
     """The text that is searched and shown."""
     kind: str
-    """One of "command", "node", "finding", "option", "term" and "cluster"."""
+    """The type of the search entry. One of "command", "node", "finding", "option", "term" and "cluster"."""
     run: Callable[[], object]
-    """Called when the entry is chosen."""
+    """The function to call when the operator chooses this search result."""
 
 
 def search(entries: Sequence[Entry], typed: str) -> list[Entry]:

@@ -39,10 +39,10 @@ class SessionView(Protocol):
         """The Textual screen to display."""
 
     def render_all(self) -> None:
-        """Update everything that depends on the state, the log or the time."""
+        """Redraw all parts of the screen that depend on the workflow state, the log or the time."""
 
     def update_key_hints(self) -> None:
-        """Update the footer."""
+        """Update the key hints in the footer."""
 
     def show_message(self, text: str) -> None:
         """Show a message until the next key press. An empty text clears the message."""
@@ -67,7 +67,7 @@ class Session:
         readonly: bool = False,
         slow: bool = False,
     ) -> None:
-        """`prompter` must be the workflow's prompter. `make_view` creates the screen of this session."""
+        """Create a session. `prompter` must be the workflow's prompter. `make_view` creates the session's screen."""
         self._app = app
         self.style_context = app.style_context
         """The colors, characters and keys of this terminal."""
@@ -75,13 +75,13 @@ class Session:
         """The workflow that runs operations on the cluster."""
         self._prompter = prompter
         self.readonly = readonly
-        """True if changes are currently forbidden."""
+        """True if the console is in read-only mode, in which changes to the cluster are not allowed."""
         self.activity_log = ActivityLog()
         """Commands, output and messages of this session."""
         self.latencies: Latencies = {}
         """Latencies of the links since the console was opened."""
         self.logged: Sequence[LoggedLine] = ()
-        """The corosync log lines of all nodes, once the Ring step has started following them."""
+        """The corosync log lines of all nodes. Empty until the Ring step starts following the logs."""
         state_dir = workflow.directory.state_dir
         self.background = BackgroundTasks(
             partial(self.show_message, kind="bad"), state_dir / "console.log", partial(workflow.busy, "loading")
@@ -141,7 +141,10 @@ class Session:
             is_due = may_have_changed and not self.state.busy
 
     async def _reconnect(self) -> None:
-        """Connect automatically if the directory has been used before. A new directory waits for Enter."""
+        """Connect to the nodes automatically if the cluster directory has been used before.
+
+        For a new directory, the console connects only when the operator presses Enter.
+        """
         self.workflow.evaluate()
         if self.state.runs_corosync:
             self.watch_ring()  # start immediately, because a hung node can delay the facts for seconds
@@ -161,7 +164,7 @@ class Session:
         await self.workflow.close()
 
     def request_quit(self) -> None:
-        """Leave the cluster, after a prompt if work is running."""
+        """Close the cluster's screen. If work is running, prompt for confirmation first."""
         if self.is_working:
             self.open_dialog(quit_dialog(self.state.busy or "work on the nodes"), self._quit)
         else:
@@ -194,7 +197,10 @@ class Session:
         self.request_frame()
 
     def request_frame(self) -> None:
-        """Schedule a screen update, at most one per frame interval, so that output does not delay keys."""
+        """Schedule a screen update.
+
+        Updates are limited to one per frame interval, so that heavy output does not delay key presses.
+        """
         if not self._frame_requested:
             self._frame_requested = True
             loop = asyncio.get_running_loop()
@@ -211,7 +217,7 @@ class Session:
         self._view.render_all()
 
     def update_key_hints(self) -> None:
-        """Update only the footer."""
+        """Update the key hints in the footer without redrawing the rest of the screen."""
         self._view.update_key_hints()
 
     # Messages and prompts

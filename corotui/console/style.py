@@ -34,7 +34,7 @@ class Palette:
     cursor: Style
     """The style of the selected row in the focused list."""
     cursor_elsewhere: Style
-    """The style of the selected row in other lists."""
+    """The style of the selected row in a list that does not have the focus."""
 
 
 # (dark, light). The terminal shows the nearest color of the 256-color palette.
@@ -134,7 +134,7 @@ class StyleContext:
     now: Callable[[], float] = time.time
     """Returns the current Unix time on the operator's machine."""
     keymap: Keymap = field(default_factory=Keymap)
-    """The operator's keys from keys.toml."""
+    """The operator's key bindings from keys.toml."""
     ascii: bool = False
     """True if the output must be pure ASCII."""
 

@@ -44,16 +44,16 @@ class Stage(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Tour:
-    """The operator's position in the tour."""
+    """The operator's progress through the guided tour."""
 
     node: str
-    """The node that receives the fault."""
+    """The node on which the tour injects the fault."""
     stage: Stage = Stage.SET_UP
     outcome: Outcome | None = None
-    """The outcome of the last rollout before this stage began."""
+    """The outcome of the last rollout before the current stage of the tour began."""
 
     def advance(self, state: WorkflowState) -> Tour:
-        """Return the tour at its next stage if the current stage is complete, otherwise unchanged."""
+        """Return the next state of the tour if the current stage is complete. Otherwise return the tour unchanged."""
         done = {
             Stage.SET_UP: _is_healthy(state) and state.step is Step.RING,
             Stage.NOTICE: state.ring is not None and not state.ring.healthy,
@@ -65,7 +65,7 @@ class Tour:
         return self.next(state) if done.get(self.stage) else self
 
     def next(self, state: WorkflowState) -> Tour:
-        """Return the tour at its next stage."""
+        """Return a copy of the tour that has advanced to the next stage."""
         stage = Stage(self.stage.value + 1)
         if stage is Stage.RESOURCES and (state.ring is None or state.ring.pacemaker is None):
             stage = Stage.END
@@ -91,7 +91,7 @@ class Instructions(NamedTuple):
 
 
 def instructions(tour: Tour, state: WorkflowState) -> Instructions:
-    """Return the text for the current stage."""
+    """Return the instructions for the current stage of the tour."""
     flag = name_flag(state.cluster.name)
     match tour.stage:
         case Stage.SET_UP:
@@ -137,7 +137,7 @@ def instructions(tour: Tour, state: WorkflowState) -> Instructions:
 
 
 def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return the lines of the guide, at most `HEIGHT`."""
+    """Return the tour's instructions as screen lines. At most `HEIGHT` lines are returned."""
     title, now, why, shell = instructions(tour, state)
     steps = list(Step)
     # SET_UP ends at the last step, Ring. BREAK has the number of that step, and each later stage the next one.
@@ -153,7 +153,7 @@ def render_guide(tour: Tour, state: WorkflowState, context: RenderContext) -> li
 
 
 def _fit_sentences(label: str, text: str, context: RenderContext, *, most: int) -> list[StyledLine]:
-    """Return a text on at most `most` lines. Trailing sentences or commands that do not fit are dropped."""
+    """Wrap a text into no more than `most` lines. Trailing sentences or commands that do not fit are dropped."""
     parts = re.split(r"(?<=[.;]) ", text)
     first = faint(f"{label:<{_LABEL}}")
     while True:
@@ -164,10 +164,10 @@ def _fit_sentences(label: str, text: str, context: RenderContext, *, most: int) 
 
 
 class TourScreen(MainScreen):
-    """The main screen with the tour's guide below it. The tour handles only Space."""
+    """The main screen with the tour's instructions below it. Space is the only key that the tour handles."""
 
     tour: Tour | None = None
-    """The position in the tour, or None after the guide was closed."""
+    """The operator's progress through the tour, or None after the tour's instructions have been closed."""
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
@@ -207,7 +207,10 @@ class TourScreen(MainScreen):
             console.background.start(partial(self._break, tour))
 
     async def _break(self, tour: Tour) -> None:
-        """Inject the fault. If that fails, Space tries again."""
+        """Inject the tour's fault into the practice cluster.
+
+        If the injection fails, the operator can press Space to retry.
+        """
         try:
             practice = cluster_name_for_directory(self.console.state.directory)
             await asyncio.to_thread(inject, FAULT, tour.node, name=practice)

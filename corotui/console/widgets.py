@@ -38,7 +38,7 @@ class StatusLine(ConsolePart, Widget):
         """The line that is shown."""
 
     def show(self, line: StyledLine) -> None:
-        """Replace the line."""
+        """Replace the line of text that the widget shows."""
         if line != self.line:
             self.line = line
             self.refresh()
@@ -56,14 +56,14 @@ class HorizontalRule(StatusLine):
 
 
 class ClickableLine(ConsolePart, Widget):
-    """Shows texts side by side. A click on one runs its action."""
+    """A line of several texts side by side. Clicking a text runs the action associated with that text."""
 
     DEFAULT_CSS = "ClickableLine { height: 1; width: 1fr; }"
 
     _parts: Sequence[tuple[str, StyledLine]] = ()
 
     def show_parts(self, parts: Sequence[tuple[str, StyledLine]]) -> None:
-        """Replace the (Textual action, text) pairs. A text with an empty action is not clickable."""
+        """Set the texts to show, as (Textual action, text) pairs. A text with an empty action is not clickable."""
         if parts != self._parts:
             self._parts = parts
             self.refresh()
@@ -82,7 +82,7 @@ class KeyHints(ClickableLine):
     """The footer, which shows as many keys as fit. A click runs the screen's `click_key` action."""
 
     def set_keys(self, keys: Sequence[KeyBinding], always: Sequence[KeyBinding]) -> None:
-        """Replace the keys, most important first. The keys in `always` come last."""
+        """Set the key hints in the footer, most important first. The keys in `always` are shown last."""
         parts: list[tuple[str, StyledLine]] = []
         for key, text in choose_hints(keys, always, self.app.size.width, ascii=self.style_context.ascii):
             parts += (f"screen.click_key({key!r})", text), ("", StyledLine("   "))
@@ -124,14 +124,14 @@ class MessageBar(ConsolePart, Widget):
 Buttons = Mapping[str, str]
 """The label of each button of a dialog, by key. The first button is the default and changes nothing."""
 _STEPS = {"left": -1, "h": -1, "shift+tab": -1, "right": 1, "l": 1, "tab": 1}
-"""Navigation key -> the number of buttons by which it moves the selection."""
+"""Maps each navigation key to the number of buttons by which the key moves the selection."""
 
 
 class ButtonRow(ClickableLine, can_focus=True):
     """A row of buttons, with the first one selected initially. Arrow keys select, and Enter confirms."""
 
     def __init__(self, buttons: Buttons, choose: Callable[[str], None]) -> None:
-        """`choose` is called with the key of the chosen button."""
+        """Create the row of buttons. `choose` is called with the key of the button that the operator chooses."""
         super().__init__()
         self._buttons = buttons
         self._keys = deque(buttons)  # the selected one first
@@ -176,18 +176,18 @@ class ButtonRow(ClickableLine, can_focus=True):
 
 
 class RowItem(NamedTuple):
-    """Adjacent rows with the same subject, which the cursor selects as a unit."""
+    """Adjacent rows that represent the same object, which the cursor selects as a unit."""
 
     about: object
-    """The subject of the rows."""
+    """The object that the rows represent, such as a node or finding."""
     start: int
-    """The index of the first row."""
+    """The index of the item's first row."""
     end: int
-    """The index after the last row."""
+    """The index after the item's last row."""
 
 
 def group_rows(rows: Sequence[Row]) -> list[RowItem]:
-    """Group the rows into items, in order."""
+    """Group adjacent rows that represent the same object into selectable items."""
     items = []
     end = 0
     for about, group in groupby(rows, attrgetter("about")):
@@ -233,7 +233,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     ]
 
     class Moved(Message):
-        """The cursor has moved to another item."""
+        """The message that is posted when the cursor moves to another item in the list."""
 
     follows = False
     """True if the cursor stays on the last item while rows are added, as in a log."""
@@ -245,7 +245,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self._items: Sequence[RowItem] = ()
         self._cursor_index = 0
         self.filter_text = ""
-        """The current filter. Empty for none; "!text" inverts the match."""
+        """The text by which the list is filtered, or "" if there is no filter. A leading "!" inverts the match."""
         self.rows: Sequence[Row] = ()
         """The rows that pass the filter."""
 
@@ -256,17 +256,20 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 
     @property
     def selected(self) -> object:
-        """The subject of the selected item, or None if the list is empty."""
+        """The object that the selected item represents, or None if the list is empty."""
         return self._items[self._cursor_index].about if self._cursor_index < len(self._items) else None
 
     def set_filter(self, filter_text: str) -> None:
-        """Show only items with this text; see `filter_rows`."""
+        """Show only the items that contain the given text. See `filter_rows`."""
         if filter_text != self.filter_text:
             self.filter_text = filter_text
             self.set_rows(self._all_rows)
 
     def set_rows(self, rows: Sequence[Row]) -> None:
-        """Replace the rows. The cursor stays on its item, or at its position if the item is gone."""
+        """Replace the rows of the list.
+
+        The cursor stays on the selected item, or at the same position if that item no longer exists.
+        """
         before = (self.rows, self.selected)
         was_in_view = bool(self._items) and self._cursor_in_view
         follows = self.follows and (self._cursor_index >= len(self._items) - 1 or not self.has_focus)
@@ -310,7 +313,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self.scroll_to(y=row, animate=False)
 
     def select(self, about: object) -> None:
-        """Move the cursor to the item with this subject, if it exists."""
+        """Move the cursor to the item that represents the given object, if the list has one."""
         for index, item in enumerate(self._items):
             if item.about == about:
                 self._move_cursor(index)
@@ -446,7 +449,11 @@ class CommandInput(ConsolePart, Horizontal):
     _is_filter = False
 
     def __init__(self, closed: Callable[[str], object] = lambda _: None) -> None:
-        """`closed` is called with the command, or with "" after a filter or a canceled command."""
+        """Create the input line.
+
+        `closed` is called when the line closes. It receives the command, or "" if the input was a filter or was
+        canceled.
+        """
         super().__init__()
         self._on_closed = closed
 
@@ -506,7 +513,10 @@ class FormFields(ConsolePart, Vertical):
     ]
 
     def __init__(self, hints: Mapping[str, str], values: Mapping[str, str]) -> None:
-        """`hints` maps each label to its placeholder, and `values` maps labels to initial values."""
+        """Create the form fields.
+
+        `hints` maps each label to its placeholder, and `values` maps labels to initial values.
+        """
         super().__init__(classes="field")
         self._inputs = {label: _field(values.get(label, ""), hint) for label, hint in hints.items()}
 

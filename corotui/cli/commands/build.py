@@ -16,7 +16,11 @@ from corotui.workflow.workflow import Workflow
 
 
 async def build(args: argparse.Namespace, out: Output) -> int:
-    """Exit codes: 0 done; 1 a build or installation failed; 3 a node is unreachable; 4 refused."""
+    """Run `corotui build` and return the exit code.
+
+    The code is 0 on success, 1 if a build or installation failed, 3 if a node is unreachable, and 4 if the operation
+    was refused.
+    """
     if args.list:
         return _list_releases(out)
     if len(args.archive) != len(args.sha256):
@@ -40,7 +44,7 @@ async def build(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _run_build(args: argparse.Namespace, workflow: Workflow) -> tuple[Mapping[str, object], Sequence[str]]:
-    """Run the selected action and return its result as a JSON document and as text lines."""
+    """Run the selected action of `corotui build`, and return the result as a JSON document and as text lines."""
     builds = workflow.builds
     options = build_options(args, workflow.state.cluster)
     if args.plan:
@@ -61,7 +65,10 @@ async def _run_build(args: argparse.Namespace, workflow: Workflow) -> tuple[Mapp
 
 
 def build_options(args: argparse.Namespace, cluster: Cluster) -> BuildOptions:
-    """Return the options from cluster.toml, overridden by the command line. A corosync --archive sets the version."""
+    """Return the build options from cluster.toml, overridden by the command line.
+
+    If --archive specifies a corosync archive, that archive determines the version.
+    """
     own = tuple(own_release(url, sha256) for url, sha256 in zip(args.archive, args.sha256, strict=True))
     own_corosync = next((release.version for release in own if release.component == "corosync"), "")
     from_cluster = options_from_cluster(cluster)
@@ -108,7 +115,7 @@ _PLATFORM_LABELS = {
 
 
 def platform_lines(platform: Mapping[str, object]) -> list[str]:
-    """Format the plan for one platform as lines of label and value, omitting empty values."""
+    """Format the build plan for one platform as lines of label and value, omitting empty values."""
     texts = {label: _format_value(platform.get(key, "")) for key, label in _PLATFORM_LABELS.items()}
     return [f"{label:24} {text}" for label, text in texts.items() if text]
 

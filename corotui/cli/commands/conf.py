@@ -38,7 +38,7 @@ _MAX_FACTS_SIZE = 4 << 20  # bytes
 
 
 async def conf(args: argparse.Namespace, out: Output) -> int:
-    """Run the subcommand and return its exit code."""
+    """Run a subcommand of `corotui conf` and return the exit code."""
     subcommands = {
         "check": _check,
         "get": _get,
@@ -54,7 +54,7 @@ async def conf(args: argparse.Namespace, out: Output) -> int:
 
 
 def _release(args: argparse.Namespace) -> Version:
-    """Return the release given by --corosync, or the default. Raises UsageError for an invalid version."""
+    """Return the corosync release given by --corosync, or the default. Raises UsageError for an invalid version."""
     return DEFAULT_RELEASE if args.corosync is None else parse_version(args.corosync)
 
 
@@ -117,7 +117,7 @@ def _load_host_facts(path: str, out: Output) -> Host:
 
 
 def _host_for(document: Document, node: str | None, facts: Host | None) -> Host | None:
-    """Return the host that the file is checked against, or None if no host was specified.
+    """Return the host that corosync.conf is checked against, or None if no host was specified.
 
     --facts describes the host. With only --as, the host's addresses are taken from the file.
     """
@@ -154,7 +154,7 @@ def _print_diagnostics(
 
 
 def _print_effects(effects: ConfEffects, out: Output) -> None:
-    """Print the timeouts and quorum that result from the file's settings, on one line."""
+    """Print the timeouts and quorum that result from the settings in corosync.conf, on one line."""
     if not effects.nodes:
         return
     parts = [f"token timeout {effects.token_ms} ms", f"a failed node is removed after {effects.dead_node_ms} ms"]
@@ -168,7 +168,7 @@ def _print_effects(effects: ConfEffects, out: Output) -> None:
 
 
 def _get(args: argparse.Namespace, out: Output) -> int:
-    """Print the value of a key, or of all keys below it."""
+    """Print the value that corosync.conf sets for a cmap key, or the values of all cmap keys with that prefix."""
     entries = read_conf(_conf_path(args.file)).cmap(_release(args)).entries
     values = {key: to_display(str(entry.value)) for key, entry in sorted(entries.items())}
     if args.key != "totem.key":  # the key is a secret, so print it only on explicit request
@@ -186,7 +186,7 @@ def _get(args: argparse.Namespace, out: Output) -> int:
 
 
 def _set(args: argparse.Namespace, out: Output) -> int:
-    """Set or remove an option. A change that would introduce a new error is not written."""
+    """Set or remove an option in corosync.conf. A change that would introduce a new error is not written."""
     _require_files([args.file])
     directory = Directory.open(args.file) if Path(args.file).is_dir() else None
     release = _release(args)
@@ -221,7 +221,7 @@ def _require_files(paths: Sequence[str]) -> None:
 
 
 def _conf_path(path: str) -> str:
-    """Return the path of a corosync.conf, given either that path or its cluster directory."""
+    """Return the path of corosync.conf. The argument is either the file itself or a cluster directory."""
     return str(Path(path) / "corosync.conf") if Path(path).is_dir() else path
 
 
@@ -339,7 +339,10 @@ def _read_input(path: str, limit: int) -> bytes:
 
 
 def parse_names(texts: Iterable[str], document: Document) -> dict[str, str]:
-    """Parse ADDRESS=NAME arguments into names by address. Raises UsageError if no node has such an address."""
+    """Parse ADDRESS=NAME arguments into a mapping from address to node name.
+
+    Raises UsageError if an address does not belong to any node.
+    """
     first_addresses = {node.addresses.get(0) for node in conf_nodes(document)}.union(*member_addresses(document)[:1])
     names = {}
     for text in texts:

@@ -120,7 +120,9 @@ def _print_findings(findings: Sequence[Finding], seconds: float, out: Output, *,
 
 
 def _select_findings(findings: Sequence[Finding], code: str, node: str | None) -> tuple[Finding, ...]:
-    """Return the findings with this code. With `node`, keep only the findings and remedies that apply to that node.
+    """Return the findings with the given finding code.
+
+    With `node`, keep only the findings and remedies that apply to that node.
 
     Raises UsageError if no finding matches.
     """
@@ -169,7 +171,10 @@ async def _fix(workflow: Workflow, args: argparse.Namespace, out: Output) -> tup
 
 
 def _fixable_findings(findings: Sequence[Finding], args: argparse.Namespace) -> tuple[Finding, ...]:
-    """Return the findings that --fix selects. Raises RefusedError if corotui cannot fix them as requested."""
+    """Return the findings that --fix selects.
+
+    Raises RefusedError if there is no automatic fix, or if --node is given and the fix would change all nodes.
+    """
     chosen = with_related_fixes(_select_findings(findings, args.fix, args.node), findings)
     remedies = runnable_remedies(chosen)
     if not remedies:
@@ -182,7 +187,7 @@ def _fixable_findings(findings: Sequence[Finding], args: argparse.Namespace) -> 
 
 
 async def _attempt(work: Awaitable[None], out: Output) -> bool:
-    """Await `work` and return True if it succeeded. A failure is printed, not raised, because a diagnosis follows.
+    """Await `work` and return True if it succeeded. A failure is printed, not raised, so that the diagnosis still runs.
 
     Refusals and usage errors are raised.
     """

@@ -28,7 +28,7 @@ _MAX_WITHOUT_LINE_END = 256 << 20  # bytes; a log can hold megabytes of NUL byte
 
 
 async def explain(args: argparse.Namespace, out: Output) -> int:
-    """Explain the text given as arguments or on stdin. Return the exit code."""
+    """Explain the log message, code, option or term given as arguments or on stdin. Return the exit code."""
     text = " ".join(args.text)
     if text == "-":
         return _explain_log(_log_lines(sys.stdin.buffer), args.all, out)

@@ -48,7 +48,7 @@ def _metrics_server(cluster: str, ring: Callable[[], Ring | None], host: str, po
     """Run an HTTP server in a thread and yield its URL. Each scrape calls `ring` for the current cluster state."""
 
     class RingCollector(Collector):
-        """Called by the Prometheus client library for each scrape."""
+        """The collector that the Prometheus client library calls to get the metrics for each scrape."""
 
         def collect(self) -> Iterable[Metric]:
             current = ring()
@@ -101,10 +101,10 @@ _METRICS: Final = {
         "resource node agent",
     ),
 }
-"""The help text and label names (except `cluster`) of each metric, by name without its prefix."""
+"""Maps each metric name, without the prefix, to the metric's help text and label names (except `cluster`)."""
 _COUNTERS: Final = ("retransmits", "token_losses", "link_downs")
 Sample = tuple[str, float | None, tuple[object, ...]]
-"""A sample: the metric name, the value (None if unknown) and the label values."""
+"""One sample of a metric: the metric name, the value (None if unknown) and the label values."""
 
 
 def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:

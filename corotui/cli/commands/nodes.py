@@ -39,13 +39,13 @@ async def facts(args: argparse.Namespace, out: Output) -> int:
 
 
 def _exit_code(errors: Iterable[CorotuiError]) -> int:
-    """Return the exit code for these node errors. UNREACHABLE takes precedence, and no errors means DONE."""
+    """Return the exit code for the nodes' errors: DONE if there are none, UNREACHABLE if any node is unreachable."""
     codes = {error.exit_code for error in errors}
     return exit_codes.UNREACHABLE if exit_codes.UNREACHABLE in codes else max(codes, default=exit_codes.DONE)
 
 
 def facts_lines(facts: NodeFacts) -> list[str]:
-    """Format the facts as one key and value per line, omitting empty values."""
+    """Format a node's facts as one key and value per line, omitting empty values."""
     return [f"{key:11} {value}".rstrip() for key, value in _pairs(facts) if value]
 
 
@@ -151,7 +151,10 @@ async def network(args: argparse.Namespace, out: Output) -> int:
 
 
 async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> None:
-    """Select links and save them to corosync.conf if it exists. Empty `networks` selects the recommended links."""
+    """Select the cluster's links and save them to corosync.conf, if that file exists.
+
+    If `networks` is empty, the recommended links are selected.
+    """
     before = workflow.state.conf
     if before is not None and not networks:
         networks = [link.network for link in workflow.state.links if link.recommended]
@@ -169,7 +172,10 @@ async def _use(workflow: Workflow, networks: list[IpNetwork], out: Output) -> No
 
 
 def _networks(texts: list[str] | None) -> list[IpNetwork] | None:
-    """Parse `--use`. Return an empty list for `recommended` and None if the option is absent. Raises UsageError."""
+    """Parse the networks given with `--use`.
+
+    Return an empty list for `recommended`, and None if the option is absent. Raises UsageError if the value is invalid.
+    """
     if texts == ["recommended"]:
         return []
     try:

@@ -30,12 +30,15 @@ from corotui.practice.lifecycle import NodeActivity, PracticeState
 from corotui.practice.model import PracticeCluster, Shape, name_flag
 
 _SHAPE = ("nodes", "links", "installed", "user", "password_sudo", "qnetd", "release", "pacemaker")
-"""The arguments that correspond to fields of Shape. Arguments that were not given are absent from the namespace."""
+"""The command-line arguments that correspond to fields of Shape.
+
+Arguments that were not given are absent from the argparse namespace.
+"""
 _STATE_LABELS = {PracticeState.UP: "up", PracticeState.PARTLY: "partly up", PracticeState.STALE: "stale"}
 
 
 async def practice(args: argparse.Namespace, out: Output) -> int:
-    """Run the subcommand, or open the console if there is none. Return the exit code."""
+    """Run a subcommand of `corotui practice`, or open the console if no subcommand is given. Return the exit code."""
     handlers = {"up": _up, "status": _status, "exec": _exec, "fault": _fault, "heal": _heal, "down": _down}
     with _interruptible():
         if args.action == "drill":
@@ -148,7 +151,10 @@ def _console(args: argparse.Namespace, out: Output) -> int:
 
 
 def _directory(args: argparse.Namespace, out: Output) -> str:
-    """Return the cluster directory. Start the cluster first if it is not running or if shape options were given."""
+    """Return the directory of the practice cluster.
+
+    The cluster is started first if it is not running, or if options that describe the cluster were given.
+    """
     has_shape_options = set(vars(args)) & {*_SHAPE, "bare", "directory"}
     status = None if has_shape_options else lifecycle.status(args.name)
     if status is not None and status.state is not PracticeState.STALE:

@@ -80,7 +80,10 @@ def print_plan(out: Output, plan: QdevicePlan) -> None:
 def print_status(
     out: Output, reports: Sequence[QdeviceReport], ring: Ring, findings: Sequence[Finding], unfinished: str
 ) -> None:
-    """Print one line per node, the votes and the findings. `unfinished` describes an interrupted change, if any."""
+    """Print the status of the quorum device: one line per node, the votes and the findings.
+
+    `unfinished` describes an interrupted change of the device, if any.
+    """
     view = voting_view(ring)
     device = next((report for report in reports if report.configured), None)
     out.document(

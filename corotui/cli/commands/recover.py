@@ -18,7 +18,7 @@ from corotui.workflow.workflow import Workflow
 
 
 async def recover(args: argparse.Namespace, out: Output) -> int:
-    """Recover the interrupted rollout, and then the change of the quorum device that it was part of, if any."""
+    """Recover the interrupted rollout. If the rollout was part of a quorum device change, recover that change too."""
 
     async def work(gate: Gate) -> Outcome:
         workflow = gate.workflow

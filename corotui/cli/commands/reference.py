@@ -29,13 +29,13 @@ async def completion(args: argparse.Namespace, out: Output) -> int:
 
 
 async def schema(args: argparse.Namespace, out: Output) -> int:
-    """Print the schema of a command. The output is the same with and without --json."""
+    """Print the JSON Schema of a command. The output is the same with and without --json."""
     Output(json=False).file(f"{json.dumps(command_schema(args.command), indent=2)}\n".encode())
     return exit_codes.DONE
 
 
 def command_schema(command: str) -> dict[str, Any]:  # Any: JSON
-    """Return the schema of the lines that a command prints, including all definitions that it refers to."""
+    """Return the JSON Schema of a command's --json output, including all definitions that the schema refers to."""
     known = load_schemas()
     documents = [known["documents"][name] for name in known["verbs"][command]]
     objects: dict[str, object] = {}
@@ -84,7 +84,7 @@ def manual_page(command: str | None) -> str:
 
 
 def _section(title: str, parser: Parser) -> list[str]:
-    """Convert the help of a parser to a section of a manual page. Its headings become subheadings."""
+    """Convert the help of a parser to a section of a manual page. Headings in the help become subheadings."""
     help_lines = parser.format_help().rstrip().split("\n")
     headings = {
         line: f".SS {line.rstrip(':').capitalize()}" for line in help_lines if re.fullmatch("[A-Z][a-z ]+:", line)

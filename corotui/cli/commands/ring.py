@@ -157,7 +157,10 @@ def _performance_data(ring: Ring) -> list[str]:
 
 
 def print_overview(clusters: Sequence[ClusterOverview], out: Output) -> list[int]:
-    """Print one line per cluster, most severe first. Return the exit codes of clusters that could not be queried."""
+    """Print one line per cluster, starting with the cluster that has the most severe problem.
+
+    Return an exit code for each cluster that could not be queried.
+    """
     out.document({"clusters": clusters})
     width = max((len(cluster.name) for cluster in clusters), default=0)
     state_width = max((len(cluster.summary) for cluster in clusters if cluster.error is None), default=0)

@@ -43,7 +43,7 @@ async def _run(args: argparse.Namespace, out: Output, request: Request) -> int:
 
 
 async def prepare_request(workflow: Workflow, out: Output, request: Request) -> Change[Plan]:
-    """Plan and print a change of services, packages or the key."""
+    """Plan a start, stop, restart, upgrade or authkey change, and print the plan."""
     workflow.require_nodes()
     await workflow.nodes.connect()
     plan = await workflow.rollout.plan_request(request)

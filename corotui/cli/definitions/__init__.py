@@ -12,7 +12,7 @@ from corotui.cli.definitions.reference import GROUPS
 from corotui.cli.parser import Parser
 
 COMMANDS: dict[str, Command] = {command.name: command for group in GROUPS for command in group.commands}
-"""All commands by name, in the order of the help."""
+"""All commands by name, in the order in which the help lists them."""
 
 _USAGE = "corotui [options] [DIR]\n       corotui COMMAND [options] [DIR] ..."
 _INTRODUCTION = """Set up, change, monitor and troubleshoot Corosync clusters over SSH.

@@ -1,4 +1,4 @@
-"""Commands that change a cluster: its configuration, members, services, packages and key."""
+"""Commands that change a cluster's configuration, members, services, packages or authkey."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from corotui.cli.parser import Help, Parser
 AddArguments = Callable[[Parser], None]
 
 EXIT_CODES = "Exit codes:\n" + "\n".join(f"  {code:<4} {meaning}" for code, meaning in exit_codes.MEANINGS.items())
-"""The last section of the help of each command."""
+"""The description of the exit codes, which is the last section of each command's help."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,10 @@ class Group:
     def command(
         self, *, module: str, summary: str, description: str, examples: dict[str, str]
     ) -> Callable[[AddArguments], AddArguments]:
-        """Register a command. The decorated function has the name of the command and adds its arguments."""
+        """Return a decorator that registers a command.
+
+        The decorated function is named after the command, and adds the command's arguments to a parser.
+        """
 
         def register(add_arguments: AddArguments) -> AddArguments:
             name = add_arguments.__name__.replace("_", "-")

@@ -132,7 +132,10 @@ def _down(parser: Parser) -> Parser:
 
 
 def _add_shape_options(parser: Parser) -> None:
-    """Add the options that describe the nodes. An option that is not given is absent from the namespace."""
+    """Add the options that describe the practice nodes.
+
+    An option that is not given is absent from the argparse namespace.
+    """
 
     def add(*names: str, **options: Any) -> None:  # Any: passed to argparse
         parser.add_argument(*names, default=argparse.SUPPRESS, **options)

@@ -15,7 +15,10 @@ from corotui.cli.parser import Parser
 
 GROUP = Group("Help")
 GROUPS: tuple[Group, ...] = (SETUP, CHANGE, MONITOR, TROUBLESHOOT, CONF, PRACTICE, GROUP)
-"""All command groups in the order of the help. `man` and `schema` accept the name of any command in them."""
+"""All command groups, in the order in which the help lists them.
+
+`corotui man` and `corotui schema` accept the name of any command in these groups.
+"""
 
 
 def _command_names() -> Collection[str]:

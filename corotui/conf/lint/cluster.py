@@ -1,4 +1,4 @@
-"""Checks of nodes, links, timers and encryption that corosync accepts but that break or weaken the cluster."""
+"""Checks for node, link, timer and encryption settings that corosync accepts but that break or weaken the cluster."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
 
 
 def _network(address: Address) -> tuple[int, int]:
-    """Return a key for the probable network of an address: a /24 for IPv4, or a /64 for IPv6."""
+    """Return an identifier of an address's probable network, assuming /24 for IPv4 and /64 for IPv6."""
     return address.version, int(address) >> (8 if address.version == 4 else 64)
 
 
@@ -268,7 +268,7 @@ def _unassigned_addresses(context: LintContext) -> Iterator[Diagnostic]:
 
 
 _MAY_CARRY_MULTICAST = frozenset({"openstack", "digitalocean"})
-"""Clouds in which multicast support depends on the setup."""
+"""The cloud providers whose multicast support depends on how the network is configured."""
 
 
 def _multicast(context: LintContext) -> Iterator[Diagnostic]:
@@ -358,7 +358,7 @@ def _token(context: LintContext) -> Iterator[Diagnostic]:
 
 
 def lint_security(context: LintContext) -> Iterator[Diagnostic]:
-    """Report problems with encryption and keys, and a missing cluster_name or config_version."""
+    """Report problems with encryption and the authkey, and a missing cluster_name or config_version."""
     totem = context.sections_at("totem")
     if not totem:
         return

@@ -1,4 +1,4 @@
-"""The shared input of all lints."""
+"""The input that all lint checks of corosync.conf share."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ class Environment:
     """Known facts about the hosts and networks that the cluster will run on."""
 
     cloud: str = ""
-    """"ec2", "azure", "google", "openstack", "hetzner" or "digitalocean", or "" if no known cloud is used."""
+    """The cloud provider that the cluster runs on, or "" if no known provider is used.
+
+    One of "ec2", "azure", "google", "openstack", "hetzner" and "digitalocean".
+    """
     latency_ms: float | None = None
     """The longest round-trip time between two nodes in ms, or None if unknown."""
     resolved_names: Mapping[str, Mapping[str, tuple[str, ...]]] = field(default_factory=dict)
@@ -32,7 +35,7 @@ class Environment:
 
 
 class PlacedOption(NamedTuple):
-    """An option with its section."""
+    """An option in corosync.conf, with the section that contains the option."""
 
     section: Section
     line: ConfLine
@@ -52,23 +55,23 @@ class PlacedAddress(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LintContext:
-    """A file as one release reads it, with the derived values that several lints need."""
+    """A corosync.conf as one corosync release reads it, with the derived values that several lint checks need."""
 
     document: Document
     release: Version
     cmap: Cmap
-    """The map that this release builds from the file."""
+    """The cmap that the target corosync release builds from the file."""
     environment: Environment
     options: tuple[PlacedOption, ...]
-    """All options, in section order."""
+    """All options in corosync.conf, in section order."""
     nodes: tuple[ConfNode, ...]
     addresses: tuple[PlacedAddress, ...]
     """All addresses in the nodelist, in order."""
     transport: str
-    """The effective transport."""
+    """The transport that corosync uses, whether configured or by default."""
     links: tuple[ConfLink, ...]
     timers: Timers
-    """The effective timers."""
+    """The totem timers that corosync uses, whether configured or by default."""
 
     def at(self, line: ConfLine | int | None, part: Part = "line") -> Place:
         """Return the position of a line or line number for a diagnostic. None or 0 refers to the whole file."""

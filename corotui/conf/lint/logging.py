@@ -1,4 +1,4 @@
-"""Checks of the logging section."""
+"""Checks of the logging section of corosync.conf."""
 
 from __future__ import annotations
 

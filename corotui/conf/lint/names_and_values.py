@@ -23,7 +23,7 @@ _FREE = ("logging.logging_daemon", "resources", "uidgid", "totem.interface.membe
 
 
 def lint_names(context: LintContext) -> Iterator[Diagnostic]:
-    """Report options and sections that this release ignores, and options that are set twice."""
+    """Report options and sections that the corosync release ignores, and options that are set twice."""
     release = context.release
     sections = list(context.document.root.walk())
     ignored = {section.path for section in sections if not options.is_section_known(section.path, release)}
@@ -129,7 +129,7 @@ def _unknown_option(context: LintContext, placed: PlacedOption) -> Diagnostic:
 
 @lru_cache(maxsize=16)
 def _sections_of(release: Version) -> dict[str, str]:
-    """Return the section of each option name that is valid in only one section."""
+    """Return a mapping from option name to section, for options that are valid in only one section."""
     sections: dict[str, set[str]] = {}
     for option in options.ALL:
         if option.is_known(release):
@@ -145,7 +145,7 @@ def _closest_name(name: str, names: tuple[str, ...]) -> str:
 
 
 def _duplicates(context: LintContext, ignored: Collection[str]) -> Iterator[Diagnostic]:
-    """Report options that are set twice, except in the `ignored` sections, which this release does not read."""
+    """Report options that are set twice, except in the `ignored` sections, which the corosync release does not read."""
     several = len(context.sections_at("nodelist")) > 1
     # corosync 3 applies every interface section with a ringnumber to link 0. That is reported separately.
     misread = context.release.grammar >= 3 and context.option("totem.interface.ringnumber") is not None
@@ -199,7 +199,7 @@ def lint_values(context: LintContext) -> Iterator[Diagnostic]:
 
 
 def _is_usable(option: Option, value: str) -> bool:
-    """False if corosync accepts the value, but ignores it or cannot use it."""
+    """True if corosync uses the option's value. False if corosync accepts the value but ignores it or cannot use it."""
     if option.kind == "choice":
         return option.strict or value in option.values
     if option.kind != "number" or option.low is None or option.high is None or parse_integer(value, "u64") is None:

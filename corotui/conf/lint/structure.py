@@ -12,7 +12,7 @@ from corotui.conf.syntax import to_display
 
 
 def lint_structure(context: LintContext) -> Iterator[Diagnostic]:
-    """Report nested and repeated sections that this release misreads, and names that contain dots."""
+    """Report nested and repeated sections that the corosync release misreads, and names that contain dots."""
     if context.release.grammar == 1:
         yield from _repeated_sections(context)
     elif context.release < FULL_PATH_SINCE:

@@ -27,7 +27,7 @@ NUMBER_RANGES: Final[dict[NumberType, tuple[int, int]]] = {
     "i32": (-0x80000000, 0x7FFFFFFF),
     "u64": (0, 0xFFFFFFFFFFFFFFFF),
 }
-"""The minimum and maximum value of each type."""
+"""The minimum and maximum value of each numeric type."""
 
 APPLY_METHODS: dict[ApplyMethod, str] = {
     "reload": "a reload",
@@ -47,34 +47,34 @@ class Option:
     key: str
     """The dotted path of the option. X stands for a number ("ringX_addr"), and NAME for any name."""
     kind: Literal["number", "choice", "text", "address", "path", "words"]
-    """The kind of value."""
+    """The kind of value that the option takes, such as a number or a choice."""
     doc: str
-    """A one-line description."""
+    """A one-line description of the option."""
     change: ApplyMethod
     """How a change of the option takes effect."""
     since: Version = _FIRST
-    """The first release that reads the option."""
+    """The first corosync release that reads the option."""
     until: Version | None = None
-    """The first release that no longer reads the option, or None."""
+    """The first corosync release that no longer reads the option, or None if the option is still supported."""
     gap: tuple[Version, Version] | None = None
     """A range of releases (end excluded) that ignore the option, although earlier and later releases read it.
 
     Such gaps exist because 2.4 was maintained in parallel with 3.0.
     """
     default: str = ""
-    """The default as text, or "" if there is no default."""
+    """The option's default value as text, or "" if there is no default."""
     defaults: tuple[tuple[Version, str], ...] = ()
-    """The defaults of later releases as (first release, default), oldest first."""
+    """The option's default values in later releases, as (first release, default) pairs, oldest first."""
     unit: str = ""
-    """The unit of a number, such as "ms", or ""."""
+    """The unit of a numeric option, such as "ms", or "" if there is no unit."""
     type: NumberType = "u32"
     """The type in which corosync stores a number. The parser rejects a value that does not fit."""
     low: int | None = None
-    """The smallest sensible number. Defaults to the minimum of the type."""
+    """The smallest sensible value of a numeric option. Defaults to the minimum of the option's type."""
     high: int | None = None
-    """The largest sensible number. Defaults to the maximum of the type."""
+    """The largest sensible value of a numeric option. Defaults to the maximum of the option's type."""
     zero_means: str = ""
-    """The special meaning of 0, if any."""
+    """What the value 0 means for this option, or "" if 0 has no special meaning."""
     values: tuple[str, ...] = ()
     """The allowed values if the option is a choice, or the symbolic names that a numeric option accepts."""
     earlier: tuple[tuple[Version, tuple[str, ...]], ...] = ()
@@ -85,7 +85,7 @@ class Option:
     transports: tuple[str, ...] = ()
     """The transports that use the option. Empty if all transports use it."""
     strict: bool = True
-    """True if corosync rejects invalid values."""
+    """True if corosync rejects invalid values of the option."""
     required: bool = False
     """True if the option is mandatory in its section."""
     moves_since: Version | None = None
@@ -101,21 +101,21 @@ class Option:
 
     @property
     def name(self) -> str:
-        """The last component of the path."""
+        """The option's name, which is the last component of its dotted path."""
         return self.key.rpartition(".")[2]
 
     def is_known(self, release: Version) -> bool:
-        """True if this release reads the option."""
+        """True if the given corosync release reads the option."""
         if self.gap is not None and self.gap[0] <= release < self.gap[1]:
             return False
         return self.since <= release and (self.until is None or release < self.until)
 
     def default_in(self, release: Version) -> str:
-        """Return the default in this release as text, or "" if there is no default."""
+        """Return the option's default in the given corosync release as text, or "" if there is no default."""
         return next((later for first, later in reversed(self.defaults) if release >= first), self.default)
 
     def values_in(self, release: Version) -> tuple[str, ...]:
-        """Return the values that this release allows for the option."""
+        """Return the values that the given corosync release allows for the option."""
         values = next((values for end, values in self.earlier if release < end), self.values)
         if self.key == "totem.transport" and release.has_only_knet:
             return ("knet",)
@@ -123,7 +123,7 @@ class Option:
         return values[1:] if is_refused else values  # "none" comes first
 
     def describe_values(self) -> str:
-        """Describe the valid values for users."""
+        """Return a human-readable description of the option's valid values."""
         if self.kind == "choice":
             return ", ".join(self.values)
         if self.kind == "number":
@@ -139,7 +139,7 @@ class Option:
         return defaults
 
     def to_json(self) -> dict[str, object]:
-        """Return all fields, with releases as strings."""
+        """Return the option as a JSON object, with corosync releases as strings."""
         return {
             "key": self.key,
             "doc": self.doc,
@@ -163,7 +163,7 @@ class Option:
 
 
 def _load() -> tuple[Option, ...]:
-    """Load all options in file order."""
+    """Load the definitions of all corosync.conf options from the TOML files, in file order."""
     options = []
     for table in ("totem", "interface", "nodelist", "quorum", "logging", "system", "older"):
         for key, entry in tomllib.loads(Path(__file__).with_name(f"{table}.toml").read_text("utf-8")).items():
@@ -226,7 +226,7 @@ def find_by_map_key(key: str) -> Option | None:
 
 
 def options_in_section(section: str, release: Version) -> tuple[Option, ...]:
-    """Return the options of a section that this release reads."""
+    """Return the options that the given corosync release reads in a section."""
     return tuple(option for option in ALL if option.section == section and option.is_known(release))
 
 
@@ -250,7 +250,7 @@ def similar_names(name: str) -> tuple[str, ...]:
 
 @lru_cache(maxsize=4096)
 def is_section_known(path: str, release: Version) -> bool:
-    """True if this release reads any option in the section or its subsections."""
+    """True if the given corosync release reads any option in the section or its subsections."""
     return not path or any(f"{option.section}.".startswith(f"{path}.") and option.is_known(release) for option in ALL)
 
 

@@ -48,7 +48,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
     ]
 
     def __init__(self, heading: str, buttons: Buttons) -> None:
-        """The first of `buttons` is the default, and must be safe to choose by accident."""
+        """Create the dialog. The first of `buttons` is the default, and must be safe to choose by accident."""
         super().__init__()
         self.heading = heading
         self.buttons = buttons
@@ -63,7 +63,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
         self._heading_line = StatusLine()
         self._notice = StatusLine()
         self.rows = RowList(focusable=False)
-        """The widget that shows the body."""
+        """The widget that shows the dialog's body."""
 
     def answer(self, result: T) -> None:
         """Close the dialog with a result. A second call, caused by a repeated key, does nothing."""
@@ -80,7 +80,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
         return ()
 
     def fields(self) -> Sequence[Widget]:
-        """Return the widgets between the body and the buttons. Each has the CSS class "field"."""
+        """Return the widgets between the dialog's body and its buttons. Each widget has the CSS class "field"."""
         return ()
 
     def choose(self, key: str) -> None:
@@ -129,7 +129,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
         self._wait_for_pause()
 
     def _wait_for_pause(self) -> None:
-        """Accept input after a pause without key presses."""
+        """Make the dialog accept input once the operator has stopped pressing keys for a moment."""
         if self._pause is not None:
             self._pause.stop()
         self._pause = self.set_timer(LINE_PAUSE if self._is_mid_line else PAUSE, self._accept_keys)
@@ -144,7 +144,7 @@ class Dialog(ConsolePart, ModalScreen[T]):
 
     @property
     def max_body_height(self) -> int:
-        """The number of rows of the body that are visible without scrolling."""
+        """The number of rows of the dialog's body that are visible without scrolling."""
         fields_height = sum(max(1, widget.size.height) for widget in self.query(".field"))
         return max(0, self.app.size.height - fields_height - _FRAME_HEIGHT)
 
@@ -169,7 +169,7 @@ class Sheet(Dialog[str]):
     """A dialog that shows rows and returns the key of the chosen button. The default button just closes it."""
 
     def __init__(self, heading: str, body: Callable[[RenderContext], Sequence[Row]], **buttons: str) -> None:
-        """`body` renders the rows for the width of the screen."""
+        """Create the dialog. `body` is a function that renders the rows for the width of the screen."""
         super().__init__(heading, buttons or {"q": "back"})
         self._body = body
 

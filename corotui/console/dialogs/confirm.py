@@ -54,7 +54,10 @@ def confirmation_dialog(
 
 
 def quit_dialog(work: str) -> Sheet:
-    """Return the dialog for quitting during `work`. Its result is n (stay), s (stop) or r (keep running)."""
+    """Return the dialog that confirms quitting while `work` is running.
+
+    The dialog's result is "n" to stay in the console, "s" to stop the work, or "r" to keep the work running.
+    """
 
     if_stopped = (
         "If you stop the operation, it ends at the next safe point. A rollout applies to all nodes or to none, and a "

@@ -42,9 +42,9 @@ class Form(Dialog[None]):
         """
         super().__init__(heading, {"esc": "cancel", "enter": button})
         self.text = text
-        """The text that is shown while there is no error."""
+        """The text that the form shows while there is no error."""
         self.problem = ""
-        """The current error message, or ""."""
+        """The error message that the form shows, or "" if there is no error."""
         self.form = form
         self._accept = accept
 

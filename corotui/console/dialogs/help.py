@@ -36,12 +36,15 @@ _MEANINGS = {
 
 
 class HelpDialog(Dialog[None]):
-    """The help of a screen: keys first, then notices about keys.toml and the explanation. Also shows the glossary."""
+    """A dialog that shows the help of a screen, or the glossary.
+
+    The help lists the keys, then any notices about keys.toml, then the explanation of the screen.
+    """
 
     def __init__(
         self, topic: HelpTopic, screen: str, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]
     ) -> None:
-        """`screen` is the name of the screen's table in keys.toml."""
+        """Create the help dialog. `screen` is the name of the screen's table in keys.toml."""
         super().__init__(topic.title, {"q": "back", "w": "glossary"})
         self._topic = topic
         self._table = screen
@@ -73,7 +76,7 @@ class HelpDialog(Dialog[None]):
         )
 
     def _layout_keys(self, context: RenderContext, height: int) -> tuple[list[Row], list[Row]]:
-        """Return the most detailed list of keys that fits in `height` rows, and the details that it omits."""
+        """Return the most detailed list of key bindings that fits in `height` rows, and the omitted details."""
         own_rows = self._render_keys(self._own_keys, context)
         global_rows = self._render_keys(self._global_keys, context)
         full = sections(own_rows, global_rows)

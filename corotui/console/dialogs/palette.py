@@ -31,7 +31,7 @@ class PaletteDialog(Dialog[None]):
     def __init__(
         self, entries: Sequence[Entry], hint: str = "a step, command, node, finding, option or glossary term"
     ) -> None:
-        """`hint` is the placeholder of the search field."""
+        """Create the palette. `hint` is the placeholder text of the search field."""
         super().__init__("Search", {"esc": "back", "enter": "select"})
         self._hint = hint
         self._entries = entries

@@ -84,7 +84,7 @@ class SecretDialog(Dialog[SudoAnswer | None]):
         return (field,)
 
     def action_only_first(self) -> None:
-        """Use the password only on the node that requested it."""
+        """Use the sudo password only on the node that requested the password."""
         if self._sudo_nodes:
             self.choose(_ONLY_KEY)
 

@@ -1,1 +1,1 @@
-"""The operator's keys.toml: action names, keys of earlier releases, and the resulting key map."""
+"""Support for keys.toml, in which the operator customizes the console's key bindings."""

@@ -1,4 +1,4 @@
-"""The actions that keys.toml can bind. Names are a compatibility promise: never rename one or change its meaning."""
+"""The actions that keys.toml can bind. For compatibility, never rename an action or change its meaning."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from corotui.workflow.state import Step
 
 CLUSTER_LIST = "clusters"
-"""The name of the list of clusters, as a screen and as a table of keys.toml."""
+"""The name of the cluster list screen, which is also the name of that screen's table in keys.toml."""
 STEPS = tuple(step.value for step in Step)
 SCREENS = (*STEPS, CLUSTER_LIST)
 """The names of all screens that have their own keys. The doctor pane uses the keys of the Ring step."""
@@ -19,7 +19,7 @@ class BindableAction:
 
     name: str
     key: str
-    """The default key, as Textual names it."""
+    """The action's default keyboard key, as Textual names it."""
     screens: tuple[str, ...] = ()
     """The screens that have their own handler for this action."""
     is_global: bool = False

@@ -18,13 +18,13 @@ from corotui.console.keys import KeyNotice, NoticeKind, parse_key
 from corotui.workflow.state import STEP_NAMES
 
 TOP_LEVEL = ""
-"""The table name of entries that are outside any table."""
+"""The placeholder table name for entries in keys.toml that are outside any table."""
 TABLES: Mapping[str, tuple[str, ...]] = {
     TOP_LEVEL: SCREENS,
     CLUSTER_LIST: (CLUSTER_LIST,),
     **{name: (step.value,) for name, step in STEP_NAMES.items()},
 }
-"""Table name -> the screens on which its entries apply."""
+"""Maps each table name in keys.toml to the screens on which the table's entries apply."""
 
 _OLD_SOFTWARE = {"m": "fix", "v": "next-release", "b": "build-here"}
 _OLD_ROLLOUT = {"a": "choose-authkey", "f": "forget-rollout"}
@@ -52,7 +52,7 @@ OLD_KEYS: Mapping[str, Mapping[str, str]] = {
     "rollout": {**_OLD_ROLLOUT, "k": "keep-failed"},
     "ring": {"r": "restart", "g": "upgrade", "n": "rotate-authkey"},
 }
-"""The action that each default key had in the old key layout, by table name and key."""
+"""The action that each default key had in the key layout of earlier corotui releases, by table name and key."""
 NEW_KEYS: Mapping[str, frozenset[str]] = {
     "nodes": frozenset("Xw"),
     "software": frozenset("fcBP"),
@@ -61,7 +61,7 @@ NEW_KEYS: Mapping[str, frozenset[str]] = {
     "rollout": frozenset("gcKF"),
     "ring": frozenset("RUAcf"),
 }
-"""For each step, the default keys that were not bound in the old key layout."""
+"""For each step, the default keys that were not bound in the key layout of earlier corotui releases."""
 _OLD_TABLES = ("prerequisites", "install", "review")
 _NEW_TABLES = ("software", CLUSTER_LIST)
 _EVERY_STEP_KEYS = ("f", "d", "r")
@@ -72,7 +72,7 @@ An entry for one of them is not evidence that keys.toml was written for the old 
 
 
 class Layout(Enum):
-    """The set of default keys that a file was written for."""
+    """The set of default keys, old or current, that a keys.toml file was written for."""
 
     OLD = auto()
     CURRENT = auto()
@@ -84,13 +84,13 @@ class KeymapEntry:
 
     table: str
     left: str
-    """An action name or a default key."""
+    """The left side of a keys.toml entry, which is an action name or a default key."""
     right: str
-    """The key that the operator wants to press."""
+    """The right side of a keys.toml entry, which is the key that the operator wants to press."""
 
     @property
     def is_named(self) -> bool:
-        """True if the left side is an action name."""
+        """True if the keys.toml entry identifies its action by name rather than by default key."""
         return self.left in ACTIONS
 
     def __str__(self) -> str:
@@ -104,7 +104,7 @@ class Reading:
 
     entry: KeymapEntry
     actions: tuple[BindableAction, ...]
-    """The actions that the entry binds. Empty if the entry is ignored."""
+    """The actions that the keys.toml entry binds. Empty if the entry is ignored."""
     notice: KeyNotice | None = None
 
 
@@ -127,7 +127,10 @@ def _current_actions(entry: KeymapEntry) -> tuple[BindableAction, ...]:
 
 
 def _old_action(entry: KeymapEntry) -> BindableAction | None:
-    """Return the action that the entry's key had in the old key layout, or None if it had none or it is unchanged."""
+    """Return the action that the default key in a keys.toml entry had in earlier corotui releases.
+
+    Return None if the key was not bound in those releases, or if it still has the same action.
+    """
     name = OLD_KEYS.get(entry.table, {}).get(parse_key(entry.left))
     if name is None or _current_actions(entry) == (ACTIONS[name],):
         return None
@@ -135,7 +138,10 @@ def _old_action(entry: KeymapEntry) -> BindableAction | None:
 
 
 def _evidence(entry: KeymapEntry) -> Layout | None:
-    """Return the key layout that the entry must have been written for, or None if the entry is valid in both."""
+    """Return the key layout (old or current) that a keys.toml entry must have been written for.
+
+    Return None if the entry is valid in both layouts.
+    """
     if entry.is_named:
         return None  # Replacing one key with a name must not make the other entries look current.
     if entry.table in _OLD_TABLES:
@@ -174,7 +180,7 @@ def _interpret(entry: KeymapEntry, layout: Layout | None) -> Reading:
 
 
 def _unchanged(entry: KeymapEntry, actions: tuple[BindableAction, ...]) -> Reading:
-    """Interpret an entry whose key did not have a different action in the old key layout."""
+    """Interpret a keys.toml entry whose default key had no different action in earlier corotui releases."""
     if not actions:
         return _ignored(entry, "no action here has that name or key. The help of each screen lists the names.")
     if entry.table == TOP_LEVEL and not entry.is_named and any(action.is_disruptive for action in actions):

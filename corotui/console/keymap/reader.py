@@ -23,7 +23,7 @@ def keymap_file(environ: Mapping[str, str]) -> Path:
 
 
 def read_keymap(file: Path) -> Keymap:
-    """Read the operator's keys. A missing or invalid file leaves the default keys in place."""
+    """Read the operator's key bindings from keys.toml. If the file is missing or invalid, the default keys are used."""
     try:
         entries = _read_entries(file)
     except CorotuiError as error:

@@ -31,7 +31,7 @@ _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number
 
 
 def why_not_interrupted(state: WorkflowState) -> str:
-    """Return the reason why there is nothing to recover, or "" if a rollout was interrupted."""
+    """Return the reason why recovery is unavailable, or "" if there is an interrupted rollout to recover."""
     return "" if state.interrupted else state.lost_journal or "No rollout was interrupted."
 
 
@@ -56,7 +56,7 @@ class StepPane(ConsolePart, Vertical):
         self.console = console
         self.workflow = console.workflow
         self.title_line = StatusLine()
-        """The title, followed by a blank line."""
+        """The widget that shows the pane's title, followed by a blank line."""
         self.title_line.styles.height = 2
         self.row_list = RowList()
         """The list of rows under the title."""
@@ -73,7 +73,7 @@ class StepPane(ConsolePart, Vertical):
 
     @property
     def selected(self) -> object:
-        """The subject of the selected item, or None if nothing is selected."""
+        """The object that the selected row represents, such as a node or finding, or None if nothing is selected."""
         return self.row_list.selected
 
     @property
@@ -87,7 +87,7 @@ class StepPane(ConsolePart, Vertical):
     # Rendering
 
     def summary(self, state: WorkflowState) -> str:
-        """Return the text beside the title while no operation is running."""
+        """Return the text to show beside the pane's title while no operation is running."""
         return next(status.summary for status in state.steps if status.step is self.step)
 
     def data_time(self, state: WorkflowState) -> float:
@@ -100,7 +100,10 @@ class StepPane(ConsolePart, Vertical):
         return min((facts.taken_at for facts in state.facts.values()), default=0.0)
 
     def first_shown_at(self, result: object) -> float:
-        """Return the Unix time at which a plan or diagnosis was first shown, or 0 for None."""
+        """Return the Unix time at which `result`, a plan or diagnosis, was first shown.
+
+        Return 0 if `result` is None.
+        """
         if result is not self._result:
             self._result = result
             self._first_shown_at = self.style_context.now()
@@ -116,7 +119,7 @@ class StepPane(ConsolePart, Vertical):
 
     @property
     def is_split(self) -> bool:
-        """True if the details are shown."""
+        """True if the pane shows the details of the selected item beside the rows."""
         return self.has_details and self.size.width >= WIDE
 
     def on_row_list_moved(self) -> None:
@@ -127,7 +130,7 @@ class StepPane(ConsolePart, Vertical):
         self.update_content()
 
     def update_content(self) -> None:
-        """Render title and rows for the current state and size."""
+        """Render the pane's title and rows for the current workflow state and pane size."""
         if self.display and self.size:  # the size is unknown before the first layout
             width = self.size.width
             is_split = self.is_split
@@ -141,7 +144,11 @@ class StepPane(ConsolePart, Vertical):
                 self._details.set_rows([Row(row.line) for row in details])
 
     def _render_title(self, state: WorkflowState, context: RenderContext) -> StyledLine:
-        """Return the title, followed by the running operation with its elapsed time and timeout, or the summary."""
+        """Return the pane's title line.
+
+        The title is followed by the running operation with its elapsed time and timeout, or by the pane's summary if no
+        operation is running.
+        """
         title = self.heading or self.step.title()
         if self.app.size.width < _NARROW_WIDTH:
             title = f"{list(Step).index(self.step) + 1}/{len(Step)} {title}"
@@ -199,7 +206,7 @@ class StepPane(ConsolePart, Vertical):
         return KeyBinding("enter", label, partial(self._run, action), disabled_reason=reason)
 
     def _run(self, action: Action) -> None:
-        """Run an action. An action that changes nodes shows its plan and prompts first."""
+        """Run an action. If the action changes nodes, show its plan and prompt for confirmation first."""
         console = self.console
         match action.kind:
             case ActionKind.FIX:
@@ -216,7 +223,7 @@ class StepPane(ConsolePart, Vertical):
                 self.start(run_action, self.workflow, action)
 
     def confirm_change(self, prepare: Prepare[P]) -> None:
-        """Make a plan in the background, and prompt for it."""
+        """Make a plan in the background, and ask the operator to confirm the plan."""
         self.start(plan_and_confirm, self.console, prepare)
 
     def start(self, work: Callable[..., Coroutine[object, object, object]], *arguments: object) -> None:
@@ -235,7 +242,10 @@ class StepPane(ConsolePart, Vertical):
         self.console.push_undo(description, revert)
 
     def discover_key(self, unavailable: str = "") -> KeyBinding:
-        """Return the binding of `r`, which queries the nodes again. `unavailable` is a reason to disable it."""
+        """Return the binding of the `r` key, which queries the nodes again.
+
+        If `unavailable` is set, the key is disabled and `unavailable` is shown as the reason.
+        """
         reason = self.console.refusal(changes=False) or unavailable
         return KeyBinding("r", "refresh", self.console.discover, "reconnect and query all nodes again", reason)
 
@@ -265,4 +275,4 @@ class StepPane(ConsolePart, Vertical):
         return self.state.findings
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:
-        """Called after all fixes have succeeded. Skipped after a failure, so that the error stays visible."""
+        """Called after all fixes have succeeded. Not called if a fix fails, so that the error stays visible."""

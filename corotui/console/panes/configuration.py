@@ -117,7 +117,7 @@ class ConfigurationPane(StepPane):
         super().__init__(console)
         self.editor = Editor()
         self.conf = EditedConf(self.editor, self.workflow.directory.state_dir / "draft.conf")
-        """The text with its diagnostics."""
+        """The corosync.conf text that is being edited, with its diagnostics."""
         self._base_conf: bytes | None = None  # the directory's file when editing started
         self._effects = RowList(focusable=False)
 
@@ -139,7 +139,10 @@ class ConfigurationPane(StepPane):
     # Rendering
 
     def _load_file(self) -> None:
-        """Load the proposed text, or else the file, unless the editor has unsaved changes."""
+        """Load the proposed configuration into the editor, or corosync.conf if there is no proposal.
+
+        Nothing is loaded if the editor has unsaved changes.
+        """
         state = self.state
         source = state.proposed_conf if state.proposed_conf is not None else state.conf or b""
         if not self.conf.modified:
@@ -247,7 +250,7 @@ class ConfigurationPane(StepPane):
         self.start(self._continue)
 
     async def _continue(self) -> None:
-        """Continue to the next step if the file has no errors."""
+        """Continue to the next step if corosync.conf has no errors."""
         await self.workflow.evaluated()
         action = main_action(self.state)
         if not action.reason and all(diagnostic.severity is not Severity.ERROR for diagnostic in self.conf.diagnostics):

@@ -42,7 +42,7 @@ class DoctorPane(StepPane):
     _is_due = False
     """True if a diagnosis should start as soon as no other operation is running."""
     _gone: Finding | None = None
-    """The most recently fixed cause, if the fix was verified."""
+    """The finding that was fixed most recently, or None if no fix has been verified."""
 
     def summary(self, state: WorkflowState) -> str:
         return summarize_findings(state.doctor) if state.doctor else ""

@@ -76,7 +76,7 @@ class NetworkPane(StepPane):
         )
 
     def toggle(self, network: IpNetwork) -> None:
-        """Add a network as a link, or remove it if it is already one."""
+        """Add a network to the selected links, or remove the network if it is already selected."""
         choose = self.workflow.edit.choose_links
         before = self.state.chosen_links
         used = [link.network for link in self.state.selected_links.values()]

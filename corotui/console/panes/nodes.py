@@ -24,11 +24,11 @@ _CONNECTIONS = {
     Connection.LOST: ("failed", "lost"),
     Connection.UNKNOWN: ("todo", "not connected"),
 }
-"""Connection state -> its glyph and label."""
+"""Maps each connection state to the symbol and label that are shown for it."""
 
 
 def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return an item for each node."""
+    """Return a selectable list item for each node."""
     nodes = state.cluster.nodes
     if not nodes:
         text = "Press a to add a node. A cluster needs at least two nodes, and three are recommended."
@@ -162,7 +162,10 @@ class NodesPane(StepPane):
         self.console.confirm(f"Remove {node.name}", remove, text=text)
 
     def _propose_removal(self, node: Node, *, dead: bool = False) -> None:
-        """Show the removal plan in the Rollout step. Nothing is written until the operator approves it."""
+        """Show the plan for removing a node in the Rollout step.
+
+        Nothing is written until the operator approves the plan.
+        """
         self.workflow.members.propose_removal(node.name, dead=dead)
         self.console.go_to_step(Step.ROLLOUT)
 

@@ -72,7 +72,10 @@ _FIGURES_EVERY = 10.0
 _WIDE = 100
 """Minimum page width for the full latency graph and the loss graph."""
 _MEDIUM = 68
-"""Minimum width for a half-size latency graph. Narrower pages get a quarter, so that all columns fit at 80x24."""
+"""The minimum page width for a half-size latency graph.
+
+Narrower pages get a quarter-size graph, so that all columns fit on an 80x24 terminal.
+"""
 _HIGH_LOSS = 50
 """The packet loss, in percent, at which a bar reaches its full height."""
 _MAX_CHANGES = 3
@@ -83,7 +86,7 @@ _MAX_RUNS = 50
 _RUNS_SINCE = 12 * 3600.0
 """The history shows at most `_MAX_RUNS` operations, none older than this many seconds."""
 _SETTLE_TIME = 5.0
-"""Events up to this many seconds after an operation are attributed to it."""
+"""Events that occur up to this many seconds after an operation has ended are attributed to the operation."""
 _SEVERITY_ORDER = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.ERROR)
 
 
@@ -91,7 +94,7 @@ _SEVERITY_ORDER = (None, Severity.OK, Severity.INFO, Severity.WARNING, Severity.
 
 
 def render_past(moment: Moment, context: RenderContext) -> list[Row]:
-    """Return the time that is shown, and a one-day timeline with a marker at that time."""
+    """Return the rows that show the selected past time, and a one-day timeline with a marker at that time."""
     past = moment.past
     today = datetime.fromtimestamp(context.now).astimezone().date()
     then = datetime.fromtimestamp(past.at).astimezone().date()
@@ -124,7 +127,11 @@ def _render_time_line(line: TimeLine, at: float, context: RenderContext) -> list
 
 
 def _render_moment(severity: Severity | None) -> Piece:
-    """Return the glyph of a timeline cell: not monitored, no change, or the most severe event."""
+    """Return the symbol for one cell of the timeline.
+
+    The symbol shows the most severe event in the cell's period, or that nothing changed, or that the cluster was not
+    monitored.
+    """
     if severity is None:
         return " ", ""
     if severity is Severity.OK:
@@ -146,7 +153,7 @@ def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) 
 
 
 def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
-    """Return a log line, with a mark if a healthy cluster would not log it."""
+    """Return a corosync log line for display, marked if the message does not occur in a healthy cluster."""
     known = explain_line(line.text)
     severity = known.message.severity if known is not None else "info"
     first = "  " if severity == "info" else mark(severity)
@@ -258,20 +265,23 @@ class RingPane(StepPane):
     def __init__(self, console: Session) -> None:
         super().__init__(console)
         self._moment: Moment | None = None
-        """The past state that is shown, or None for the present."""
+        """The past cluster state that is shown, or None if the current state is shown."""
         self._history_lock = asyncio.Lock()
         self._log_of: str | None = None
         """The node whose log is shown, "" for the logs of all nodes, or None if no log is shown."""
         self._figures: LinkMetrics = {}
         self._spans = deque(_SPANS)
-        """The names of the time spans. The first one is selected."""
+        """The names of the time spans for the latency and loss graphs. The first name is the selected time span."""
         self._followed = ""
         """The node whose link statistics are loaded, or "" if there is none."""
         self._runs: Sequence[Run] = ()
         self._opened: set[Run] = set()
-        """The operations whose events are expanded."""
+        """The operations that are expanded in the history to show their events."""
         self._journal_of: object = None
-        """The state when the journal was last read. The journal is read again only if that state changes."""
+        """A snapshot of the workflow state when the journal was last read.
+
+        The journal is read again only after the workflow state has changed.
+        """
 
     def activate(self) -> None:
         self.console.watch_ring()
@@ -349,7 +359,7 @@ class RingPane(StepPane):
         return "past state" if self._moment else ""  # the header always shows the present
 
     def _selected_node(self) -> str:
-        """Return the name of the selected node, or "" if there is none or the present state is not shown."""
+        """Return the selected node's name, or "" if no node is selected or the current cluster state is not shown."""
         is_present = self._moment is None and self._log_of is None
         return str(self.selected) if is_present and self.selected in self.state.node_names else ""
 
@@ -462,7 +472,7 @@ class RingPane(StepPane):
     # Logs
 
     def _show_log(self, node: str | None = None) -> None:
-        """Show the log of a node, the logs of all nodes for "", or the present state for None."""
+        """Show the log of a node. Pass "" to show the logs of all nodes, or None to show the current cluster state."""
         self._moment = None
         self._log_of = node
 
@@ -511,7 +521,7 @@ class RingPane(StepPane):
         self.console.open_dialog(NodeForm(accept, like=like, title=title))
 
     def _confirm_device(self, host: Node | None) -> None:
-        """Prompt for adding the device on this qnetd host, or for removing the device if `host` is None."""
+        """Prompt to confirm adding a quorum device on a qnetd host, or removing the device if `host` is None."""
         self.confirm_change(partial(plan_device, self.console, DeviceRequest(host)))
 
 

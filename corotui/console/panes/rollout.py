@@ -28,7 +28,10 @@ _ACTIVE_STATES = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAI
 
 
 def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[LogEntry] = ()) -> list[Row]:
-    """Return the page. A wide page shows the active node's log beside the progress, and the diff beside the plan."""
+    """Return the rows of the Rollout step.
+
+    A wide screen shows the active node's log beside the progress, and the diff beside the plan.
+    """
     progress = state.rollout_progress
     plan = state.plan
     if progress is not None and progress.running:
@@ -183,7 +186,7 @@ def _render_live_log(progress: Progress, log: Sequence[LogEntry], context: Rende
 
 
 def describe_changes(progress: Progress) -> str:
-    """Return a sentence about what a rollout has changed on the nodes so far, or "" if none applies."""
+    """Return a sentence about what a rollout has changed on the nodes so far, or "" if there is nothing to report."""
     commits = progress.cells.get(COMMIT, {})
     leaving = progress.cells.get(LEAVE, {})
     states = [cell.state for node, cell in commits.items() if node]
@@ -211,7 +214,7 @@ def nodes_by_conf(state: WorkflowState) -> dict[str, list[str]]:
 
 
 def _key_holders(plan: Plan | None) -> dict[str, str]:
-    """Return the digest of each distinct authkey with the first node that has it. Empty if no key is needed."""
+    """Map the digest of each distinct authkey to the first node that has it. Empty if the plan needs no authkey."""
     holders: dict[str, str] = {}
     for node in plan.nodes if plan is not None else ():
         if node.key_action is not KeyAction.NONE and node.key_sha256_before != ABSENT:

@@ -30,7 +30,8 @@ _METHODS = {
 def render_software(state: WorkflowState, context: RenderContext, *, show_ok: bool = False) -> list[Row]:
     """Return running or failed work, then the findings of each node and the installation methods.
 
-    Passed checks are only counted unless `show_ok` is true. The methods come first if installing is the next action.
+    Passed checks are only counted unless `show_ok` is true. The installation methods come first if corosync is to be
+    installed next.
     """
     if not state.nodes:
         return context.note("There are no nodes yet. Add one in the Nodes step.")
@@ -88,7 +89,10 @@ def _render_method(method: InstallMethod, state: WorkflowState, context: RenderC
 
 
 def _describe_build(install: Install) -> tuple[str, str]:
-    """Return the releases to build in reverse build order (or why none can be built), and their vulnerabilities."""
+    """Return two texts: the releases to build, in reverse build order, and their known vulnerabilities.
+
+    If nothing can be built, the first text gives the reason.
+    """
     try:
         releases = releases_to_build(install)[::-1]
     except (RefusedError, UsageError) as error:
@@ -97,7 +101,10 @@ def _describe_build(install: Install) -> tuple[str, str]:
 
 
 class SoftwarePane(StepPane):
-    """Enter fixes all fixable errors, then installs corosync on the nodes that lack it. `f` fixes one finding."""
+    """The pane of the Software step.
+
+    Enter fixes all fixable errors, then installs corosync on the nodes that lack it. `f` fixes one finding.
+    """
 
     step = Step.SOFTWARE
     _show_ok = False

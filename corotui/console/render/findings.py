@@ -14,7 +14,7 @@ _MAX_COMMANDS = 4  # commands shown for each fix; the confirmation dialog shows 
 
 
 def identity(finding: Finding) -> tuple[str, str | None, str]:
-    """Return a key that identifies a finding even if its text changes."""
+    """Return a value that identifies a finding even if the finding's text changes."""
     return finding.code, finding.node, finding.place
 
 
@@ -66,7 +66,7 @@ def _render_evidence(evidence: Evidence, context: RenderContext) -> list[Row]:
 
 
 def _render_remedy(remedy: Remedy, context: RenderContext) -> list[Row]:
-    """Return the first commands of a fix, or its manual instructions."""
+    """Return rows with the first few commands of a fix, or with the instructions for a manual fix."""
     if remedy.manual and not remedy.commands:
         return context.text(remedy.manual, first=StyledLine(("   manual fix: ", "needs")), indent=3)
     rows: list[Row] = []

@@ -28,7 +28,7 @@ def render_header(state: WorkflowState, context: RenderContext, *, readonly: boo
 
 
 def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[StyledLine]]:
-    """Return the possible contents of the right side, longest first."""
+    """Return the alternative texts for the right side of the header line, longest first."""
     ring = state.ring
     nodes = StyledLine(format_count(len(state.cluster.nodes), "node"))
     membership = _render_membership(state, context)
@@ -64,7 +64,7 @@ def _join(parts: Sequence[StyledLine]) -> StyledLine:
 
 
 def _render_membership(state: WorkflowState, context: RenderContext) -> StyledLine:
-    """Return the quorum and member count, with their age if they are stale."""
+    """Return the quorum state and the number of members. If the data is stale, its age is included."""
     ring = state.ring
     if ring is None:
         may_be_running = state.conf is not None and not state.facts  # as after `adopt`

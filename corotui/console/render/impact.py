@@ -10,7 +10,7 @@ _GAP = 2  # cells between a label and its text
 
 
 def render_impact(impact: Impact, context: RenderContext) -> list[Row]:
-    """Return the impact as aligned labels and texts. A label that repeats the previous one is left out."""
+    """Return a plan's impact as aligned labels and texts. A label is omitted if the previous row has the same label."""
     entries = list(impact_rows(impact))
     width = max(len(label) for label, _ in entries) + _GAP
     rows: list[Row] = []

@@ -99,7 +99,7 @@ class StyledLine:
         return StyledLine(line, blanks) if align == "left" else StyledLine(blanks, line)
 
     def styled(self, style: StyleName) -> StyledLine:
-        """Return the whole line in one style."""
+        """Return a copy of the line with one style applied to all of its text."""
         return self._of_pieces([(self.plain, style)] if self.pieces else [])
 
     def wrap(self, text: str, width: int, *, style: StyleName = "", indent: int | None = None) -> list[StyledLine]:
@@ -136,7 +136,7 @@ Value = Cell | float | None
 
 @dataclass(slots=True)
 class Row:
-    """A line of a page."""
+    """One row of text on a console page."""
 
     line: StyledLine
     about: object = None
@@ -220,7 +220,7 @@ GLYPHS: Mapping[str, Piece] = {
     "old": ("~", "needs"),
     "none": ("—", "context"),
 }
-"""Severity, or state of a step, task or link -> its one-cell glyph."""
+"""Maps each severity, and each state of a step, task or link, to a symbol that is one cell wide."""
 SPARKS = "▁▂▃▄▅▆▇█"
 """The eight bar heights of a sparkline, lowest first."""
 
@@ -255,7 +255,10 @@ class RenderContext:
 
     @property
     def measure(self) -> int:
-        """The width of a line with left-aligned and right-aligned text, capped to keep the two close together."""
+        """The width used for lines that have both left-aligned and right-aligned text.
+
+        The width is limited so that the two texts stay close together on a wide screen.
+        """
         return min(self.width, 100)
 
     def ago(self, timestamp: float) -> str:
@@ -283,7 +286,7 @@ class RenderContext:
         *,
         right_aligned: Container[int] = (),
     ) -> list[Row]:
-        """Return a heading row and a row for each line of cells. `about` holds the subject of each line.
+        """Return a table with a heading row. `about` holds the object that each following row represents.
 
         Columns are as wide as their contents, and shrink if the table is wider than the page.
         """
@@ -313,13 +316,13 @@ class RenderContext:
         ]
 
     def rule(self, title: str = "") -> StyledLine:
-        """Return a full-width rule with an optional title."""
+        """Return a horizontal line across the full width, with an optional title."""
         text = f" {title} " if title else ""
         return StyledLine(("──", "rule"), (text, "strong"), ("─" * (self.width - len(text) - 2), "rule"))
 
 
 def item(about: object, *parts: Sequence[Row]) -> list[Row]:
-    """Return the rows as one selectable item with the subject `about`."""
+    """Group the rows into one selectable item. `about` is the object that the item represents."""
     return [replace(row, about=about) for part in parts for row in part]
 
 

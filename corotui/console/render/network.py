@@ -163,7 +163,7 @@ def _problem_score(passed: bool | None, pair: PairObservation) -> float:
 
 
 def _render_pairs(pairs: Sequence[tuple[bool | None, PairObservation]], *, wide: bool) -> StyledLine:
-    """Return the probe result from one node to another on the worst link."""
+    """Return the result of probing from one node to another, for the link with the worst result."""
     if not pairs:
         return StyledLine(GLYPHS["none"])
     passed, pair = max(pairs, key=lambda result: _problem_score(*result))

@@ -64,7 +64,7 @@ def _render_cell(
 
 
 def _render_details(progress: Progress, context: RenderContext) -> list[Row]:
-    """Return the details of running and failed steps, which do not fit into the cells."""
+    """Return the details of running and failed steps, which are too long for the cells of the progress table."""
     rows: list[Row] = []
     shown_states = (ProgressState.FAILED, *(_ACTIVE_STATES if progress.running else ()))
     for step in progress.steps:

@@ -36,15 +36,15 @@ from corotui.ring.ready import ring_need
 _WIDE_CELL = 9
 _NARROW_CELL = 3
 _MAX_COLUMNS = 12
-"""The maximum number of nodes for which each node gets its own column."""
+"""The largest cluster size at which the membership table has a separate column for each node."""
 _MAX_ROWS = 32
 """The maximum number of node rows. Few clusters have more than 32 nodes."""
 _FIXED_WIDTH = 16
-"""Cells used by the age and votes columns, including gaps."""
+"""The width, in terminal cells, of the age and votes columns, including the gaps between columns."""
 _FOLDED_WIDTH = 50
-"""Cells reserved for the summary of a node's links."""
+"""The width, in terminal cells, of the column that summarizes a node's links."""
 _GAP = 2
-"""Cells between two columns."""
+"""The number of spaces between two table columns."""
 _MAX_EVENTS = 100
 """The number of most recent events that are shown."""
 
@@ -53,11 +53,11 @@ _MAX_SAMPLES = 120
 """The number of latency samples kept for each link."""
 
 Latencies = dict[int, deque[int]]
-"""Link number -> mean latencies over all nodes in microseconds, oldest first."""
+"""Maps each link number to a series of latencies in microseconds, averaged over all nodes, oldest first."""
 
 
 def add_latencies(latencies: Latencies, ring: Ring) -> None:
-    """Append the current latency of each link."""
+    """Append the current latency of each link to that link's latency history."""
     for link in ring.links:
         if link.latency is not None:
             latencies.setdefault(link.link, deque(maxlen=_MAX_SAMPLES)).append(link.latency)
@@ -92,7 +92,7 @@ def as_planned(line: StyledLine) -> StyledLine:
 
 
 def _daemon_column(heading: str, read: Callable[[NodeView], Value]) -> Column[NodeView]:
-    """Return a column that is empty for nodes that are unreachable or are not running corosync."""
+    """Return a table column whose cells are empty for nodes that are unreachable or are not running corosync."""
     return Column(heading, lambda node: read(node) if node.reachable and node.running else None, right_aligned=True)
 
 
@@ -103,7 +103,7 @@ _OPTIONAL_COLUMNS = (
     _daemon_column("lost tokens", lambda node: node.token_losses),
     _daemon_column("corosync", lambda node: node.corosync_version),
 )
-"""Columns that are shown if there is room for all of them."""
+"""The columns of the membership table that are shown only if there is room for all of them."""
 
 
 def _peer_column(peer: str, width: int) -> Column[NodeView]:
@@ -154,7 +154,7 @@ def render_matrix(ring: Ring, context: RenderContext) -> list[Row]:
 
 
 def _links_in_ring(node: NodeView, ring: Ring) -> Sequence[LinkView]:
-    """Return a member's links to the other members, or all links of a non-member."""
+    """Return a node's links to the other cluster members. If the node is not a member, return all of its links."""
     if node.name not in ring.members:
         return node.links
     members = frozenset(ring.members)
@@ -264,7 +264,10 @@ def latency_text(microseconds: int | None) -> str:
 
 
 def render_sparkline(values: Sequence[int], width: int) -> str:
-    """Return bars for the last `width` values, scaled from the minimum to the maximum or twice the minimum."""
+    """Return a sparkline of the last `width` values.
+
+    The scale runs from the smallest value to the largest value, or to twice the smallest value if that is greater.
+    """
     last = list(values)[-width:]
     if not last:
         return ""
@@ -332,11 +335,11 @@ class Run:
     """An operation from the journal."""
 
     title: str
-    """A description such as "Restart corosync on 3 nodes"."""
+    """A description of the operation, such as "Restart corosync on 3 nodes"."""
     operator: str
-    """The operator as user@host, or "" if unknown."""
+    """The operator who started the operation, as user@host, or "" if unknown."""
     began: float
-    """The start time, in Unix seconds."""
+    """The Unix time at which the operation started."""
     until: float
     """The Unix time up to which events are attributed to this operation. Infinite while it is in progress."""
 

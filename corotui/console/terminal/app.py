@@ -82,7 +82,7 @@ class ConsolePart(ErrorBarrier):
 
     @property
     def style_context(self) -> StyleContext:
-        """The style of this terminal."""
+        """The theme, key bindings and character set used for this terminal."""
         return self.console_app.style_context
 
 
@@ -123,7 +123,10 @@ class ConsoleApp(ErrorBarrier, App[int]):
 
     @property
     def shown(self) -> Page:
-        """The page that receives messages and keys: the open cluster, or else the list."""
+        """The page that receives messages and key presses.
+
+        This is the open cluster if there is one, otherwise the cluster list.
+        """
         shown = self.home if self.session is None else self.session
         assert shown is not None
         return shown
@@ -172,7 +175,10 @@ class ConsoleApp(ErrorBarrier, App[int]):
                 page.detach()
 
     def leave_cluster(self) -> None:
-        """Return to the cluster list. Exit if there is no list or work is running; progress is then printed."""
+        """Close the open cluster and return to the cluster list.
+
+        If there is no list, or if work is running, exit instead and print the progress of any running work.
+        """
         if self.home is None or self.session is None or self.is_working:
             self.end(0)
         else:
@@ -203,7 +209,10 @@ class ConsoleApp(ErrorBarrier, App[int]):
         self.shown.request_quit()
 
     def action_suspend_process(self) -> None:
-        """Suspend the console until `fg`. Refused if there is no shell, or if it would also suspend running work."""
+        """Suspend the console until the operator runs `fg`.
+
+        The request is refused if there is no shell to return to, or if running work would be suspended too.
+        """
         if self.is_working:
             self.shown.show_message(
                 "Cannot suspend while an operation is running. Press q to close the console and let it continue."

@@ -16,7 +16,10 @@ from queue import SimpleQueue
 from textual.drivers.linux_driver import LinuxDriver
 
 _POINTER_SHAPE = "\x1b]22;"
-"""The start of the sequence that resets the mouse pointer shape for each screen. Old Linux consoles print it."""
+"""The start of the escape sequence that Textual sends to reset the mouse pointer shape for each screen.
+
+Old Linux consoles print the sequence as text.
+"""
 _JOIN_TIMEOUT = 1.0  # seconds to wait for a stalled terminal on exit
 
 
@@ -41,7 +44,7 @@ class Writer(threading.Thread):
         """The number of bytes that the terminal has accepted. Only the writer thread updates it."""
 
     def write(self, text: str) -> None:
-        """Queue text for the thread."""
+        """Queue text for the writer thread to send to the terminal."""
         data = text.encode("utf-8", "replace")
         self.queued += len(data)
         self._pending.put(data)

@@ -37,7 +37,10 @@ class FrameDiff:
     """Tracks the terminal's contents and computes the output that updates them."""
 
     def __init__(self, *, color_erase: bool) -> None:
-        """`color_erase` is true if the terminal erases with the current background color."""
+        """Start with no previous frame.
+
+        `color_erase` is True if the terminal erases with the current background color.
+        """
         self._color_erase = color_erase
         self._shown: Sequence[Strip] = ()
         self._style_sequence = ""  # the last style sequence that was written

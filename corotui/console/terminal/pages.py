@@ -11,7 +11,7 @@ from corotui.workflow.workflow import Workflow
 
 
 class Page(Protocol):
-    """A screen with its background work."""
+    """A top-level screen of the console, together with the background tasks that the screen has started."""
 
     @property
     def screen(self) -> Screen[Any]:  # Any: as in Textual
@@ -22,20 +22,20 @@ class Page(Protocol):
         """The work that this page has started."""
 
     def show_message(self, text: str) -> None:
-        """Show a message."""
+        """Show a message to the operator on this page."""
 
     def request_frame(self) -> None:
-        """Update the screen soon."""
+        """Schedule a redraw of the screen."""
 
     def request_quit(self) -> None:
-        """Leave the page, after a prompt if work is running."""
+        """Close the page. If work is running, prompt for confirmation first."""
 
     def detach(self) -> None:
         """Stop updating the screen and prompting the operator."""
 
 
 class OpenCluster(Page, Protocol):
-    """The page of one cluster."""
+    """The console page that shows one open cluster."""
 
     @property
     def workflow(self) -> Workflow:
