@@ -21,7 +21,7 @@ from corotui.rollout.impact import Impact
 from corotui.rollout.overrides import NO_OVERRIDES, Overrides, Refusal, impact_refusals
 
 Fingerprint = Mapping[str, object]
-"""A summary of a plan's inputs and actions, which is compared to detect that the plan is out of date.
+"""A summary of a plan's inputs and actions. Comparing two summaries shows whether the plan is out of date.
 
 The keys are the names that an operator sees for the changed parts, such as "corosync.conf" or "node1".
 """
@@ -36,7 +36,7 @@ class ChangePlan(Protocol):
 
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
-        """The refusals from checks other than the impact check, such as for an invalid configuration."""
+        """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -49,7 +49,7 @@ Q = TypeVar("Q", bound=ChangePlan)
 
 @dataclass(frozen=True)
 class Approved(Generic[P]):
-    """A plan that may run. An instance cannot exist for a plan with a refusal that is not overridden."""
+    """An approved plan. Creating an instance fails if the plan has a refusal that is not overridden."""
 
     plan: P
     overrides: Overrides
@@ -61,7 +61,7 @@ class Approved(Generic[P]):
         raise_refusals(self.plan, self.overrides)
 
     def part(self, plan: Q) -> Approved[Q]:
-        """Extend this approval, with its overrides, to a plan that was shown as part of the approved plan."""
+        """Return an approval, with the same overrides, for a subplan that was shown as part of the approved plan."""
         return Approved(plan, self.overrides, self.prompted)
 
 

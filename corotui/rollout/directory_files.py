@@ -21,6 +21,6 @@ def directory_digests(directory: Directory) -> dict[str, str]:
 def raise_if_directory_changed(
     directory: Directory, expected: Mapping[str, str], *, changed: str = NOTHING_CHANGED
 ) -> None:
-    """Raise PlanChangedError if a file in `expected` has different content now."""
+    """Raise PlanChangedError if a file in the cluster directory no longer has the checksum given in `expected`."""
     current = directory_digests(directory)
     raise_if_changed(expected, {name: current[name] for name in expected}, changed=changed)

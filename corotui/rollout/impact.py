@@ -14,7 +14,7 @@ class Duration:
     longest: int
 
     def times(self, count: int) -> Duration:
-        """Return the duration of `count` repetitions."""
+        """Return this duration multiplied by `count`."""
         return Duration(self.shortest * count, self.longest * count)
 
     def __str__(self) -> str:
@@ -38,9 +38,9 @@ class QuorumEffect(StrEnum):
     LOST = "lost"
     """Quorum is lost and does not return until more nodes are started."""
     ABSENT = "absent"
-    """The cluster has no quorum before the change and none after it."""
+    """The cluster has no quorum either before or after the change."""
     REGAINED = "regained"
-    """The cluster has no quorum before the change and is quorate after it."""
+    """The cluster has no quorum before the change and is quorate afterwards."""
     FORCED = "forced"
     """Nodes are removed from a cluster without quorum, which lowers the number of required votes."""
 
@@ -62,7 +62,7 @@ class QuorumImpact:
     votes: VoteCount | None = None
     """The lowest vote count during the change, or None if votes cannot be counted."""
     outage: Duration | None = None
-    """The length of one interruption, or None if there is none or its length is unknown."""
+    """The length of one quorum outage, or None if there is no outage or its length is unknown."""
     interruptions: int = 1
     """How often quorum is interrupted: once per node in a rolling restart."""
 
@@ -91,14 +91,14 @@ class ResourceImpact:
     resources: tuple[str, ...]
     effect: ResourceEffect
     downtime: float = field(default=0.0, compare=False)
-    """Seconds that the slowest resource last took to stop and start, or 0 if Pacemaker has no record."""
+    """The last recorded stop and start time of the slowest resource, in seconds, or 0 if Pacemaker has no record."""
 
 
 class Rollback(StrEnum):
     """What corotui reverts if a step of the change fails."""
 
     AUTOMATIC = "automatic"
-    """All nodes return to their previous state."""
+    """If a step fails, all nodes are restored to their previous state."""
     FAILED_NODE = "failed-node"
     """The previous packages are reinstalled on the failed node. Nodes that were already upgraded stay upgraded."""
     NONE = "none"
@@ -115,7 +115,7 @@ class Impact:
     started: tuple[str, ...] = ()
     """Nodes that join the cluster."""
     restarted: tuple[str, ...] = ()
-    """Members that leave the cluster and join it again."""
+    """Cluster members on which corosync is restarted."""
     stopped: tuple[str, ...] = ()
     """Nodes that are stopped and stay in the configuration."""
     removed: tuple[str, ...] = ()

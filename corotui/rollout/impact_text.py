@@ -9,8 +9,8 @@ from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceE
 
 _MAX_NAMES = 8
 _FULL_RESTART = "about 30 s"
-"""Downtime of resources when Pacemaker restarts on all nodes: 26 and 33 s on three nodes, of which Pacemaker spends
-20 s waiting for a coordinator (dc-deadtime)."""
+"""Downtime of resources when Pacemaker restarts on all nodes. It was measured as 26 and 33 s on three nodes, of which
+Pacemaker spends 20 s waiting for a coordinator (dc-deadtime)."""
 
 _QUORUM = {
     QuorumEffect.UNAFFECTED: "not affected",
@@ -70,7 +70,7 @@ def describe_rollback(rollback: Rollback) -> str:
 
 
 def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
-    """Yield the impact as (label, text) rows."""
+    """Yield the impact of a change as (label, text) rows for display."""
     yield "Quorum", describe_quorum(impact.quorum)
     if nodes := "; ".join(_node_phrases(impact)):
         yield "Nodes", nodes
@@ -82,7 +82,7 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
 
 
 def impact_lines(impact: Impact) -> tuple[str, ...]:
-    """Return the impact as aligned lines of text."""
+    """Return the impact of a change as aligned lines of text."""
     return tuple(f"{label + ':':11}{text}" for label, text in impact_rows(impact))
 
 

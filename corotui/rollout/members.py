@@ -29,16 +29,16 @@ class MemberState(StrEnum):
     MEMBER = "member"
     """The node has run corosync with this cluster's configuration."""
     LISTED = "listed"
-    """corosync.conf lists the node, but corotui has never seen it as a member."""
+    """corosync.conf lists the node, but corotui has never seen the node as a cluster member."""
     LEFT = "left"
-    """corosync was stopped on the node, and its files were renamed so that it cannot start."""
+    """corosync was stopped on the node, and corosync.conf and the authkey were renamed to prevent a restart."""
     DEAD = "dead"
-    """The node was removed without being contacted. It may return with its old files."""
+    """The node was removed without being contacted, so it may come back online with its old configuration."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemberRecord:
-    """A current or former member."""
+    """The stored record of a current or former cluster member."""
 
     node: Node
     """The last known SSH settings of the node."""
@@ -46,7 +46,7 @@ class MemberRecord:
     """The corosync node ID, or None if it is unknown."""
     state: MemberState
     since: float
-    """When the node entered this state, in Unix seconds."""
+    """When the node entered its current membership state, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,14 +57,14 @@ class PendingChange:
     run: int
     """The journal ID of the first rollout that skipped the node."""
     generation: int
-    """The latest generation that the other nodes received."""
+    """The number of the latest configuration generation that was rolled out while the node was skipped."""
     since: float
     """When the node was first skipped, in Unix seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemberRequest:
-    """The former, dead and skipped nodes, which a plan does not configure."""
+    """The nodes that a plan must not configure: former members, dead nodes and skipped nodes."""
 
     former: tuple[MemberRecord, ...] = ()
     """Members that were deleted from cluster.toml. They may still be running corosync."""
@@ -96,7 +96,7 @@ class LeavingNode:
     votes: int = 1
     """The node's votes in the running cluster."""
     pacemaker: bool = False
-    """True if Pacemaker was running when the plan was made. It is stopped together with corosync."""
+    """True if Pacemaker was running when the plan was made. Pacemaker is then stopped together with corosync."""
 
     @property
     def name(self) -> str:
@@ -112,16 +112,16 @@ class MemberChanges:
     dead: tuple[str, ...] = ()
     """The nodes that are removed without being contacted, because they are permanently dead."""
     absent: tuple[str, ...] = ()
-    """The nodes that the rollout skips. The change stays pending for them."""
+    """The nodes that the rollout skips. The configuration change is recorded as pending for each skipped node."""
     gone: tuple[str, ...] = ()
-    """Former members that were queried and are no longer part of this cluster."""
+    """Former members that no longer belong to this cluster, as confirmed by querying them."""
 
     @property
     def leaving_names(self) -> tuple[str, ...]:
         return tuple(node.name for node in self.leaving)
 
     def to_json(self) -> dict[str, object]:
-        """Return a JSON object with everything that another process needs to resume the changes."""
+        """Return the node removals and skips as a JSON object, from which another process can resume the rollout."""
         leaving = [{**asdict(member), "node": node_to_json(member.node)} for member in self.leaving]
         return {**encode(self), "leaving": leaving}
 
@@ -137,7 +137,7 @@ NO_MEMBER_CHANGES = MemberChanges()
 
 
 def node_to_json(node: Node) -> dict[str, object]:
-    """Return a node's SSH settings as a JSON object. It contains no secret: `key` is a path."""
+    """Return a node's SSH settings as a JSON object. No secret is included, because `key` is only a file path."""
     return {"name": node.name, "host": node.host, "local": node.local, **asdict(node.ssh)}
 
 
@@ -194,7 +194,7 @@ class MemberRegistry:
                 _write(database, MemberRecord(node, nodeid, MemberState.MEMBER, time.time()))
 
     def mark(self, name: str, state: MemberState) -> None:
-        """Set the state of a node. Does nothing if the node is unknown or already in that state."""
+        """Set the membership state of a node. Does nothing if the node is unknown or the state is unchanged."""
         with self._open() as database, database.unsynced_transaction():
             database.execute(
                 "UPDATE member SET state = ?, since = ? WHERE name = ? AND state <> ?",
@@ -202,7 +202,7 @@ class MemberRegistry:
             )
 
     def put(self, records: Iterable[MemberRecord]) -> None:
-        """Store the records, replacing existing records with the same names."""
+        """Store member records in state.db, replacing existing records with the same node names."""
         with self._open() as database, database:
             for record in records:
                 _write(database, record)
@@ -218,7 +218,7 @@ class MemberRegistry:
                 )
 
     def pending_changes(self) -> tuple[PendingChange, ...]:
-        """Return the pending changes, sorted by node."""
+        """Return the configuration changes that skipped nodes have not received yet, sorted by node."""
         with self._open() as database:
             rows = database.execute("SELECT node, run, generation, since FROM debt ORDER BY node").fetchall()
         return tuple(PendingChange(*row) for row in rows)

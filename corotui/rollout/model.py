@@ -29,9 +29,9 @@ class KeyChoice:
     """The operator's choices about the authkey."""
 
     source: str = ""
-    """The node whose key is copied to the others, or "" to let the planner propose a node."""
+    """The node whose authkey is copied to the other nodes, or "" to let the planner propose a node."""
     accepted_path: str = ""
-    """A path that the operator accepts as the key file although it fails the safety checks, or ""."""
+    """An authkey path that the operator accepted although it fails the safety checks, or "" if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class ConfRequest:
     """A request to roll out a corosync.conf."""
 
     conf: bytes | None = field(default=None, repr=False)
-    """The file to roll out, or None for the file in the cluster directory."""
+    """The corosync.conf to roll out, or None to use the corosync.conf in the cluster directory."""
     title: str = ""
     """The title of the progress display, or "" for a plain rollout."""
 
@@ -66,7 +66,7 @@ class ServiceRequest:
     nodes: tuple[str, ...] = ()
     """The nodes in restart order, or empty for all nodes."""
     order: StartOrder | None = None
-    """None selects a rolling restart if that keeps quorum, and otherwise a simultaneous restart."""
+    """The restart order. None selects a rolling restart if that keeps quorum, otherwise a simultaneous restart."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +74,8 @@ class UpgradeRequest:
     """A request to upgrade the corosync packages on all nodes."""
 
     to: str = ""
-    """A package version or an upstream version. "" selects the newest version available on all nodes, or the version
-    that was built from source."""
+    """The package version or upstream version to upgrade to. "" selects the newest version available on all nodes, or
+    the version that was built from source."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +98,12 @@ class KeyAction(StrEnum):
     """The planned action for a node's authkey."""
 
     NONE = "none"
-    """The configuration does not need a key."""
+    """The configuration does not need an authkey."""
     KEEP = "keep"
     CREATE = "create"
-    """corosync-keygen creates the key on this node."""
+    """corosync-keygen creates the authkey on this node."""
     COPY = "copy"
-    """The key is copied from the node that has or creates it."""
+    """The authkey is copied from the node that already has one or generates a new one."""
 
 
 class ConfAction(StrEnum):
@@ -117,7 +117,7 @@ class ServiceAction(StrEnum):
     """The planned action for a node's corosync daemon."""
 
     NONE = "none"
-    """The daemon is already running with this configuration."""
+    """No action is needed, because corosync is already running with the planned configuration."""
     START = "start"
     RESTART = "restart"
     RELOAD = "reload"
@@ -125,17 +125,17 @@ class ServiceAction(StrEnum):
 
 
 STARTS = (ServiceAction.START, ServiceAction.RESTART)
-"""The actions that make a daemon read its files and bind its addresses."""
+"""The service actions that start corosync, which then reads its files and binds its addresses."""
 STOPS = (ServiceAction.RESTART, ServiceAction.STOP)
-"""The actions that terminate a running daemon."""
+"""The service actions that stop a running corosync."""
 
 
 class StartOrder(StrEnum):
-    """The order in which daemons start."""
+    """The order in which corosync is started on the nodes."""
 
     TOGETHER = "together"
     ROLLING = "rolling"
-    """One node at a time. Each node must rejoin the cluster before the next node stops."""
+    """Restart one node at a time. Each node must rejoin the cluster before the next node stops."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,19 +146,19 @@ class NodePlan:
     version: str = ""
     """The installed corosync version, or "" if corosync is not installed."""
     program: str = "corosync"
-    """Path of the daemon."""
+    """Path of the corosync executable."""
     needs_install: bool = False
-    """True if corosync has to be installed first."""
+    """True if corosync has to be installed on the node before the rollout."""
     key_action: KeyAction = KeyAction.NONE
     conf_action: ConfAction = ConfAction.KEEP
     service_action: ServiceAction = ServiceAction.NONE
     enable: bool = False
-    """True if the rollout enables the service at boot."""
+    """True if the rollout enables the corosync service at boot."""
     is_rollback: bool = False
     """True if this plan reverts an earlier change: the service is disabled instead of enabled, and the previous
     packages are reinstalled."""
     conf_owner: FileOwner = ROOT_READABLE
-    """The mode and owner for the new corosync.conf. They match the current file, unless its mode is too permissive."""
+    """The mode and owner for the new corosync.conf, copied from the current file unless its mode is too permissive."""
     conf_sha256_before: str = ABSENT
     """The sha256 of the current corosync.conf, or ABSENT."""
     key_sha256_before: str = ABSENT
@@ -224,9 +224,9 @@ class PlannedFile(NamedTuple):
 
     path: str
     before: str
-    """The sha256 when the plan was made, or ABSENT."""
+    """The file's sha256 when the plan was made, or ABSENT if the file did not exist."""
     after: str
-    """The sha256 after the commit."""
+    """The file's sha256 after the rollout has committed its changes."""
     is_changed: bool
     """True if the rollout writes the file."""
 
@@ -241,9 +241,9 @@ class ServiceChange:
     nodes: tuple[str, ...]
     """The affected nodes, in the order in which they are changed."""
     present: tuple[str, ...]
-    """The nodes that will be members afterwards."""
+    """The nodes that will be cluster members after the start, stop or restart."""
     quorate: bool
-    """True if the cluster will have quorum afterwards."""
+    """True if the cluster will have quorum after the start, stop or restart."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,15 +251,15 @@ class VersionRaise:
     """An increase of config_version in the cluster directory's corosync.conf."""
 
     old: int
-    """The value in the directory's file, or 0 if it is not set."""
+    """The config_version in the cluster directory's corosync.conf, or 0 if it is not set."""
     new: int
-    """The value that is rolled out."""
+    """The config_version that is rolled out."""
     why: str
-    """The reason for the increase, as a clause that states the highest config_version in use and where it was found."""
+    """A clause that explains the increase by stating the highest config_version in use and where it was found."""
 
     @property
     def sentence(self) -> str:
-        """The increase and its reason as a line of the plan."""
+        """A sentence for the plan that states the config_version increase and the reason for it."""
         old = f" from {self.old}" if self.old else ""
         return f"Increase config_version{old} to {self.new} in the local corosync.conf, because {self.why}."
 
@@ -277,7 +277,7 @@ class LinkMove:
 
     links: tuple[int, ...]
     conf: bytes = field(repr=False)
-    """The intermediate configuration, which omits these links."""
+    """The intermediate corosync.conf, which omits the links whose settings are being changed."""
 
     @property
     def subject(self) -> str:
@@ -290,7 +290,7 @@ class PlanStep:
     """One step of a plan."""
 
     what: str
-    """A short description in the imperative."""
+    """A short description of the step, in the imperative mood."""
     nodes: tuple[str, ...]
     command: str
     """The command that runs on the nodes, or a description of the operation."""
@@ -331,8 +331,8 @@ class Plan:
     keeps_quorum: bool = False
     """True if the plan predicts that quorum is kept while nodes stop. A stop that would lose quorum is then refused."""
     may_lose_quorum: bool = False
-    """True if the plan announces a loss of quorum. Otherwise no stop may cause one, even if the cluster regained quorum
-    only after the plan was made."""
+    """True if the plan warns that quorum will be lost. If False, stopping a node must not cause a loss of quorum, even
+    if the cluster regained quorum only after the plan was made."""
     title: str = ""
     """The title for display and for the journal, or "" for a configuration rollout."""
     service_change: ServiceChange | None = None
@@ -342,7 +342,7 @@ class Plan:
     key_path: str = AUTHKEY_PATH
     """The path of the authkey on every node."""
     key_sha256_after: str = ABSENT
-    """The sha256 of the authkey that is distributed, or ABSENT until it is known."""
+    """The sha256 of the authkey that is distributed, or ABSENT while the checksum is not known yet."""
     logfiles: tuple[str, ...] = ()
     """The log files that the configuration specifies."""
     ring_limit: float = 60.0
@@ -356,25 +356,25 @@ class Plan:
     current_conf: bytes | None = field(default=None, repr=False)
     """The members' current corosync.conf, or None if their files differ or the cluster is not running."""
     version_raise: VersionRaise | None = None
-    """The config_version increase that `conf` includes, or None. The rollout saves it in the cluster directory
-    first."""
+    """The config_version increase that `conf` includes, or None. The increase is saved in the cluster directory before
+    the rollout changes any node."""
     publisher: str = ""
     """The node on which /etc/pve/corosync.conf is replaced so that Proxmox VE distributes it, or "" if corotui writes
     the file on each node."""
     kept_resources: tuple[str, ...] = ()
     """Resources that keep running in Pacemaker's maintenance mode while corosync restarts."""
     link_move: LinkMove | None = None
-    """The links that are removed and added again, or None. Also set in the first of the two rollouts, which only
-    removes them."""
+    """The links that are removed and added again to change their settings, or None. This takes two rollouts, and the
+    field is also set in the first rollout, which only removes the links."""
     links_back: tuple[int, ...] = ()
     """The links that the previous rollout removed and that this rollout adds again."""
     report: PlanReport = field(default_factory=PlanReport)
     warnings: tuple[str, ...] = ()
     failed_checks: tuple[Refusal, ...] = ()
-    """The refusals from checks other than the impact check, such as for an invalid configuration."""
+    """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
     impact: Impact = NO_IMPACT
     request: Request = ConfRequest()
-    """What was requested. Together with `options`, this is enough to make the plan again."""
+    """The request that the plan was made for. The request and `options` are enough to make the plan again."""
     options: PlanOptions = DEFAULT_OPTIONS
     directory_files: Mapping[str, str] = field(default_factory=dict)
     """The sha256 of cluster.toml and corosync.conf in the cluster directory when the plan was made, by file name."""
@@ -386,13 +386,13 @@ class Plan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
+        """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
         nodes = {f"the state of {node.name}": node for node in self.nodes}
         return {**self.member_fingerprint, **nodes, "the impact": self.impact}
 
     @property
     def member_fingerprint(self) -> Fingerprint:
-        """The part of the fingerprint that installing or repairing other nodes must not change.
+        """The part of the plan's fingerprint that must stay the same while non-member nodes are installed or fixed.
 
         It leaves out the state of nodes outside the running cluster, and the exact vote count.
         """
@@ -409,7 +409,7 @@ class Plan:
 
     @property
     def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan: its impact, and how to revert it. Empty if the plan changes nothing."""
+        """The last lines of a printed plan, which give the impact and the revert command. Empty if nothing changes."""
         if self.changes_nothing:
             return ()
         revert = (self.report.revert,) if self.report.revert else ()
@@ -417,7 +417,7 @@ class Plan:
 
     @property
     def guards_quorum(self) -> bool:
-        """True if a stop that would lose quorum must be refused, because the plan did not announce the loss."""
+        """True if corotui must refuse to stop a node when quorum would be lost, because the plan gave no warning."""
         return self.keeps_quorum or not self.may_lose_quorum
 
     @property
@@ -454,9 +454,9 @@ class Plan:
         return {node.name: node for node in self.nodes}[name]
 
     def files(self, node: NodePlan) -> tuple[PlannedFile, ...]:
-        """Return the node's files that must not be modified by others during the rollout.
+        """Return the files on a node that no other process may modify during the rollout.
 
-        The key comes first, so that a node never has a new configuration without the matching key.
+        The authkey comes first, so that a node never has a new configuration without the matching authkey.
         """
         key_after = self.key_sha256_after if node.gets_key else node.key_sha256_before
         conf_after = self.conf_sha256 if node.gets_conf else node.conf_sha256_before
@@ -470,7 +470,7 @@ class Plan:
         return tuple(file for file in self.files(node) if file.is_changed)
 
     def rollback_plan(self, node: NodePlan) -> NodePlan:
-        """Return the node plan that restores the daemon to its state before this plan."""
+        """Return the node plan that restores corosync to the state it was in before the rollout."""
         # A member that was started manually is restored through the service manager, the only way to start it.
         was_active = node.was_in_ring or (node.was_running and not node.replaces_unmanaged)
         if node.service_action is ServiceAction.NONE:
@@ -523,11 +523,11 @@ class RolloutStatus(StrEnum):
     """There was nothing to change."""
     DONE = "done"
     FAILED = "failed"
-    """The files are in place, but the cluster is not healthy."""
+    """The new files are installed on the nodes, but the cluster is not healthy."""
     UNDONE = "undone"
     """The change failed and was rolled back on all nodes."""
     FORGOTTEN = "forgotten"
-    """The change was closed without being finished or rolled back."""
+    """An interrupted change was abandoned without being finished or rolled back."""
     INTERRUPTED = "interrupted"
     """The change was stopped at a safe point."""
 
@@ -538,7 +538,7 @@ class Outcome:
 
     status: RolloutStatus
     what: str
-    """The result in one or two sentences."""
+    """The result of the rollout in one or two sentences."""
     ring: Ring | None = None
     """The final state of the cluster, or None if it was not queried."""
     problems: Mapping[str, str] = field(default_factory=dict)
@@ -546,11 +546,11 @@ class Outcome:
     recent_logs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The corosync log lines that explain the failure on each node, oldest first."""
     generation: int | None = None
-    """The generation number of the configuration."""
+    """The generation number of the corosync.conf that was rolled out."""
     next_step: str = ""
-    """Advice for the operator, or ""."""
+    """Advice on what the operator should do next, or "" if there is none."""
     overrun: str = ""
-    """A sentence with the real length of a quorum outage that was longer than planned, otherwise ""."""
+    """A sentence that reports how long quorum was lost, if the outage was longer than planned; otherwise ""."""
     revert: str = ""
     """A sentence with the command that reverts the completed change, or "" if there is none."""
 

@@ -11,22 +11,22 @@ from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.rollout.impact_text import describe_loss, describe_resources
 
 QUORUM_LOSS = "quorum"
-"""The code of the refusal for a loss of quorum."""
+"""The refusal code that is used when a plan would make the cluster lose quorum."""
 
 
 class Override(StrEnum):
     """A safety check that the operator can override. The values appear in JSON and in the journal."""
 
     RUNNING = "running"
-    """Replace the configuration of a running corosync that did not come from this directory."""
+    """Allow replacing the configuration of a running corosync that was not set up from this cluster directory."""
     PACEMAKER = "pacemaker"
     """Let Pacemaker move or stop resources."""
     ABSENT_ADDRESS = "absent-address"
-    """Start corosync with an address that its node does not have yet."""
+    """Allow starting corosync with an address that is not assigned to the node yet."""
     FINDING = "finding"
     """Proceed although `corotui check` reports an error."""
     SLOW = "slow"
-    """Change a node that responds very slowly."""
+    """Allow changing a node that responds very slowly."""
     KEY_SOURCE = "key-source"
     """Replace the authkey of a node with the authkey of the plan's `key_source`."""
     KEY_FILE = "key-file"
@@ -52,9 +52,9 @@ class Refusal:
     """A reason not to run a plan."""
 
     code: str
-    """The stable name of the reason."""
+    """The stable identifier of the reason for the refusal."""
     what: str
-    """The reason as a sentence."""
+    """A sentence that explains why the plan is refused."""
     node: str | None = None
     """The affected node, or None for the whole cluster."""
     next_step: str = ""
@@ -63,7 +63,7 @@ class Refusal:
 
     @property
     def sentence(self) -> str:
-        """The reason, preceded by the node if there is one."""
+        """The reason for the refusal, prefixed with the node name if the refusal concerns one node."""
         return f"{self.node}: {self.what}" if self.node else self.what
 
     @property
@@ -119,7 +119,7 @@ NO_OVERRIDES = Overrides()
 
 
 def impact_refusals(impact: Impact) -> Iterator[Refusal]:
-    """Yield the refusals for a plan with this impact, such as a loss of quorum. They apply to every command."""
+    """Yield the refusals that a plan's impact causes, such as for a loss of quorum. All commands use these rules."""
     if impact.reset:
         yield Refusal(
             "proxmox",

@@ -80,16 +80,17 @@ class Builds(Operations):
     async def _run_until_stop(
         self, title: str, work: Coroutine[object, object, T], *, stopped: str = _BUILT_IS_KEPT
     ) -> T:
-        """Run `work` and show its progress. A stop request cancels it, so it must clean up on cancellation.
+        """Run `work` and show its progress. `work` is cancelled on a stop request and must then clean up.
 
-        Raises WorkError if the work was stopped. `stopped` describes the state of the nodes in that error.
+        Raises WorkError if the work was stopped. `stopped` is the text in the error that describes the state of the
+        nodes.
         """
         error = WorkError(f"{title} was stopped.", changed=stopped)
         with self.store.progress(ProgressKind.INSTALL, title):
             return await cancel_on_stop(work, self.store.stop_request, stopped=error)
 
     async def _all_nodes(self) -> tuple[Shells, Mapping[str, NodeFacts]]:
-        """Return the shells and facts of all nodes. Facts from an earlier session are refreshed first.
+        """Return the shells and facts of all nodes. Facts that were saved by an earlier session are refreshed first.
 
         Raises the error of an unreachable node, or an ExceptionGroup for several nodes.
         """

@@ -41,17 +41,17 @@ class ClusterOverview:
     name: str
     """The cluster name, or the directory name if cluster.toml is unreadable."""
     at: float
-    """The time of the query, in Unix seconds."""
+    """When the cluster was queried, in Unix seconds."""
     ring: Ring | None = None
     """The cluster state; None if the query failed or the cluster has no nodes."""
     error: CorotuiError | None = None
-    """Why the query failed."""
+    """The error that made the cluster query fail, or None if the query succeeded."""
     on_disk: tuple[str, ...] = ()
-    """Notes on the nodes' keys and available packages for an upgrade to corosync 3.2. Used only by `ready`."""
+    """Notes on authkeys and available packages for an upgrade to corosync 3.2. Used only by `corotui ready`."""
 
     @property
     def severity(self) -> Severity:
-        """ERROR if the query failed, quorum is lost or Pacemaker has an error; WARNING for any other problem."""
+        """ERROR if the cluster query failed, quorum is lost or Pacemaker has an error; WARNING for other problems."""
         if self.error is not None:
             return Severity.ERROR
         if self.ring is None:
@@ -106,7 +106,7 @@ _MAX_CONCURRENT = 8  # clusters that are queried in parallel; each may have doze
 async def survey(
     directories: Sequence[Path], prompter: Prompter, *, on_disk: bool = False
 ) -> AsyncGenerator[ClusterOverview, None]:
-    """Yield the overview of each cluster as soon as its nodes respond. `on_disk` also collects upgrade notes."""
+    """Yield each cluster's overview as soon as its nodes respond. If `on_disk` is True, include upgrade notes."""
     slots = asyncio.Semaphore(_MAX_CONCURRENT)
 
     async def limited_query(directory: Path) -> ClusterOverview:
@@ -147,7 +147,7 @@ async def _query_overview(path: Path, prompter: Prompter, *, on_disk: bool) -> C
 
 
 async def _upgrade_notes(workflow: Workflow) -> tuple[str, ...]:
-    """Return notes for an upgrade to corosync 3.2: mismatched keys, and the packages that are available."""
+    """Return notes for an upgrade to corosync 3.2, covering mismatched authkeys and the available packages."""
     await workflow.nodes.refresh_facts()
     facts = workflow.state.facts
     keys: dict[str, list[str]] = {}
@@ -210,7 +210,7 @@ async def _gather_facts(node: Node, known_hosts: Path, prompter: Prompter, repor
 
 
 def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, list[Node], bytes]:
-    """Return the cluster name, the nodes and the corosync.conf from the facts of `seed`.
+    """Return the cluster name, the nodes and the corosync.conf from the facts of the node `seed`.
 
     Raises WorkError if the node's corosync.conf is missing, truncated or has no nodelist.
     """
@@ -245,7 +245,7 @@ def _adopted(seed: Node, facts: NodeFacts, *, fallback_name: str) -> tuple[str, 
 
 
 def _usable_name(*names: str) -> str:
-    """Return the first of the names that is valid in cluster.toml.
+    """Return the first candidate name that is valid in cluster.toml.
 
     corosync accepts names that cluster.toml does not, such as names with spaces.
     """

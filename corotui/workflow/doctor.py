@@ -34,7 +34,7 @@ _VERIFY_INTERVAL = 2.0  # seconds between two diagnoses after a fix
 _BRIEF_TIMEOUT = 15.0
 """The timeout for diagnosing a failed change before it is rolled back, in seconds."""
 _MAX_CHANGES = 50
-"""The maximum number of rollouts, and of configurations, in a report."""
+"""The maximum number of rollouts in a diagnostic report. The same limit applies to configurations."""
 _MAX_EVENTS = 500
 """The maximum number of cluster events in a report."""
 _EVENT_PERIOD = 7 * 86400
@@ -94,7 +94,7 @@ class Doctor(Operations):
             self.store.update(doctor=findings)
 
     async def verify_fix(self, fixed: Sequence[Finding]) -> None:
-        """Repeat the diagnosis until these findings are gone, for at most 30 s. A membership takes seconds to form."""
+        """Repeat the diagnosis for up to 30 s until the findings are gone, because nodes take seconds to rejoin."""
         async with self.store.busy("waiting for the fix to take effect"):
             fixed_nodes = {(finding.code, finding.node) for finding in fixed}
             fixed_codes = {code for code, node in fixed_nodes if node is None}
@@ -123,7 +123,7 @@ class Doctor(Operations):
 
 
 def make_bundle(state: WorkflowState, directory: Directory, now: float) -> Bundle:
-    """Return the report for the diagnosis whose evidence is in `state`. `now` is in Unix seconds."""
+    """Return the diagnostic report built from the findings and evidence in `state`. `now` is in Unix seconds."""
     return Bundle(
         cluster=state.cluster,
         nodes=state.evidence,

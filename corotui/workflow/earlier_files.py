@@ -1,6 +1,6 @@
-"""Back up the directory's cluster.toml and corosync.conf for as long as a rollout can be rolled back.
+"""Back up cluster.toml and corosync.conf in the cluster directory for as long as a rollout can be rolled back.
 
-The files may contain the cluster key, so the backup is a file with mode 0600 and is not stored in state.db.
+The files may contain the authkey, so the backup is a file with mode 0600 and is not stored in state.db.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from corotui.rollout.history.generations import GenerationStore
 from corotui.rollout.history.journal import Journal
 
 Files = tuple[bytes, bytes | None]
-"""The contents of cluster.toml and corosync.conf; the second is None if that file does not exist."""
+"""The contents of cluster.toml and corosync.conf. The second item is None if corosync.conf does not exist."""
 
 
 def read_files(directory: Directory) -> Files:
-    """Return the current contents of both files."""
+    """Return the current contents of cluster.toml and corosync.conf."""
     return read_file(directory.cluster_toml), directory.read_conf()
 
 
@@ -38,7 +38,7 @@ def replace_files(directory: Directory, files: Files) -> None:
 
 
 def settle(directory: Directory) -> str:
-    """Restore the previous files unless the new files were rolled out. Return a message for the user, if any.
+    """Restore cluster.toml and corosync.conf unless the new versions were rolled out. Return a message or "".
 
     Does nothing while a rollout is unfinished or starting; `recover` calls this function again. Files that were edited
     in the meantime are not restored.

@@ -1,4 +1,4 @@
-"""Edit the directory's files and the operator's choices. Changes are saved immediately; only `pull` uses SSH."""
+"""Edit cluster.toml, corosync.conf and the plan options. Changes are saved immediately; only `pull` uses SSH."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from corotui.workflow.saved_session import SavedSession
 
 @dataclass
 class Edit(Operations):
-    """Edits the nodes and installation settings in cluster.toml, the choice of links and key, and corosync.conf."""
+    """Edits the nodes and installation settings in cluster.toml, the link and authkey choices, and corosync.conf."""
 
     directory: Directory
     saved: SavedSession
@@ -37,13 +37,13 @@ class Edit(Operations):
         self.local.refresh()
 
     def remove_node(self, name: str) -> None:
-        """Remove a node from cluster.toml and delete its facts."""
+        """Remove a node from cluster.toml and delete the facts that were gathered from the node."""
         self.directory.write_cluster(self.directory.read_cluster().with_replaced(name))
         self.saved.delete_facts(name)
         self.local.refresh()
 
     def replace_node(self, name: str, node: Node) -> None:
-        """Replace a node in cluster.toml, keeping its position, and delete its facts."""
+        """Replace a node in cluster.toml at the same position, and delete the facts gathered from the old node."""
         self.directory.write_cluster(self.directory.read_cluster().with_replaced(name, node))
         # The name may now refer to a different host, so the old facts are no longer valid.
         self.saved.delete_facts(name)
@@ -78,7 +78,7 @@ class Edit(Operations):
         self.local.evaluate()
 
     def set_plan_options(self, options: PlanOptions) -> None:
-        """Store the options for the next plan. Raises UsageError if the key source is not a node of the cluster."""
+        """Store the options for the next plan. Raises UsageError if the authkey source is not a cluster node."""
         if options.key.source:
             self.local.node(options.key.source)
         if options != self.state.plan_options:
@@ -127,7 +127,7 @@ class Edit(Operations):
         return make_ready(parse(self.state.conf), names).data
 
     def undo_conf(self) -> bool:
-        """Discard the proposed corosync.conf, or else restore the file from before the last `save_conf`.
+        """Discard the proposed corosync.conf. If there is none, restore the version from before the last `save_conf`.
 
         Return False if there is nothing to undo.
         """

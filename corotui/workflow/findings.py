@@ -25,7 +25,8 @@ from corotui.workflow.state import StateChanges, Step, WorkflowState
 
 
 def evaluate_state(state: WorkflowState) -> StateChanges:
-    """Return the links and findings, derived from the facts, the files, the operator's choices and the last probe."""
+    """Return the possible links and the findings, derived from the node facts, the cluster directory's files, the
+    operator's choices and the last network probe."""
     facts = state.facts
     conf = state.conf
     install = state.cluster.install

@@ -1,4 +1,4 @@
-"""The plan of a change that runs remedies or installs packages, optionally followed by a rollout. Pure."""
+"""The plan of a change that runs remedies or installs packages, optionally followed by a rollout. No I/O."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class FixKind(Enum):
     INSTALL = auto()
     """Install missing packages."""
     SETUP = auto()
-    """Do everything that `apply` does."""
+    """Fix prerequisites, install packages and roll out corosync.conf, as `corotui apply` does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class FixPlan:
     installs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The nodes that will get a package, by package."""
     proposed_conf: bytes | None = None
-    """The corosync.conf that will be written to the cluster directory, or None if the directory has one."""
+    """The corosync.conf that will be written to the cluster directory, or None if the file already exists."""
     rollout: Plan | None = None
     kind: FixKind = FixKind.FINDINGS
     summary: tuple[str, ...] = ()
@@ -56,7 +56,7 @@ class FixPlan:
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:
-        """The remedies that run on single nodes."""
+        """The remedies that run on individual nodes, which excludes a rollout."""
         return node_remedies(self.findings)
 
     @property
@@ -66,7 +66,7 @@ class FixPlan:
 
     @property
     def failed_checks(self) -> tuple[Refusal, ...]:
-        """The refusals from checks other than the impact check, such as for an invalid configuration."""
+        """The plan's refusals that are not derived from its impact, such as the refusal of an invalid configuration."""
         return () if self.rollout is None else self.rollout.failed_checks
 
     @property
@@ -88,7 +88,7 @@ class FixPlan:
 
     @property
     def conclusion(self) -> tuple[str, ...]:
-        """The last lines of a printed plan: its impact, and what a rollback leaves in place."""
+        """The last lines of a printed plan, which give the impact and the changes that a rollback would not revert."""
         if self.is_empty:
             return ()
         lines = list(impact_lines(self.impact))
@@ -100,7 +100,7 @@ class FixPlan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
+        """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
         return {
             **self.observed,
             **(self.rollout.fingerprint if self.rollout else {}),
@@ -141,7 +141,7 @@ def runnable_remedies(findings: Sequence[Finding]) -> list[Remedy]:
 
 
 def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
-    """Return the runnable remedies other than a rollout."""
+    """Return the remedies that corotui can run for these findings, excluding any remedy that is a rollout."""
     return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
 
 

@@ -96,7 +96,7 @@ class Fixes(Operations):
             return installation_plan(self.state, observed)
 
     async def plan(self, findings: Sequence[Finding]) -> FixPlan:
-        """Return the plan that fixes these findings. If any remedy is a rollout, one rollout comes last."""
+        """Return the plan that fixes these findings. Remedies that need a rollout share a single rollout at the end."""
         async with self.store.busy("planning the fix"):
             observed: dict[str, object] = {**directory_digests(self.directory)}
             remedies = node_remedies(findings)
@@ -207,7 +207,7 @@ class Fixes(Operations):
         return remedy.node or self.state.node_names[0]
 
     def _affected_nodes(self, remedies: Sequence[Remedy]) -> list[str]:
-        """Return the nodes that the remedies change. A reload makes every member load its own corosync.conf."""
+        """Return the nodes that the remedies change. A reload makes every member reread its corosync.conf."""
         if any(RELOAD in remedy.commands for remedy in remedies):
             return list(self.state.node_names)
         return [self._node_of(remedy) for remedy in remedies]

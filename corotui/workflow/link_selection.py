@@ -65,7 +65,7 @@ def chosen_link_findings(proposals: Sequence[LinkProposal], chosen: Sequence[IpN
 
 
 def validate_link_input(state: WorkflowState, text: str) -> tuple[IpNetwork, str]:
-    """Validate the operator's input for an additional link, and return its network and a message about it.
+    """Validate the operator's input for an additional link. Return the link's network and a message to display.
 
     The input is a network, such as "10.0.0.0/24", or an address in a known network. Raises UsageError if it cannot be
     used as a link.
@@ -88,7 +88,7 @@ def validate_link_input(state: WorkflowState, text: str) -> tuple[IpNetwork, str
 
 
 def _typed_network(proposals: Sequence[LinkProposal], text: str) -> IpNetwork | None:
-    """Parse a network. A plain address selects the smallest known network that contains it."""
+    """Parse the network that the operator typed. For a plain address, use the smallest known network containing it."""
     try:
         if "/" in text:
             return ip_network(text, strict=False)
@@ -176,7 +176,7 @@ def conf_with_links(state: WorkflowState) -> bytes:
 
 
 def _cannot_change_links(why: str) -> RefusedError:
-    """Return the error for links that cannot be changed in the file."""
+    """Return the error to raise when the links in corosync.conf cannot be changed."""
     return RefusedError(
         f"The links in this corosync.conf cannot be changed because {why}.",
         next_step=(
@@ -187,7 +187,7 @@ def _cannot_change_links(why: str) -> RefusedError:
 
 
 def proposed_conf(state: WorkflowState, *, from_scratch: bool = False) -> bytes:
-    """Return corosync.conf with the selected links. The file is new if there is none yet, or with `from_scratch`."""
+    """Return corosync.conf with the selected links. Generate a new file if none exists or `from_scratch` is True."""
     if from_scratch or state.conf is None:
         return conf_from_links(state.cluster, tuple(state.selected_links.values()), state.facts)
     return conf_with_links(state)

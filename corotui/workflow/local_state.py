@@ -1,4 +1,4 @@
-"""Keeps the workflow state in step with the cluster directory: its files, its journal and derived findings."""
+"""Keeps the workflow state in sync with the cluster directory's files and journal, and recomputes the findings."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from corotui.workflow.state_store import StateStore
 
 
 class LocalState:
-    """Updates the parts of the state that need no connection to a node."""
+    """Updates the parts of the workflow state that need no connection to a node."""
 
     def __init__(self, store: StateStore, directory: Directory) -> None:
         self._store = store
@@ -30,7 +30,7 @@ class LocalState:
             raise UsageError(f"There is no node {name} in cluster.toml.", changed="") from None
 
     def reload_files(self) -> None:
-        """Read cluster.toml and corosync.conf again, and drop a plan that was made from other contents.
+        """Reload cluster.toml and corosync.conf, and discard the current plan if either file has changed.
 
         The files of a proposed membership change take precedence. Nodes in `state.without` are left out.
         """
@@ -55,7 +55,7 @@ class LocalState:
         self.evaluate()
 
     def refresh_if_changed(self) -> None:
-        """Pick up changes that other programs made to the files. Unreadable files leave the state as it is."""
+        """Reload cluster.toml and corosync.conf if another program changed them. Unreadable files are ignored."""
         before = self._store.state
         with suppress(CorotuiError):
             self.reload_files()
@@ -109,5 +109,5 @@ class LocalState:
 
 
 def _inputs(state: WorkflowState) -> object:
-    """Return the fields from which links and findings are derived."""
+    """Return the workflow state fields from which links and findings are derived."""
     return state.facts, state.cluster, state.conf, state.chosen_links, state.probe

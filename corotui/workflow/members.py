@@ -44,7 +44,7 @@ from corotui.workflow.operations import Operations
 from corotui.workflow.state import MemberEdit
 
 _MAX_NODEID = 65535
-"""knet stores node IDs in 16 bits."""
+"""The highest possible node ID, because knet stores node IDs in 16 bits."""
 
 
 @dataclass
@@ -84,7 +84,10 @@ class Members(Operations):
         self._propose(edit, None if listed is None else remove_listed_node(document, listed))
 
     def _removed(self, node: Node, listed: ConfNode | None, *, dead: bool) -> Iterator[MemberRecord]:
-        """Yield the record of a removed node, if it was a member. `listed` is its entry in the nodelist."""
+        """Yield the member record for a node that is being removed, unless the node never belonged to the cluster.
+
+        `listed` is the node's entry in the nodelist, or None.
+        """
         known = next(
             (record for record in MemberRegistry(self.directory).records() if record.node.name == node.name), None
         )
@@ -184,7 +187,7 @@ class Members(Operations):
         self._propose(replace(edit, conf=conf))
 
     def _link_addresses(self, name: str) -> tuple[str, ...]:
-        """Return a new node's address in the network of each link. Raises UsageError if it lacks one."""
+        """Return a new node's address in each link's network. Raises UsageError if an address is missing."""
         if name not in self.state.facts:
             raise self.store.unreachable_nodes[name]
         addresses = []
@@ -212,12 +215,12 @@ class Members(Operations):
         self.local.refresh(member_edit=edit, plan=None)
 
     def drop_proposal(self) -> None:
-        """Discard the proposed membership change, if any. A proposal has not written any files."""
+        """Discard the proposed membership change, if any. No files need restoring, because a proposal writes none."""
         if self.state.member_edit is not None:
             self.local.refresh(member_edit=None, plan=None)
 
     def request(self) -> MemberRequest:
-        """Return the former, dead and skipped nodes. A plan does not configure them but must take them into account."""
+        """Return the former, dead and skipped nodes, which a plan must take into account but does not configure."""
         registry = MemberRegistry(self.directory)
         edit = self.state.member_edit
         left_out = (node for node in self.directory.read_cluster().nodes if node.name in self.state.without)
@@ -260,7 +263,7 @@ class Members(Operations):
 
 
 def with_absolute_key(node: Node) -> Node:
-    """Return the node with its key path resolved against the working directory, not the cluster directory."""
+    """Return the node with its SSH key path resolved against the working directory, not the cluster directory."""
     key = resolve_key(node.ssh.key or "", str(Path("cluster.toml").absolute()))
     return replace(node, ssh=replace(node.ssh, key=key))
 
@@ -287,7 +290,7 @@ def is_cluster_running(data: bytes | None, facts: Mapping[str, NodeFacts]) -> bo
 
 
 def free_nodeid(document: Document, node: Node, records: Collection[MemberRecord]) -> int:
-    """Return the ID for a new node: its previous ID if that is free, or else an ID that was never used.
+    """Return the ID for a new node: the node's previous ID if still free, or else an ID that was never used.
 
     The ID of a former node is not reused for another node, because old counters and files still refer to it.
     """

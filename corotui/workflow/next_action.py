@@ -1,4 +1,4 @@
-"""Determine and run the action of the Enter key at each step."""
+"""Determine and run the action that the Enter key triggers at each setup step."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class ActionKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """The main action of a step."""
+    """The main action of a setup step, which the Enter key triggers."""
 
     label: str
     """The text that describes the action and how many nodes it affects."""
@@ -141,7 +141,7 @@ _ACTION_BY_STEP = {
 
 
 async def run_action(workflow: Workflow, action: Action) -> None:
-    """Run an action that needs no approved plan, and go to the next step if the action completes the current one."""
+    """Run an action that needs no approved plan. Advance to the next setup step if the current step is complete."""
     if action.reason:
         return
     is_complete = action.kind in (ActionKind.NEXT, ActionKind.USE_LINKS, ActionKind.SAVE_CONF)

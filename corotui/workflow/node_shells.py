@@ -1,4 +1,4 @@
-"""The SSH connections of a workflow. They are opened on first use and kept until their node changes in cluster.toml."""
+"""The SSH connections of a workflow. Each is opened on first use and kept until its node changes in cluster.toml."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class NodeShells:
         return Shells({name: OpeningShell(name, partial(self._shell, connections, name)) for name in names})
 
     def forget_failures(self) -> None:
-        """Clear the cached errors, so that the next `open` retries all nodes."""
+        """Clear the cached connection errors, so that the next `open` retries all nodes."""
         self._failures.clear()
 
     def keep_errors(self, errors: Mapping[str, CorotuiError]) -> None:
@@ -129,7 +129,7 @@ class NodeShells:
             await connections.close()
 
     def _report_host(self, event: Event) -> None:
-        """Forward an event from a host outside the cluster. Connection events are dropped, because it is not a node."""
+        """Forward an event from a host that is not a cluster node. Connection events are dropped."""
         if not isinstance(event, NodeState):
             self._store.report(event)
 

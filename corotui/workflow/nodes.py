@@ -34,11 +34,11 @@ from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.state import ProgressKind, WorkflowState
 
 _SHORT_TIMEOUT = 2.0
-"""The probe's timeout for a slow node, in seconds, if a command has already hung while facts were gathered."""
+"""The shorter network probe timeout, in seconds, used if a command already hung while facts were gathered."""
 
 
 _MAX_FACTS_AGE = 30.0
-"""The age in seconds at which facts are refreshed before a probe is evaluated."""
+"""The maximum age of node facts, in seconds. Older facts are refreshed before a network probe."""
 
 
 @dataclass
@@ -94,7 +94,7 @@ class Nodes(Operations):
         await asyncio.to_thread(self.saved.save_facts, new_facts)
 
     async def probe(self) -> None:
-        """Send UDP packets between all pairs of nodes on all links, and report what blocks them as findings."""
+        """Send UDP packets between all pairs of nodes on all links, and report connectivity problems as findings."""
         async with self.store.busy("probing the links between all pairs of nodes"):
             if any(time.time() - facts.taken_at > _MAX_FACTS_AGE for facts in self.state.facts.values()):
                 await self.refresh_facts()  # an address or a carrier may have been lost in the meantime
@@ -109,7 +109,7 @@ class Nodes(Operations):
             await self.local.evaluate_in_thread()
 
     async def _observe(self, shells: Shells, paths: tuple[ProbePath, ...]) -> Observations:
-        """Run the probe and show each node's progress. The previous progress is restored afterwards."""
+        """Run the network probe and show each node's progress. The previous progress display is restored afterwards."""
         before = self.state.progress
         any_hung = any(facts.hung for facts in self.state.facts.values())
         try:
@@ -126,7 +126,7 @@ class Nodes(Operations):
 
 
 def paths_to_probe(state: WorkflowState) -> tuple[ProbePath, ...]:
-    """Return the links and ports to probe: those of corosync.conf with the selected links, or those of a new file."""
+    """Return the links and ports to probe, taken from the existing or new corosync.conf with the selected links."""
     release = release_for(state.facts, state.cluster.install)
     conf = None
     with suppress(RefusedError):

@@ -19,7 +19,7 @@ class Operations:
 
     @property
     def state(self) -> WorkflowState:
-        """The current state."""
+        """The current workflow state."""
         return self.store.state
 
     @property

@@ -77,7 +77,7 @@ class _Snapshot:
     reports: Sequence[QdeviceReport]
     """The quorum device status that each node reports."""
     directory_files: Mapping[str, str]
-    """The digests of the directory's files."""
+    """The sha256 of cluster.toml and corosync.conf in the cluster directory, by file name."""
 
 
 @dataclass
@@ -98,7 +98,7 @@ class Qdevice(Operations):
         return reports, ring
 
     async def plan(self, request: DeviceRequest) -> QdevicePlan:
-        """Return the plan for adding or removing the device. Raises RefusedError if that is not possible."""
+        """Return the plan to add or remove the quorum device. Raises RefusedError if the change is impossible."""
         async with self.store.busy("planning the change of the quorum device"):
             if request.host is None:
                 return await self._plan_removing()
@@ -131,7 +131,7 @@ class Qdevice(Operations):
         await verify(approved, partial(self.plan, approved.plan.request))
 
     async def _add(self, approved: Approved[QdevicePlan], host: Node) -> Outcome:
-        """Add the device. If that fails, the nodes return to their previous state."""
+        """Add the quorum device. On failure, the nodes are restored to their previous state."""
         plan = approved.plan
         change = DeviceChange("add", host.host, host.ssh, plan.request.algorithm or "")
         async with AsyncExitStack() as locks:
@@ -179,7 +179,7 @@ class Qdevice(Operations):
         return _done(f"Removed the quorum device from all {len(plan.nodes)} nodes.", ring)
 
     async def _start_again(self, run: JournaledRun) -> None:
-        """Start corosync-qdevice again after a failed removal.
+        """Restart corosync-qdevice after a failed attempt to remove the quorum device.
 
         A failure to start it is only reported, so that it does not hide the original error.
         """
@@ -192,7 +192,7 @@ class Qdevice(Operations):
 
     @asynccontextmanager
     async def _locked_progress(self, title: str, steps: Sequence[str] = STEPS) -> AsyncIterator[None]:
-        """Hold the locks and show the progress while the block runs."""
+        """Hold the locks and show the progress of the quorum device change while the `async with` block runs."""
         with self.store.progress(ProgressKind.ROLLOUT, title, steps):
             async with self.shells.locked("qdevice"):
                 yield
@@ -222,7 +222,10 @@ class Qdevice(Operations):
     async def _undo_adding(
         self, run: JournaledRun, approved: Approved[QdevicePlan], before: bytes | None, error: BaseException
     ) -> None:
-        """Roll back the service, the configuration and the certificates, and add the result to `error`."""
+        """Roll back a failed addition of the quorum device (service, configuration and certificates).
+
+        The result of the rollback is added to `error`.
+        """
         problems: list[str] = []
         run.journal.add_entries(run.run_id, UNDO, ProgressState.RUNNING, ("",))
         try:
@@ -251,7 +254,7 @@ class Qdevice(Operations):
         await self._roll_out(await self.rollout.plan_remainder(part, changed=""))
 
     async def _roll_out(self, approved: Approved[Plan], stop: StopRequest | None = None) -> None:
-        """Run a rollout. Raises WorkError unless all nodes use the new file afterwards."""
+        """Roll out corosync.conf. Raises WorkError unless all nodes use the new file afterwards."""
         outcome = await self.rollout.execute(approved, stop=stop)
         if outcome.status not in (RolloutStatus.DONE, RolloutStatus.NOTHING):
             problems = "; ".join(f"{node}: {text}" for node, text in outcome.problems.items())
@@ -329,7 +332,7 @@ class Qdevice(Operations):
     def _plan(
         self, action: str, host: str, snapshot: _Snapshot, new: DeviceConf
     ) -> tuple[QdevicePlan, QuorumConfig, QuorumConfig]:
-        """Return a basic plan for adding or removing the device, and the old and new quorum settings."""
+        """Return a basic plan for adding or removing the quorum device, and the old and new quorum settings."""
         names = self.state.node_names
         before = quorum_of(snapshot.running_conf, self.release, len(names))
         after = quorum_of(new.data, self.release, len(names))
@@ -384,7 +387,7 @@ def require_outside(host: Node, cluster: Cluster) -> None:
 
 
 def describe_device(plan: QdevicePlan) -> tuple[str, ...]:
-    """Return the lines that explain the choice of algorithm and the effect on quorum."""
+    """Return the lines that explain the choice of quorum device algorithm and the device's effect on quorum."""
     if not plan.algorithm:
         return tuple(plan.quorum)
     return (f"Algorithm {plan.algorithm}: {plan.reason}.", *plan.quorum)

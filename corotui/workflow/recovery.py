@@ -1,4 +1,4 @@
-"""Finishes, rolls back or closes an interrupted change."""
+"""Finishes, rolls back or abandons an interrupted change."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from corotui.workflow.rollout import Rollout
 
 @dataclass
 class Recovery(Operations):
-    """Recovers an interrupted rollout. An interrupted change of the quorum device continues as a separate plan."""
+    """Recovers an interrupted rollout. An interrupted change of the quorum device is resumed by a separate plan."""
 
     directory: Directory
     shells: NodeShells
@@ -64,12 +64,12 @@ class Recovery(Operations):
         return DeviceRequest(change.node(self.directory.read_cluster().ssh), algorithm)
 
     async def plan_forget(self) -> ForgetPlan:
-        """Return what closing the interrupted rollout would leave on each node."""
+        """Return the state that each node would be left in if the interrupted rollout were abandoned."""
         async with self.store.busy("checking what the interrupted change left on the nodes"):
             return await forget.plan_forget(await self.shells.open(), self.directory)
 
     async def forget(self, approved: Approved[ForgetPlan], why: str = "") -> Outcome:
-        """Close the interrupted rollout without changing any node. Unreachable nodes are skipped."""
+        """Abandon the interrupted rollout without changing any node. Unreachable nodes are skipped."""
         async with self.store.busy("closing the interrupted change"):
             work = forget.forget(approved, await self.shells.open(), self.directory, self.store.report, why=why)
             outcome = await self.rollout.track("Closing", work)
@@ -82,9 +82,10 @@ class Recovery(Operations):
         return await self.shells.open(list(dict.fromkeys((*self.state.node_names, *others))))
 
     async def _recover(self, approved: Approved[RecoveryPlan], shells: Shells) -> Outcome:
-        """Recover the rollout, then restore the directory's previous files unless the nodes have the new ones.
+        """Recover the rollout, then restore the local cluster.toml and corosync.conf unless the nodes were updated.
 
-        The process that wrote the new files into the directory may be gone and cannot restore them.
+        The restore happens here because the process that wrote the new files into the cluster directory may have
+        exited.
         """
         try:
             outcome = await recovery.recover(

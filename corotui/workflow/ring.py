@@ -44,7 +44,7 @@ class WatchedRing(Operations):
     local: LocalState
 
     async def query(self) -> Ring:
-        """Query all nodes once. The view of an unreachable node contains its error."""
+        """Query the cluster state on all nodes once. An unreachable node is reported with its error."""
         async with self.store.busy("querying the cluster"):
             ring = await ring_query.query_ring(await self.shells.open(), self.expected_ring)
             connections = await self.shells.connections()
@@ -54,7 +54,7 @@ class WatchedRing(Operations):
     async def _changes(
         self, interval: float, *, record: bool, tracker: ChangeTracker
     ) -> AsyncGenerator[Ring | RingEvent, None]:
-        """Yield cluster states and events until closed, and store them in the workflow state.
+        """Yield cluster states and events until the generator is closed, and store them in the workflow state.
 
         `interval` is the polling interval in seconds. `record` also writes them to the directory's history. `tracker`
         carries over the state of a previous watch.
@@ -85,7 +85,7 @@ class WatchedRing(Operations):
                 yield change
 
     async def changes(self, interval: float = 1.0, *, record: bool = False) -> AsyncGenerator[Ring | RingEvent, None]:
-        """Yield cluster states and events until closed, even if the cluster directory changes.
+        """Yield cluster states and events until the generator is closed, even if the cluster directory changes.
 
         If the nodes or corosync.conf change, the watch restarts. It first waits for the operation that changes them to
         finish, whether that runs in this process or in another.
@@ -107,8 +107,8 @@ class WatchedRing(Operations):
     async def _filling(self, expected: ExpectedRing) -> AsyncIterator[Callable[[float], None]]:
         """Reconstruct the cluster events from before monitoring started, using the nodes' systemd journals.
 
-        Yields a function that does the same for a later gap in monitoring. Its argument is any time before the end of
-        that gap.
+        Yields a function that reconstructs the events of a later gap in monitoring. The function's argument is any time
+        before the end of the gap.
         """
         tasks: list[asyncio.Task[None]] = []
 
@@ -135,7 +135,7 @@ class WatchedRing(Operations):
                     raise result
 
     async def logged_lines(self) -> AsyncGenerator[LoggedLine, None]:
-        """Yield the recent corosync log lines of all nodes and then every new line, until closed."""
+        """Yield the recent corosync log lines of all nodes and then every new line, until the generator is closed."""
         async with aclosing(follow_logs(await self.shells.connections(), lambda: self.state.node_names)) as lines:
             async for line in lines:
                 yield line
@@ -153,7 +153,7 @@ class WatchedRing(Operations):
                 pass
 
     async def follow(self) -> None:
-        """Show the progress of another process's rollout until it ends. Returns immediately if there is none."""
+        """Show the progress of another process's rollout until it ends. Does nothing if no rollout is running."""
         with Journal(self.directory) as journal:
             run = journal.last_run()
         if run is not None and is_in_progress(run, self.directory):
@@ -195,7 +195,7 @@ class WatchedRing(Operations):
 
 
 def voting_view(ring: Ring) -> NodeView | None:
-    """Return the view of a member that reports vote counts; None if there is none."""
+    """Return the cluster state as seen by a member that reports vote counts, or None if no member reports them."""
     members = ring.members or [view.name for view in ring.nodes if view.reachable]
     return next((view for view in ring.nodes if view.quorum is not None and view.name in members), None)
 

@@ -1,4 +1,4 @@
-"""Plans and runs the changes that go through the rollout transaction: configuration, restarts, upgrades and keys."""
+"""Plans and runs transactional changes: configuration rollouts, restarts, upgrades and authkey rotations."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ DIRECTORY_CONF = ConfRequest()
 
 @dataclass
 class Rollout(Operations):
-    """Makes plans, and runs approved plans on all nodes or none."""
+    """Makes rollout plans and runs approved plans, so that either all nodes are changed or none are."""
 
     directory: Directory
     saved: SavedSession
@@ -69,7 +69,7 @@ class Rollout(Operations):
     """Returns the likely causes of a failed rollout, given its corosync.conf."""
 
     async def refresh_plan(self) -> Plan:
-        """Plan the rollout of the directory's corosync.conf, or of the proposed one, and keep it in `state.plan`."""
+        """Plan the rollout of the saved or proposed corosync.conf, and store the plan in `state.plan`."""
         async with self.store.busy("comparing the nodes with the configuration"):
             plan = await self.plan_request(DIRECTORY_CONF)
             await self.members.record(plan)
@@ -105,7 +105,7 @@ class Rollout(Operations):
             return replace(plan, request=request, directory_files=digests)
 
     async def plan_again(self, plan: Plan) -> Plan:
-        """Return the plan for the same request and options, made from fresh facts."""
+        """Make a plan again from the same request and options, using freshly gathered node facts."""
         raise_if_directory_changed(self.directory, plan.directory_files)
         await self.nodes.refresh_facts()
         return await self.plan_request(plan.request, plan.options)
@@ -179,7 +179,7 @@ class Rollout(Operations):
                 return await plan_key_rotation(shells, state.cluster, state.conf, state.facts, options)
 
     async def _with_findings(self, plan: Plan) -> Plan:
-        """Add a refusal for each error that `check` finds in the plan's file and on the nodes."""
+        """Add a refusal for each error that `corotui check` finds in the plan's corosync.conf and on the nodes."""
         state = self.state
         return await asyncio.to_thread(
             with_refusals, plan, state.facts, state.cluster.install, is_complete=not state.without

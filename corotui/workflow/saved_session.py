@@ -27,7 +27,7 @@ class SavedSession:
     """
 
     def __init__(self, directory: Directory, report: EventSink = ignore_event) -> None:
-        """`report` receives a Note if state.db was corrupt."""
+        """Create the session store. `report` receives a Note if state.db was corrupt."""
         self._directory = directory
         self._report = report
         self._edits = directory.state_dir / "edits"
@@ -63,7 +63,7 @@ class SavedSession:
             database.execute("INSERT OR REPLACE INTO standing VALUES ('links', ?)", (" ".join(map(str, networks)),))
 
     def save_facts(self, facts: Mapping[str, NodeFacts]) -> None:
-        """Save the facts of these nodes, keeping those of other nodes. A full disk is ignored."""
+        """Save the facts of these nodes, keeping the facts of other nodes. A disk-full error is ignored."""
         rows = [(name, facts_of_node.taken_at, to_json(facts_of_node)) for name, facts_of_node in facts.items()]
         with suppress(LocalWriteError), self._database.unsynced_transaction():
             self._database.executemany("INSERT OR REPLACE INTO facts VALUES (?, ?, ?)", rows)
@@ -76,8 +76,8 @@ class SavedSession:
     def push_conf(self, conf: bytes | None) -> None:
         """Push the corosync.conf that is about to be replaced onto the undo stack; None means that there was no file.
 
-        It may contain the cluster key, so it is stored like a generation, as a file with mode 0600. state.db has only
-        its number.
+        The file may contain the authkey, so it is stored like a generation, with mode 0600. state.db holds only the
+        number of the stored file.
         """
         with self._database as database:
             number = database.execute("INSERT INTO edit (had_conf) VALUES (?)", (conf is not None,)).lastrowid

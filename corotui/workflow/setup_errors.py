@@ -1,4 +1,4 @@
-"""Selects the findings that must be fixed, and the packages that must be installed, before a rollout. Pure."""
+"""Selects the findings that must be fixed, and the packages that must be installed, before a rollout. No I/O."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _INSTALLED_CODES = frozenset(
         "corosync-versions-differ",
     }
 )
-"""Codes of findings about corosync's own files. Their fixes install or replace packages."""
+"""Codes of findings about the corosync installation, which are fixed by installing or replacing packages."""
 
 
 def prerequisite_errors(state: WorkflowState) -> tuple[Finding, ...]:
-    """Return the errors that keep nodes out of the cluster, other than errors in corosync's own files.
+    """Return the errors that prevent nodes from joining the cluster, except errors in the corosync installation.
 
     Warnings are left to the operator, who can fix them one at a time.
     """
@@ -41,7 +41,7 @@ def remedy_commands(findings: Iterable[Finding]) -> tuple[tuple[str, str], ...]:
 
 
 def other_installations(state: WorkflowState) -> Iterator[str]:
-    """Yield a sentence for each planned installation other than that of corosync on nodes that lack it."""
+    """Yield a sentence for each additional installation: replacing an existing corosync, or installing Pacemaker."""
     if replaced := [name for name in state.nodes_to_install if name not in state.nodes_without_corosync]:
         yield f"Replace corosync with the same build on {', '.join(replaced)}, where it is not running."
     if nodes := state.packages_to_install.get("Pacemaker"):

@@ -44,11 +44,11 @@ STEP_NAMES: Mapping[str, Step] = {
     "install": Step.SOFTWARE,
     "review": Step.ROLLOUT,
 }
-"""The current and former names of each step. Commands, directories and keys.toml may use the former names."""
+"""Maps step names to steps. Former names are included, as commands, directories and keys.toml may still use them."""
 
 
 class StepState(StrEnum):
-    """The progress of a step."""
+    """The progress of a setup step."""
 
     TODO = "todo"
     BUSY = "busy"
@@ -65,7 +65,7 @@ class StepStatus:
     step: Step
     state: StepState
     summary: str = ""
-    """A phrase of up to about 40 characters, such as "3 of 3 nodes connected"."""
+    """A summary of the step in up to about 40 characters, such as "3 of 3 nodes connected"."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,8 +83,8 @@ class NodeStatus:
     live: bool = False
     """Whether `facts` were gathered in this session; False if they were loaded from state.db."""
     failure: CorotuiError | None = None
-    """The error of the last connection attempt or query; None if it succeeded, even if the connection was lost later.
-    """
+    """The error of the last connection attempt or query, or None if that attempt succeeded. Losing the connection later
+    does not set this field."""
 
 
 class ProgressKind(StrEnum):
@@ -98,19 +98,19 @@ class ProgressKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ProgressCell:
-    """One step of the work on one node."""
+    """A cell of the progress table, which shows one step on one node."""
 
     state: ProgressState = ProgressState.TODO
     """State of the step on this node."""
     detail: str = ""
     """What the step is waiting for, or why it failed."""
     since: float | None = None
-    """The start time in Unix seconds; None until the step starts."""
+    """When the step started, in Unix seconds; None until the step starts."""
     seconds: float | None = None
-    """The duration in seconds; None until the step ends."""
+    """How long the step took, in seconds; None until the step ends."""
 
     def after(self, event: StepChanged) -> ProgressCell:
-        """Return a copy of the cell with the event applied."""
+        """Return a copy of the progress cell, updated with the event."""
         if event.state is ProgressState.SKIPPED:
             return ProgressCell(event.state, event.detail)
         since = event.at if self.since is None or self.state in _ENDED else self.since
@@ -143,9 +143,10 @@ class Progress:
     in_this_process: bool = True
     """Whether this process does the work. If False, this process follows the journal of another corotui process."""
     operator: str = ""
-    """The user@host that runs the other corotui process; empty for work of this process."""
+    """The user@host that runs the corotui process being followed; empty if this process does the work."""
     result: RunState | None = None
-    """The final state that another corotui process recorded for its run; None if it is running or is this process."""
+    """The final state that another corotui process recorded for its run. None if the run has not ended or belongs to
+    this process."""
 
     def after(self, event: StepChanged) -> Progress:
         """Return a copy of the progress with the event applied. A new step is appended to the table."""
@@ -157,7 +158,7 @@ class Progress:
         return replace(self, cells=cells, limits=limits, steps=steps)
 
     def ended(self, error: str = "") -> Progress:
-        """Return the progress marked as ended. Steps that were running keep their state."""
+        """Return a copy of the progress table marked as ended. Steps that were running keep their state."""
         return replace(self, running=False, error=error)
 
 
@@ -174,7 +175,7 @@ class MemberEdit:
     before: Files
     """cluster.toml and corosync.conf as they were when the change was proposed."""
     notes: tuple[str, ...] = ()
-    """Messages about other changes in corosync.conf."""
+    """Messages about other changes to corosync.conf that the membership change involves."""
     removed: tuple[MemberRecord, ...] = ()
     """The nodes to remove: members, on which corosync is stopped first, or permanently dead nodes."""
     next_step: str = ""
@@ -183,7 +184,7 @@ class MemberEdit:
 
 @dataclass(frozen=True, slots=True)
 class WorkflowState:
-    """Everything that the console renders. It is never mutated; each change creates a new instance."""
+    """The state that the console renders. Instances are never mutated; each change creates a new instance."""
 
     cluster: Cluster
     """The cluster as cluster.toml describes it."""
@@ -221,15 +222,15 @@ class WorkflowState:
     busy: str = ""
     """A description of the running operation, such as "connecting"; empty if idle."""
     busy_since: float | None = None
-    """When the work in `busy` began, in Unix seconds."""
+    """When the running operation began, in Unix seconds."""
     error: str = ""
     """The message of the last refusal or failure; empty if there was none."""
     findings_by_step: Mapping[Step, tuple[Finding, ...]] = field(default_factory=dict)
     """The findings about nodes and files, grouped by the step that handles them."""
     probe: ProbeReport | None = None
-    """The result of the last network probe; None before a probe and after other links are chosen."""
+    """The result of the last network probe; None if no probe has run since the links were last chosen."""
     outcome: Outcome | None = None
-    """The result of the last rollout, recovery or restore; None if there was none or it raised an error."""
+    """The result of the last rollout, recovery or restore; None if none has run or the last one raised an error."""
     plan_options: PlanOptions = DEFAULT_OPTIONS
     """The operator's choices for the next plan."""
     ring_events: tuple[RingEvent, ...] = ()
@@ -245,11 +246,11 @@ class WorkflowState:
     without: tuple[str, ...] = ()
     """The nodes in cluster.toml that the operator chose to skip. They are omitted from `cluster`."""
     pending_changes: tuple[PendingChange, ...] = ()
-    """The changes that nodes have missed, as of the last plan."""
+    """The configuration changes that skipped nodes have not received, as of the last plan."""
 
     @property
     def facts(self) -> dict[str, NodeFacts]:
-        """The facts of the nodes that have any, by name."""
+        """The gathered facts by node name. Nodes without facts are omitted."""
         return {node.name: node.facts for node in self.nodes if node.facts is not None}
 
     @property
@@ -277,7 +278,7 @@ class WorkflowState:
 
     @property
     def nodes_without_corosync(self) -> tuple[str, ...]:
-        """Names of the nodes whose facts show no corosync."""
+        """Names of the nodes on which corosync is not installed, according to the gathered facts."""
         return tuple(name for name, facts in self.facts.items() if not facts.corosync.version)
 
     @property
@@ -309,7 +310,7 @@ class WorkflowState:
 
     @property
     def known_links(self) -> tuple[LinkProposal, ...]:
-        """All current and possible links: first the links in corosync.conf, then the other proposals."""
+        """All current and possible links: first the links in corosync.conf, then the proposed links."""
         written = {link.network: link for link in self.conf_links.values()}
         return (*written.values(), *(link for link in self.links if link.network not in written))
 
@@ -335,7 +336,7 @@ class WorkflowState:
 
     @property
     def rollout_progress(self) -> Progress | None:
-        """`progress` if it belongs to a rollout; otherwise None."""
+        """The current progress table if it belongs to a rollout; otherwise None."""
         return self.progress if self.progress is not None and self.progress.kind is ProgressKind.ROLLOUT else None
 
 

@@ -32,7 +32,7 @@ _current: ContextVar[object] = ContextVar("_current", default=None)
 
 
 class StateStore:
-    """Holds the current WorkflowState, which only `update` changes. Only one operation runs at a time, in `busy`."""
+    """Holds the current WorkflowState, which only `update` changes. `busy` allows one operation at a time."""
 
     def __init__(self) -> None:
         self.stop_request = StopRequest()
@@ -47,7 +47,7 @@ class StateStore:
 
     @property
     def state(self) -> WorkflowState:
-        """The current state. Raises RuntimeError before `Workflow.load`."""
+        """The current workflow state. Raises RuntimeError if `Workflow.load` has not been called yet."""
         if self._state is None:
             raise RuntimeError("Workflow.load() must be called first")
         return self._state
@@ -86,7 +86,8 @@ class StateStore:
     def subscribe(self, on_state: StateListener, on_event: EventSink = ignore_event) -> Callable[[], None]:
         """Call `on_state` for each new state and `on_event` for each event. Return a function that unsubscribes.
 
-        The first subscriber with an `on_event` also receives the events from before the first state.
+        The first subscriber that passes `on_event` also receives the events that were reported before the state was
+        loaded.
         """
         subscriber = (on_state, on_event)
         self._subscribers.append(subscriber)
@@ -127,17 +128,17 @@ class StateStore:
         }
 
     def require_reachable(self, errors: Sequence[CorotuiError] = ()) -> None:
-        """Raise the error of every unreachable node, together with `errors`. Several form an ExceptionGroup."""
+        """Raise the errors of unreachable nodes and those in `errors`, as an ExceptionGroup if there are several."""
         reported = {error.node for error in errors}
         unreachable = [error for name, error in self.unreachable_nodes.items() if name not in reported]
         raise_all([*errors, *unreachable])
 
     @asynccontextmanager
     async def busy(self, text: str) -> AsyncIterator[None]:
-        """Run the block as one operation, shown as `text`. Raises RefusedError if another operation is running.
+        """Run the block as one operation, displayed as `text`. Raises RefusedError if another operation is running.
 
-        An operation that is started inside the block is part of this one. Errors always propagate to the caller;
-        `state.error` only keeps their text for display.
+        An operation that is started inside the block becomes part of the enclosing operation. Errors always propagate
+        to the caller; `state.error` only keeps their text for display.
         """
         outer = self.state.busy
         outer_since = self.state.busy_since
@@ -176,7 +177,7 @@ class StateStore:
 
     @contextmanager
     def progress(self, kind: ProgressKind, title: str, steps: Sequence[str] = ()) -> Iterator[None]:
-        """Show the progress of the work in the block, and its error if it fails."""
+        """Show a progress table while the `with` block runs, including the error if the block fails."""
         self.update(progress=Progress(kind, title, tuple(steps), self.state.node_names, running=True))
         error = ""
         try:
@@ -197,7 +198,9 @@ class StateStore:
         self.stop_request.request()
 
     def start_preparation(self, prepare: Callable[[], Coroutine[object, object, None]]) -> None:
-        """Run `prepare` as a background task, unless such a task is already running.
+        """Run `prepare` in the background, unless a preparation task is already running.
+
+        The next operation waits for the task to finish.
 
         The next operation waits for it.
         """

@@ -1,4 +1,4 @@
-"""Derive the status of each step from the other fields of the state. No I/O."""
+"""Derive the status of each setup step from the workflow state. No I/O."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from corotui.workflow.state import Step, StepState, StepStatus, WorkflowState
 
 
 def step_statuses(state: WorkflowState) -> tuple[StepStatus, ...]:
-    """Return the status of all steps in their order, without reading `state.steps`."""
+    """Return the status of all setup steps in order, without reading `state.steps`."""
     return tuple(StepStatus(step, *status(state)) for step, status in _STATUS_BY_STEP.items())
 
 
@@ -112,7 +112,7 @@ def _is_applied(state: WorkflowState) -> bool:
 
 
 def _ring(state: WorkflowState) -> StateAndSummary:
-    """Return the state of the Ring step. The summary is empty, because the console's header already shows one."""
+    """Return the state of the Ring step. The summary is empty, because the console's header summarizes the cluster."""
     if state.ring is None:
         return StepState.TODO, ""
     return StepState.DONE if state.ring.healthy else StepState.NEEDS_ATTENTION, ""

@@ -1,4 +1,4 @@
-"""Wires the parts of the workflow together. The console and the command line both drive it.
+"""Wires the parts of the workflow together. Both the console and the command line use this module.
 
 Each group of operations is one attribute, as in `workflow.members.propose_removal(...)`. A group receives the parts
 that it uses, and only uses groups that are defined above it here. Its module is imported on first use, so that the
@@ -44,7 +44,7 @@ class Workflow(StateStore):
     """
 
     def __init__(self, directory: Directory, *, prompter: Prompter) -> None:
-        """`prompter` handles the prompts of ssh and sudo."""
+        """Create the workflow for a cluster directory. `prompter` handles the prompts of ssh and sudo."""
         super().__init__()
         self.directory = directory
         self.saved = SavedSession(directory, self.report)
@@ -60,21 +60,21 @@ class Workflow(StateStore):
 
     @cached_property
     def doctor(self) -> Doctor:
-        """Diagnoses faults."""
+        """The operations that diagnose cluster faults."""
         from corotui.workflow.doctor import Doctor
 
         return Doctor(self, self.directory, self.shells, self.local)
 
     @cached_property
     def nodes(self) -> Nodes:
-        """Connects, gathers facts and probes links."""
+        """The operations that connect to the nodes, gather facts and probe links."""
         from corotui.workflow.nodes import Nodes
 
         return Nodes(self, self.saved, self.shells, self.local)
 
     @cached_property
     def edit(self) -> Edit:
-        """Changes the directory's files and the operator's choices."""
+        """The operations that edit cluster.toml, corosync.conf and the operator's choices."""
         from corotui.workflow.edit import Edit
 
         return Edit(self, self.directory, self.saved, self.local, self.nodes)
@@ -132,7 +132,7 @@ class Workflow(StateStore):
         return Recovery(self, self.directory, self.shells, self.local, self.rollout)
 
     async def _examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
-        """Call the doctor. This indirection delays the doctor's import until a rollout fails."""
+        """Diagnose a failed rollout. This wrapper delays importing the doctor module until a rollout fails."""
         return await self.doctor.examine_briefly(conf, shells)
 
     def load(self, *, evaluate: bool = True) -> None:
@@ -180,7 +180,7 @@ class Workflow(StateStore):
             self.report(Note(text=f"The current step could not be saved for the next session. {error}"))
 
     def evaluate(self) -> None:
-        """Derive links and findings again; see `LocalState.evaluate`."""
+        """Recompute the possible links and the findings; see `LocalState.evaluate`."""
         self.local.evaluate()
 
     async def close(self) -> None:
