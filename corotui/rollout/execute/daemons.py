@@ -52,8 +52,11 @@ rm -f "$2$previous"
     timeout=file_scripts.TIMEOUT,
     name="retire",
 )
-"""`retire ID TOKEN RUN MODE CONF KEY` renames CONF and KEY to NAME.corotui-left-RUN, sets the key's mode to MODE, and
-disables Pacemaker. It is idempotent. TOKEN is the node's lock token."""
+"""Script that disables a removed node's configuration.
+
+`retire ID TOKEN RUN MODE CONF KEY` renames CONF and KEY to NAME.corotui-left-RUN, sets the authkey's mode to MODE, and
+disables Pacemaker. The script is idempotent. TOKEN is the node's lock token.
+"""
 
 RESTORE_FILES = RemoteScript(
     _PREAMBLE
@@ -68,11 +71,15 @@ if [ -f "$2" ]; then chmod "$mode" "$2" || exit 1; fi
     timeout=file_scripts.TIMEOUT,
     name="restore-retired",
 )
-"""`restore-retired ID TOKEN RUN MODE CONF KEY` reverts `retire`. It does not overwrite a file created since."""
+"""Script that restores a removed node's corosync.conf and authkey.
+
+`restore-retired ID TOKEN RUN MODE CONF KEY` reverts RETIRE_FILES. Files that were created after the removal are not
+overwritten.
+"""
 
 
 async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
-    """Stop and disable corosync on the nodes to remove, and rename their files. Idempotent.
+    """Stop and disable corosync on the nodes to remove, and rename their corosync.conf and authkey. Idempotent.
 
     If this fails on any node, the remaining nodes must not be reconfigured without that node.
     """
@@ -89,7 +96,7 @@ async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
 
 
 async def restore_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
-    """Restore the files and the service on the nodes that this run removed."""
+    """Restore corosync.conf, the authkey and the corosync service on the nodes that this rollout removed."""
 
     async def restore_node(node: LeavingNode, shell: Shell) -> str:
         await _move_files(run, RESTORE_FILES, f"{node.key_mode:04o}", node, shell)
@@ -174,7 +181,7 @@ def find_rejoin_problem(before: Ring, current: Ring, restarted: Sequence[str]) -
 
 
 def _total_votes(ring: Ring) -> list[int]:
-    """Return the total votes that each member counts, if it reports them."""
+    """Return the total votes that each member reports. Members that report no vote count are omitted."""
     return [view.total_votes for view in ring.nodes if view.name in ring.members and view.total_votes is not None]
 
 
@@ -353,7 +360,7 @@ async def _one_at_a_time(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIte
 
 
 async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, shell: Shell) -> str:
-    """Restart one member, and wait until it has rejoined the cluster. `before` is the previous cluster state.
+    """Restart corosync on one member, and wait until the member rejoins. `before` is the previous cluster state.
 
     Raises WorkError if the node does not rejoin. An upgraded node is first rolled back to its previous packages. That
     rollback is skipped if quorum depends on the node, which means that it has rejoined and another node has failed.
@@ -399,7 +406,7 @@ def unfinished_nodes(run: RolloutRun) -> list[str]:
 
 
 def _runs_on_new_values(run: RolloutRun, view: NodeView) -> bool:
-    """True if corosync is running on the node, and has loaded the new file if the plan has one."""
+    """True if corosync is running on the node and has loaded the new corosync.conf, if the plan includes one."""
     if not view.running or run.plan.service_change is not None or not run.plan.conf:
         return view.running
     release = run.plan.node(view.name).release or DEFAULT_RELEASE
@@ -426,7 +433,7 @@ async def _reload(
 
 
 async def _reload_on_one(run: RolloutRun, names: Sequence[str]) -> CorotuiError | None:
-    """Reload the cluster from the first reachable node. Return the error, or None on success."""
+    """Reload corosync.conf cluster-wide from the first reachable node. Return the error, or None on success."""
     failure: CorotuiError | None = None
     for name in names:
         try:
@@ -515,7 +522,7 @@ async def _restore_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeR
 
 
 async def _restore_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    """Roll back one node at a time. A failure on one node does not stop the others."""
+    """Roll back corosync on one node at a time, continuing with the remaining nodes if one fails."""
     results: dict[str, str | CorotuiError] = {}
     async for node, before in _one_at_a_time(run, map(run.plan.rollback_plan, nodes)):
         results |= (await run.run_part_on_nodes(UNDO, [node], partial(_restore_and_rejoin, run, before))).by_node
@@ -538,7 +545,7 @@ async def _restore_and_rejoin(
 
 
 async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: Sequence[str]) -> NodeResults[str]:
-    """Reload the previous files from one of `members`, and wait until each daemon has applied them.
+    """Reload the restored corosync.conf through one of `members`, and wait until each daemon has applied it.
 
     A daemon that has exited or left the membership misses the reload, and is restarted instead. This happens after an
     encryption change that only some nodes applied.
@@ -556,7 +563,7 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: S
 
 
 async def _keeps_later_version(run: RolloutRun, members: Sequence[str]) -> bool:
-    """True if a daemon still has a higher config_version than its file after a reload.
+    """True if a daemon still has a higher config_version than its corosync.conf after a reload.
 
     In that case a node that starts with the previous file exits with "Received config version (2) is different than my
     config version (1)! Exiting" (exec/cmap.c, cmap_sync_activate, 3.1.7).
@@ -587,7 +594,7 @@ async def prepare_packages(run: RolloutRun) -> NodeResults[str]:
 
 
 async def delete_saved_packages(run: RolloutRun, names: Collection[str]) -> None:
-    """Delete the packages that were saved for a rollback, on those of the nodes that are reachable."""
+    """Delete the packages that were saved for a rollback. Unreachable nodes are skipped."""
     swaps = {node.name: node.packages for node in run.plan.nodes if node.packages is not None and node.name in names}
 
     async def clean_up(name: str) -> None:

@@ -47,11 +47,14 @@ done
 PREPARE = RemoteScript(
     f"{file_scripts.PREAMBLE}{_PREPARE_LINES}exit 0\n", timeout=file_scripts.TIMEOUT, name="prepare", reuse_shell=True
 )
-"""`prepare ID CONF KEY in DIR …` deletes files that other rollouts left next to CONF and KEY, and prints "left PATH"
-for each. It also creates the missing directories, parents first. A directory that holds only the key is accessible only
+"""Script that prepares a node for staging files.
+
+`prepare ID CONF KEY in DIR …` deletes files that other rollouts left next to CONF and KEY, and prints "left PATH" for
+each. It also creates the missing directories, parents first. A directory that holds only the authkey is accessible only
 to root.
 
-Run this only while holding the node lock, which guarantees that no other rollout needs the deleted files."""
+Run this only while holding the node lock, which guarantees that no other rollout needs the deleted files.
+"""
 
 _STAGE = RemoteScript(
     f"""{file_scripts.PREAMBLE}\
@@ -107,13 +110,13 @@ def _prepare_arguments(run: RolloutRun, node: NodePlan) -> tuple[str, ...]:
 
 
 def _report_leftovers(run: RolloutRun, node: NodePlan, output: str) -> None:
-    """Report the files from earlier rollouts that a script deleted."""
+    """Report the leftover files of earlier rollouts that were deleted from a node."""
     if left := ", ".join(re.findall(r"(?m)^left (.*)", output)):
         run.note(f"Deleted files left by an interrupted rollout: {left}.", node.name)
 
 
 async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare: bool) -> str | RefusedError:
-    """Stage the configuration on a node if necessary, and test it with corosync, using the staged key if any.
+    """Stage corosync.conf on a node if necessary, and test it with corosync, using the staged authkey if any.
 
     If `prepare` is set, the same command first runs PREPARE. Returns a remark about the test, or a RefusedError with
     corosync's messages. Raises CommandError if the file cannot be written, and the errors of `Shell.run`.
@@ -157,11 +160,14 @@ async def _stage_conf(run: RolloutRun, node: NodePlan, shell: Shell, *, prepare:
 
 
 _TEST_LIMIT = 60
-"""In seconds. A test takes 0.02 s, but an unreachable DNS server adds 10 s per node name (resolv.conf(5))."""
+"""The timeout for `corosync -t`, in seconds.
+
+A test takes 0.02 s, but an unreachable DNS server adds 10 s per node name (resolv.conf(5)).
+"""
 
 
 async def stage(run: RolloutRun) -> NodeResults[str]:
-    """Upload the key and the configuration as temporary files to the nodes that need them.
+    """Upload the authkey and corosync.conf as temporary files to the nodes that need them. No file in use changes.
 
     No file in use is changed. The same command tests the configuration. `run_config_test` reports the result.
     """
@@ -212,7 +218,7 @@ def _tested_nodes(run: RolloutRun) -> list[NodePlan]:
 
 
 async def unstage(run: RolloutRun) -> None:
-    """Delete the staged files on all reachable nodes. The next rollout deletes them on the other nodes.
+    """Delete the staged files on all reachable nodes. The next rollout cleans up the unreachable nodes.
 
     Before the commit, this also removes newly created directories. After the commit, a daemon may need them.
     """
@@ -240,7 +246,7 @@ async def run_config_test(run: RolloutRun) -> NodeResults[str]:
 
 
 async def check_unchanged(run: RolloutRun) -> NodeResults[str]:
-    """Return a RefusedError for each node where a file has changed since the plan was made."""
+    """Return a RefusedError for each node whose corosync.conf or authkey has changed since the plan was made."""
 
     async def check(node: NodePlan, shell: Shell) -> str:
         now = await read_sums(shell, CONF_PATH, run.plan.key_path)
@@ -295,7 +301,7 @@ async def restore_files(run: RolloutRun) -> NodeResults[str]:
 
 
 async def remove_previous_keys(run: RolloutRun) -> None:
-    """Delete the key backups that the commit created. Failures are ignored."""
+    """Delete the authkey backups that the commit step created. Failures are ignored."""
     await run.run_on_nodes_quietly(
         [node for node in run.plan.nodes if node.gets_key],
         lambda _, shell: file_scripts.DROP_PREVIOUS.run(shell, run.file_id, run.plan.key_path, timeout=15),

@@ -1,4 +1,4 @@
-"""Closes an interrupted change that can be neither finished nor rolled back."""
+"""Abandons an interrupted change that can be neither finished nor rolled back."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from corotui.ssh.fanout import Shells, on_each
 
 @dataclass(frozen=True, slots=True)
 class ForgetPlan:
-    """The state that the nodes are left in if an interrupted rollout is closed without recovery."""
+    """The state that the nodes are left in if an interrupted rollout is abandoned without recovery."""
 
     title: str
     """The title of the rollout."""
@@ -42,12 +42,12 @@ class ForgetPlan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """A summary of the plan's inputs, which is compared to detect that the plan is out of date."""
+        """A summary of the plan's inputs. Comparing two summaries shows whether the plan is out of date."""
         return {"the journal": self.run_id, **{f"the state of {node}": what for node, what in self.left}}
 
     @property
     def sentences(self) -> tuple[str, ...]:
-        """One sentence per node that describes its state."""
+        """One sentence per node, describing the state in which the abandoned rollout leaves the node."""
         return tuple(f"{node}: {what}." for node, what in self.left)
 
 
@@ -61,7 +61,7 @@ _LEAVING = (
 
 
 async def plan_forget(shells: Shells, directory: Directory) -> ForgetPlan:
-    """Return the state in which `forget` would leave each node. The title is "" if no rollout was interrupted.
+    """Return the state in which `forget` would leave each node. The plan's title is "" if nothing was interrupted.
 
     Unreachable nodes are included, as are the nodes of a plan that cannot be read.
     """
@@ -98,7 +98,7 @@ async def forget(
     *,
     why: str = "",
 ) -> Outcome:
-    """Close the interrupted rollout, and record the operator, time, reason and node states in the journal.
+    """Abandon the interrupted rollout, and record the operator, time, reason and node states in the journal.
 
     No node is changed. The next rollout deletes the staged files. Raises LockedError if another corotui holds the
     directory lock.

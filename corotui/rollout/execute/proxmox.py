@@ -95,7 +95,7 @@ async def publish(run: RolloutRun) -> NodeResults[str]:
 
 
 async def publish_previous(run: RolloutRun) -> NodeResults[str]:
-    """Restore the previous configuration on all nodes, with a config_version above the current one.
+    """Restore the previous corosync.conf on all nodes, with a config_version above the current value.
 
     Any quorate node can publish the file. pmxcfs does not update a node whose corosync failed to start, so the file is
     written there directly, as pvecm(1) advises. If no node accepts the file, every changed node gets an error.

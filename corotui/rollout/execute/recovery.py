@@ -162,11 +162,11 @@ async def recover(
 
 
 _LINKS_OUT = {RunState.DONE: "links_out", RunState.FAILED: "links_out", RunState.UNDONE: "links_back"}
-"""Maps the final state of a run to the key in its stored plan that lists the links missing from the cluster."""
+"""Maps a run's final state to the JSON key in the stored plan that lists the links left removed in that state."""
 
 
 async def _raise_if_modified(run: RolloutRun, *, is_rollback: bool) -> None:
-    """Raise RefusedError if a file on a node is neither the previous nor the new version."""
+    """Raise RefusedError if a node's corosync.conf or authkey matches neither the previous nor the new version."""
     if run.plan.publisher and is_rollback:
         return  # `publish_previous` writes a file with a third checksum, and does its own check
     plan = run.plan

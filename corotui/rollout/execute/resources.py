@@ -77,7 +77,7 @@ done
 """,
     timeout=120.0,
 )
-"""Takes node names, and deletes each node from Pacemaker once it has left the membership."""
+"""Script that deletes the nodes named in its arguments from Pacemaker, once each has left the membership."""
 
 
 async def with_resources(run: RolloutRun, work: Awaitable[Outcome]) -> Outcome:
@@ -99,7 +99,7 @@ async def with_resources(run: RolloutRun, work: Awaitable[Outcome]) -> Outcome:
 
 
 async def _end_maintenance(run: RolloutRun) -> str:
-    """End maintenance mode once every node has rejoined Pacemaker. Return the reason if it stays set, otherwise ""."""
+    """End maintenance mode once all nodes have rejoined Pacemaker. Return "" on success, otherwise the reason."""
     if not run.is_detached:
         return ""
     async for _ in attempts(BACK_LIMIT, _PAUSE):

@@ -38,12 +38,12 @@ T = TypeVar("T")
 N = TypeVar("N", NodePlan, LeavingNode)
 
 _LOG_MARGIN = 0.5
-"""Seconds added to the period of log that is read, to allow for the delay until the node runs the query."""
+"""Extra seconds of log to read, which allow for the delay before the node runs the log query."""
 
 NodeOperation = Callable[[NodePlan, Shell], Awaitable[str]]
 """A function that performs a step on one node. It returns a detail to display, or ""."""
 Diagnose = Callable[[Shells], Awaitable[Sequence[Finding]]]
-"""Runs the doctor and returns its findings, most likely cause first."""
+"""A function that runs the doctor and returns the findings, most likely cause first."""
 
 
 @dataclass
@@ -53,7 +53,7 @@ class JournaledRun:
     shells: Shells
     journal: Journal
     run_id: int = 0
-    """Id of the run in the journal."""
+    """The ID of the run in the journal."""
     report: EventSink = ignore_event
 
     def report_step(
@@ -102,17 +102,17 @@ class RolloutRun(JournaledRun):
     lock: ClusterLock
     """The node locks that this run holds."""
     stop: StopRequest = field(default_factory=StopRequest)
-    """The operator's request to stop. It is checked whenever the rollout can safely be interrupted."""
+    """The operator's request to stop, which is checked whenever the rollout can safely be interrupted."""
     generation: int = 0
-    """The generation number of the configuration."""
+    """The generation number of the corosync.conf that is being rolled out."""
     new_generation: bool = False
     """True if this run created the generation, in which case a rollback deletes it."""
     file_id: str = field(default_factory=file_scripts.new_file_id)
     """The ID in the names of this run's staged files, which distinguishes them from those of other rollouts."""
     commit_began: bool = False
-    """True once a file may have been replaced. From then on a lost lock is reacquired instead of ending the run."""
+    """True once a file may have been replaced on a node. A lost lock is then reacquired and the run continues."""
     diagnose: Diagnose | None = None
-    """Finds the cause of a failure before the rollback. If None, only the nodes' logs are read."""
+    """The function that diagnoses a failure before the rollback. If None, only the nodes' logs are read."""
     ends_as: RunState | None = None
     """The final state of the run, or None while it is in progress."""
     keep_failed: bool = False
@@ -127,7 +127,7 @@ class RolloutRun(JournaledRun):
     A second reload corrects the timers.
     """
     start_began: float = 0.0
-    """The time.monotonic() value of the first start, restart or reload, or 0 before that."""
+    """The time.monotonic() value when corosync was first started, restarted or reloaded, or 0 until then."""
 
     async def shell(self, name: str) -> Shell:
         """Return the connection to a locked node, or raise the node's connection error.
@@ -148,7 +148,7 @@ class RolloutRun(JournaledRun):
 
     @property
     def changed_nodes(self) -> tuple[NodePlan, ...]:
-        """The nodes on which a file changes."""
+        """The nodes on which the rollout changes corosync.conf or the authkey."""
         return tuple(node for node in self.plan.nodes if self.plan.changed_files(node))
 
     def to_json(self) -> dict[str, object]:
@@ -164,7 +164,7 @@ class RolloutRun(JournaledRun):
 
     @property
     def is_detached(self) -> bool:
-        """True while Pacemaker is in the maintenance mode that this run set."""
+        """True if this run has put Pacemaker in maintenance mode and has not ended the mode yet."""
         return is_in_maintenance(self.journal.entries(self.run_id))
 
     def end(self, state: RunState) -> None:
@@ -276,7 +276,10 @@ def rollout_nodes(journal: Journal) -> tuple[str, ...]:
 
 
 def read_rolled_out(record: RunRecord, generations: GenerationStore) -> bytes:
-    """Return the configuration of a run, or b"" if its file is missing. Raises FileError if it was modified."""
+    """Return the corosync.conf that a run rolls out, or b"" if the stored copy is missing.
+
+    Raises FileError if the stored copy was modified.
+    """
     number = int(record.plan["generation"])
     try:
         conf = generations.read_conf(number)

@@ -1,4 +1,4 @@
-"""Runs an approved plan on all nodes or none."""
+"""Runs an approved plan as a transaction, so that either all nodes are changed or none are."""
 
 from __future__ import annotations
 
@@ -162,7 +162,7 @@ async def end_with_ring(run: RolloutRun, lost: NodeResults[str]) -> Outcome:
 
 
 async def _with_diagnosis(run: RolloutRun, failed: Outcome) -> Outcome:
-    """Add the doctor's findings to the outcome. Call this before the rollback, which removes the cause."""
+    """Add the doctor's findings to the outcome. Call this before the rollback, which destroys the evidence."""
     if run.diagnose is None:
         return failed
     run.note(f"{failed.what} Running the doctor to find the cause.")
@@ -398,7 +398,7 @@ async def apply(
     stop: StopRequest | None = None,
     diagnose: Diagnose | None = None,
 ) -> Outcome:
-    """Run an approved plan. If the calling task is cancelled, the work first continues to its next safe point.
+    """Run an approved plan. If the calling task is cancelled, the rollout first continues to its next safe point.
 
     The plan is verified under the locks, using `plan_again`. `on_verified` is called next, before any node changes.
     `title` is the name in the journal, such as "Removal of node2". `diagnose` finds the cause of a failure.
@@ -436,7 +436,7 @@ async def apply(
             registry = MemberRegistry(directory)
 
             async def roll_out(part: Plan, part_title: str) -> Outcome:
-                """Run one rollout. That is the whole plan, except in a link change, which consists of two rollouts."""
+                """Run one rollout. Most plans consist of one rollout, but a change of link settings needs two."""
                 # A plan with a title, such as a restart, has no new file, and the running file may already be stored.
                 kept = generations.digests().get(part.conf_sha256) if part.title else None
                 note = GenerationNote.LINKS_OUT if part.link_move else part_title
@@ -559,7 +559,7 @@ async def run_from_commit(run: RolloutRun) -> Outcome:
 
 
 async def _end_failed_commit(run: RolloutRun, failures: NodeResults[str]) -> None:
-    """Restore the previous files, and raise the errors in `failures`.
+    """Handle a failed commit: restore the previous files on the nodes, and raise the errors in `failures`.
 
     If an earlier attempt reached the start step, daemons may be running the new files, so the files stay in place.
     """
@@ -605,13 +605,13 @@ async def move_links(
     (first_run,) = journal.runs(1)
 
     def remove_generations(*outcomes: Outcome) -> None:
-        """Delete the configurations that these intermediate rollouts added to the history."""
+        """Delete the generations that the intermediate rollouts of a link change added to the history."""
         for outcome in outcomes:
             if outcome.generation is not None:
                 generations.remove(outcome.generation)
 
     async def restore_links() -> str:
-        """Add the links again with their previous settings, and return a description of the resulting state."""
+        """Restore the links that a failed link change removed, and return a description of the resulting state."""
         if plan.current_conf is not None:
             earlier = replace(final, conf=plan.current_conf, conf_sha256=sha256_of(plan.current_conf))
             with suppress(CorotuiError, ExceptionGroup):

@@ -28,9 +28,9 @@ class GenerationNote(StrEnum):
     """
 
     AS_FOUND = "as found on the nodes"
-    """The configuration was running on the nodes, and was not rolled out from this directory."""
+    """Marks a corosync.conf that was found running on the nodes and was not rolled out from this directory."""
     LINKS_OUT = "on the way to new values of links"
-    """The intermediate configuration of a link change. It omits links that the next generation adds again."""
+    """Marks the intermediate corosync.conf of a link change, which omits links that the next generation adds again."""
     RECORD_LOST = "from before state.db was lost"
     """The generation's file exists, but its record in state.db was lost."""
 
@@ -51,7 +51,7 @@ class Generation:
     sha256: str
     """SHA-256 of the configuration in hex digits."""
     at: float
-    """When it was rolled out, Unix seconds."""
+    """When the configuration was rolled out, in Unix seconds."""
     note: str = ""
     """The title of the rollout, or a `GenerationNote`."""
 
@@ -90,7 +90,7 @@ class GenerationStore:
         return {generation.sha256: generation.number for generation in self.all()}
 
     def is_newest(self, conf: bytes | None) -> bool:
-        """True if `conf` is the newest generation, and therefore the file on the nodes.
+        """True if `conf` is the newest generation, and is therefore the corosync.conf that the nodes have.
 
         A generation without a record is ignored, because its rollout may have been rolled back.
         """
@@ -98,7 +98,7 @@ class GenerationStore:
         return conf is not None and bool(recorded) and recorded[-1].sha256 == sha256_of(conf)
 
     def add(self, conf: bytes, note: str = "") -> tuple[int, bool]:
-        """Store `conf` as the newest generation unless it already is. Return its number and whether it was added."""
+        """Store `conf` as a new generation unless it equals the newest. Return the number and whether it was added."""
         numbers = [generation.number for generation in self._recorded()]
         if self.is_newest(conf):
             return numbers[-1], False
@@ -169,7 +169,7 @@ def describe_no_earlier_conf(directory: Directory) -> str:
 
 
 def _without_version(conf: bytes) -> bytes:
-    """Return the file without config_version, which a rollout increases automatically."""
+    """Return corosync.conf without config_version, because a rollout increases that value automatically."""
     return remove_option(parse(conf), _VERSION).document.data
 
 
@@ -179,7 +179,7 @@ _LAYOUT = "comments and layout only"
 
 
 def describe_change(before: bytes | None, after: bytes) -> str:
-    """Summarize the changes between two files, such as "node3 added, token 3000 -> 5000".
+    """Summarize the changes between two corosync.conf files, such as "node3 added, token 3000 -> 5000".
 
     config_version is mentioned only if nothing else changes. `before` is None for the first generation.
     """
@@ -193,7 +193,7 @@ def describe_change(before: bytes | None, after: bytes) -> str:
 
 
 def describe_difference(difference: ConfDiff) -> str:
-    """Summarize a diff. config_version is mentioned only if nothing else changes."""
+    """Summarize a corosync.conf diff. config_version is mentioned only if nothing else changes."""
     phrases = [change.phrase for change in difference.changes if change.what != _VERSION]
     if phrases:
         return joined([excerpt(phrase, 80) for phrase in phrases], most=_MAX_PHRASES)
@@ -201,5 +201,5 @@ def describe_difference(difference: ConfDiff) -> str:
 
 
 def describe_changes(confs: Sequence[bytes]) -> tuple[str, ...]:
-    """Return `describe_change` for each file compared with its predecessor, oldest first."""
+    """Return a summary of how each corosync.conf differs from its predecessor, oldest first."""
     return tuple(map(describe_change, (None, *confs), confs))

@@ -33,15 +33,15 @@ class RunState(StrEnum):
     """The state of a run."""
 
     RUNNING = "running"
-    """In progress, or interrupted if no process holds the directory lock."""
+    """The run is in progress or, if no process holds the directory lock, was interrupted."""
     DONE = "done"
     UNDONE = "undone"
     FAILED = "failed"
-    """Files and daemons are in place, but the cluster is not healthy."""
+    """The run replaced the files and started the daemons, but the cluster is not healthy."""
     FORGOTTEN = "forgotten"
-    """Closed without being finished or rolled back. The journal records the operator and the state of the nodes."""
+    """The run was abandoned, neither finished nor rolled back. The journal records the operator and the node states."""
     OPEN = "open"
-    """Ended before completion, and waiting for `recover`."""
+    """The run ended before it was complete and needs `corotui recover`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +51,12 @@ class RunRecord:
     id: int
     title: str
     began: float
-    """Unix seconds."""
+    """When the run began, in Unix seconds."""
     ended: float | None
-    """Unix seconds, or None while the run is in progress."""
+    """When the run ended, in Unix seconds, or None while the run is in progress."""
     state: RunState
     pid: int
-    """The process that last worked on the run."""
+    """The ID of the process that last worked on the run."""
     plan: Mapping[str, Any]  # Any: JSON
     """The data needed to finish or roll back the run, such as the result of `RolloutRun.to_json`. Empty if another
     corotui version stored it in an unknown format."""
@@ -80,12 +80,12 @@ class JournalEntry:
     step: str
     """The step name: one of STEPS, LEAVE, RESOURCES or UNDO."""
     node: str
-    """The node, or "" for the step as a whole."""
+    """The name of the node, or "" if the entry applies to the step as a whole."""
     state: ProgressState
     detail: str
-    """What is being waited for, or what went wrong."""
+    """What the step is waiting for, or why the step failed."""
     at: float
-    """Unix seconds."""
+    """When the journal entry was recorded, in Unix seconds."""
 
 
 PLAN_FORMAT: Final = 1
@@ -158,7 +158,7 @@ class Journal:
             raise
 
     def forget(self, run_id: int, operator: str, why: str, left: Iterable[tuple[str, str]] = ()) -> None:
-        """Close a run without finishing it or rolling it back, and record the operator and the reason.
+        """Abandon a run without finishing it or rolling it back, and record the operator and the reason.
 
         `left` describes the state of each node as (node, description) pairs.
         """
@@ -192,7 +192,7 @@ class Journal:
         return tuple(map(_run_from_row, rows))
 
     def run(self, run_id: int) -> RunRecord:
-        """Return the run with this id."""
+        """Return the run with the given ID."""
         return _run_from_row(self.database.execute(f"{_SELECT_RUN} WHERE id = ?", (run_id,)).fetchone())
 
     def run_state(self, run_id: int) -> RunState:
@@ -243,7 +243,7 @@ def _saved(plan: Mapping[str, object]) -> Mapping[str, object]:
 
 
 def _plan_from_text(text: str) -> Mapping[str, Any]:  # Any: JSON
-    """Parse a stored plan. Return {} for an unknown format, whose keys may have other meanings."""
+    """Parse a stored plan. Return {} if the format is unknown, because the JSON keys might have other meanings."""
     try:
         plan = json.loads(text)
         return plan if plan.pop("format", PLAN_FORMAT) == PLAN_FORMAT else {}
@@ -254,9 +254,9 @@ def _plan_from_text(text: str) -> Mapping[str, Any]:  # Any: JSON
 STAGE, TEST, COMMIT, START, RING = STEPS = ("stage", "test", "commit", "start", "ring")
 """The steps of a rollout, in order. The names are stored in the journal and appear in events."""
 LEAVE = "leave"
-"""The step between commit and start that stops removed nodes."""
+"""The name of the step that stops removed nodes. It runs between the commit and start steps."""
 RESOURCES = "resources"
-"""The step that spans the time during which Pacemaker is in maintenance mode."""
+"""The name of the step that lasts as long as Pacemaker is in maintenance mode."""
 UNDO = "undo"
 """The step that rolls back files and daemons after a failure, or for `recover --undo`."""
 
@@ -267,7 +267,7 @@ SEE_DIFFERENCES = (
 
 
 def is_in_progress(run: RunRecord, directory: Directory) -> bool:
-    """True if the process of an unfinished run is still working on it.
+    """True if the corotui process that owns an unfinished run is still working on the run.
 
     An OPEN run can be in progress too: its process waits for the nodes before it ends Pacemaker's maintenance mode.
     """
@@ -280,7 +280,10 @@ def is_in_progress(run: RunRecord, directory: Directory) -> bool:
 
 
 def interrupted_rollout(directory: Directory) -> str:
-    """Return the title of the rollout that waits for `recover`, or "" if there is none or it is still in progress."""
+    """Return the title of the interrupted rollout that needs `corotui recover`, or "" if there is none.
+
+    A rollout that is still in progress does not count as interrupted.
+    """
     with Journal(directory) as journal:
         record = journal.unfinished_run()
         if record is None or is_in_progress(record, directory):

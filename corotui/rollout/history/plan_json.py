@@ -31,13 +31,16 @@ _KEYS = {
     "service_action": "start",
     "was_in_ring": "was_ring",
 }
-"""The journal key of each field whose name differs. Released versions wrote these keys, so they never change."""
+"""Maps plan field names to their JSON keys in the journal, if the two differ.
+
+Released versions wrote these keys, so they must never change.
+"""
 _NOT_STORED = (
     *("conf", "current_conf", "version_raise", "link_move", "summary", "changes", "report", "warnings"),
     *("failed_checks", "impact", "request", "options", "directory_files"),
     *("needs_install", "conf_owner", "diff", "is_rollback"),
 )
-"""The fields that the journal omits, because they are needed only for approval or are stored elsewhere."""
+"""The plan fields that the journal omits, because they are needed only for approval or are stored elsewhere."""
 _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "conf_action": ConfAction,
     "key_action": KeyAction,
@@ -56,7 +59,7 @@ _PARSERS: Mapping[str, Callable[[Any], object]] = {
     ),
     "service_manager": ServiceManager,
 }
-"""The parser for each field whose JSON representation differs from its value."""
+"""The parser for each plan field that needs conversion when it is read from JSON."""
 
 
 def _encode(value: Any) -> Any:  # Any: JSON
@@ -81,7 +84,10 @@ def _decode(kind: type[K], saved: Mapping[str, Any], **values: Any) -> K:  # Any
 
 
 def plan_to_json(plan: Plan) -> dict[str, Any]:  # Any: JSON
-    """Return the plan as stored in the journal. `recover` reads `links_out`; earlier releases read `logfile`."""
+    """Return the plan as it is stored in the journal.
+
+    The JSON key `links_out` is included for `recover`, and `logfile` for earlier corotui releases.
+    """
     links_out = list(plan.link_move.links) if plan.link_move else []
     return {**_encode(plan), "links_out": links_out, "logfile": next(iter(plan.logfiles), "")}
 

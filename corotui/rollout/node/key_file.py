@@ -27,24 +27,24 @@ _OTHER_PROGRAMS = (
     "/usr",
     "/var/lib/pcsd",
 )
-"""Directories in which another program might read a new file as its own key or configuration."""
+"""Directories in which an authkey is unsafe, as another program might read it as its own key or configuration."""
 _FILE = re.compile(r"file ([0-9]{1,18}) ([0-9a-f]{1,8}) ([0-9]{1,10}) ([0-9]{1,10}) ([0-9]{1,12}) ([0-9]{1,12})")
 
 
 @dataclass(frozen=True, slots=True)
 class KeyFile:
-    """The attributes of the key file. For a symbolic link, those of the link, but with the size of its target."""
+    """The attributes of the authkey file. For a symbolic link, all attributes but the size describe the link itself."""
 
     size: int = 0
-    """The size in bytes."""
+    """The size of the authkey file in bytes."""
     mode: int = stat.S_IFREG | 0o400
     """The file type and permission bits, as in st_mode."""
     uid: int = 0
     gid: int = 0
     mtime: int = 0
-    """The last change of the content, in Unix seconds."""
+    """When the file's content last changed, in Unix seconds."""
     ctime: int = 0
-    """The last change of the content, name or mode, in Unix seconds. Unlike `mtime`, it cannot be set back."""
+    """When the file's content, name or mode last changed, in Unix seconds. Unlike `mtime`, this cannot be backdated."""
 
     @property
     def is_regular(self) -> bool:
@@ -53,7 +53,7 @@ class KeyFile:
 
     @property
     def has_key_size(self) -> bool:
-        """True if the file has a type and size that corosync accepts for a key."""
+        """True if the file has a type and size that corosync accepts for an authkey."""
         return (self.is_regular or stat.S_ISLNK(self.mode)) and MIN_KEY_SIZE <= self.size <= MAX_KEY_SIZE
 
 
@@ -104,7 +104,7 @@ def parse_open_directory(text: str) -> str:
 
 
 def parse_key_file(text: str) -> KeyFile | None:
-    """Parse the key section of the snapshot script. Return None if the file does not exist. Never raises."""
+    """Parse the authkey section of the snapshot output. Return None if the file does not exist. Never raises."""
     found = _FILE.fullmatch(text.strip())
     if found is None:
         return None

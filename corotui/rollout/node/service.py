@@ -38,7 +38,7 @@ on the node records this, since the node may be added again from another directo
 REENABLE_PACEMAKER = (
     f"if {_DISABLED_BY_COROTUI}; then systemctl enable pacemaker >&2 || exit 1; fi; rm -f {_WAS_ENABLED}; "
 )
-"""Shell code that reverts DISABLE_PACEMAKER. Further commands can be appended."""
+"""Shell code that enables Pacemaker again after DISABLE_PACEMAKER. Further commands can be appended."""
 
 PACEMAKER_SECTIONS = f"""\
 if {_DISABLED_BY_COROTUI}; then section pacemaker-disabled true; fi
@@ -48,7 +48,7 @@ if [ -n "$pacemaker_pids" ]; then
   section pacemaker-status pacemaker_status
 fi
 """
-"""The script sections that `parse_pacemaker` reads in addition to `service` and `processes`."""
+"""Shell code that prints the output sections that `parse_pacemaker` needs besides `service` and `processes`."""
 
 _STOP_PACEMAKER = RemoteScript(
     """\
@@ -57,7 +57,7 @@ if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacem
 """,
     timeout=STOP_LIMIT,
 )
-"""Stops Pacemaker, which first moves or stops its resources. Exits with 0 only if the daemon has stopped."""
+"""Script that stops Pacemaker, which first moves or stops its resources. Exits with 0 only if Pacemaker stopped."""
 
 HAS_REJOINED = (
     "timeout 10 crm_mon -1 -n 2>/dev/null | "
@@ -79,7 +79,7 @@ exit 2
 """,
     timeout=START_LIMIT + 60,
 )
-"""`start SECONDS` starts Pacemaker and waits until the node has rejoined. Exits with 2 on timeout."""
+"""Script that starts Pacemaker and waits up to the given seconds for the node to rejoin. Exits with 2 on timeout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +92,7 @@ class PacemakerState:
     resources: tuple[str, ...] = ()
     """The resources that Pacemaker runs on this node, excluding fence devices."""
     manages: bool = True
-    """True if Pacemaker manages these resources. False in maintenance mode."""
+    """True if Pacemaker manages the node's resources. False in maintenance mode."""
     seconds: float = 0.0
     """The duration of the slowest resource's last stop and start, or 0 if unknown."""
     can_detach: bool = False
@@ -116,7 +116,7 @@ def parse_pacemaker(sections: Mapping[str, OutputSection]) -> PacemakerState:
 
 
 async def stop_pacemaker(shell: Shell) -> None:
-    """Stop Pacemaker, which first moves or stops its resources. Raises WorkError if it keeps running."""
+    """Stop Pacemaker, which first moves or stops its resources. Raises WorkError if Pacemaker keeps running."""
     if not (await _STOP_PACEMAKER.run(shell)).ok:
         raise WorkError("Pacemaker did not stop", node=shell.node, changed="corosync on the node was not changed.")
 
@@ -133,11 +133,11 @@ async def start_pacemaker(manager: ServiceManager, shell: Shell) -> None:
 
 
 LIMIT = 120.0
-"""The timeout for a start or restart, in seconds. systemd's own timeout is 90 s."""
+"""The timeout for starting or restarting corosync, in seconds. systemd's own timeout is 90 s."""
 RELOAD_LIMIT = 20.0
 """The timeout for a reload and for all daemons to apply the new values, in seconds."""
 RELOAD = "corosync-cfgtool -R"
-"""The command that reloads the configuration on all members. It can run on any one of them."""
+"""The command that reloads corosync.conf on all members. Running it on any one member is enough."""
 _TRY_AGAIN = "CS_ERR_TRY_AGAIN"
 _TRY_AGAIN_CODE = 6  # the exit code of corosync-cfgtool for this error before 3.1.9
 # After a node leaves, corosync does not respond until the quorum device has voted again. That takes at most
@@ -165,7 +165,7 @@ done
     timeout=LIMIT + 30,
     name="stop",
 )
-"""`stop COMMAND` runs COMMAND and terminates any remaining corosync. Exits with 0 only if none is left."""
+"""Script that runs a stop command and terminates any remaining corosync process. Exits with 0 only if none is left."""
 
 _STOPPING = re.compile(r"^([0-9]+\.[0-9]+) .*: Stopping corosync", re.MULTILINE)
 _QUORATE = re.compile(r"^([0-9]+\.[0-9]+) .*This node is within the primary component", re.MULTILINE)
@@ -217,7 +217,7 @@ async def _stop(node: NodePlan, shell: Shell) -> None:
 
 
 async def _reset_failed(node: NodePlan, shell: Shell) -> None:
-    """Clear the unit's "failed" state, so that it can start again and a failed start leaves no trace."""
+    """Clear the systemd unit's "failed" state, so that corosync can start again and no failure stays on record."""
     if reset := node.service_manager.reset_failed_command:
         await shell.run(f"! systemctl -q is-failed corosync || {reset}", privileged=True, timeout=30)
 
@@ -284,8 +284,11 @@ exit 0
     name="recent-log",
     reuse_shell=True,
 )
-"""`recent-log MS FILE` prints corosync's system log messages from the last MS milliseconds. If there are none, it
-prints the lines of FILE since the last start or reload."""
+"""Script that prints the recent corosync log.
+
+`recent-log MS FILE` prints the system log messages from the last MS milliseconds. If there are none, it prints the
+lines of FILE since the last start or reload.
+"""
 
 
 async def recent_log(shell: Shell, seconds: float, logfile: str = "") -> tuple[str, ...]:

@@ -86,13 +86,13 @@ class NodeSnapshot:
     sums: Mapping[str, str] = field(default_factory=dict)
     """The sha256 (or ABSENT) of corosync.conf, the authkey and their backups, by path."""
     key: KeyFile | None = None
-    """The attributes of the key file, or None if it does not exist."""
+    """The attributes of the authkey file, or None if the file does not exist."""
     key_open_directory: str = ""
-    """A directory above the key that users other than root can write to, or "" if there is none."""
+    """A parent directory of the authkey that users other than root can write to, or "" if there is none."""
     conf: bytes | None = None
-    """Content of corosync.conf, None if there is none."""
+    """The content of the node's corosync.conf, or None if the file does not exist."""
     conf_owner: FileOwner | None = None
-    """Mode and owner of corosync.conf, None if there is none."""
+    """The mode and owner of the node's corosync.conf, or None if the file does not exist."""
     conf_mtime: int | None = None
     """The modification time of corosync.conf in Unix seconds by the node's clock, or None if unknown."""
     service_manager: ServiceManager = ServiceManager.UNKNOWN
@@ -110,21 +110,21 @@ class NodeSnapshot:
     device_votes: int = 0
     """The quorum device votes that the daemon currently counts."""
     missing_directories: tuple[str, ...] = ()
-    """The requested directories that do not exist, including missing parents, parents first."""
+    """The directories that were checked and do not exist on the node, including missing parents. Parents come first."""
     seconds: float = 0.0
     """The node's response time in seconds."""
 
     def sha256_of(self, path: str) -> str:
-        """Return the sha256 of a file, or ABSENT if it does not exist or was not requested."""
+        """Return the sha256 of a file on the node, or ABSENT if the file does not exist or is not in the snapshot."""
         return self.sums.get(path, ABSENT)
 
     def has_key(self, path: str) -> bool:
-        """True if `path` is a readable file that corosync would accept as a key."""
+        """True if `path` is a readable file that corosync would accept as an authkey."""
         return self.key is not None and self.key.has_key_size and self.sha256_of(path) not in (ABSENT, "unreadable")
 
     @property
     def may_use_other_key(self) -> bool:
-        """True if the key file changed after the daemon started, so the daemon may still use the previous key."""
+        """True if the authkey file changed after corosync started, so corosync may still use the previous authkey."""
         return self.key is not None and self.started is not None and self.key.ctime > self.started
 
 
@@ -167,11 +167,11 @@ async def take_snapshots(
 
 
 _REQUIRED_SECTIONS = ("sums", "missing", "key", "conf", "conf-stat", "service", "processes")
-"""The script sections that every plan needs."""
+"""The sections of the snapshot script's output that every plan needs."""
 
 
 def _require_complete(node: str, sections: Mapping[str, OutputSection]) -> None:
-    """Raise WorkError if a required section is missing or incomplete."""
+    """Raise WorkError if a required section of the snapshot script's output is missing or incomplete."""
     missing = [name for name in _REQUIRED_SECTIONS if not sections.get(name, MISSING_SECTION).is_complete]
     if missing:
         hung, cut = describe_limits({name: section for name, section in sections.items() if name in _REQUIRED_SECTIONS})

@@ -19,7 +19,7 @@ from corotui.rollout.plan.inputs import (
 
 _CONFIG_VERSION = "totem.config_version"
 _SUPPORTED_SINCE = Version(2, 1)
-"""The first release that supports config_version."""
+"""The first corosync release that supports config_version."""
 
 
 def with_raised_version(inputs: PlanInputs, rollouts: int = 1) -> tuple[PlanInputs, VersionRaise | None]:
@@ -51,9 +51,9 @@ def with_raised_version(inputs: PlanInputs, rollouts: int = 1) -> tuple[PlanInpu
 
 
 def _versions_in_use(inputs: PlanInputs) -> Iterator[tuple[int, str]]:
-    """Yield the config_version of each running daemon and existing file, with a phrase for where it was found.
+    """Yield the config_version of each running daemon and each existing corosync.conf, with its location.
 
-    The file to roll out is skipped.
+    The location is a phrase for messages. The file to roll out is skipped.
     """
     for name in inputs.in_ring:
         yield (

@@ -27,7 +27,7 @@ from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.votes import running_votes, votes_in_file
 
 _RESTART_SECONDS = 1.0
-"""Seconds from stopping corosync until it looks for its peers again, on a small machine."""
+"""Seconds that a restarted corosync needs on a small machine before it starts to look for its peers."""
 
 
 def restart_time(effects: ConfEffects) -> Duration:
@@ -128,7 +128,7 @@ def quorum_during_stops(
     outage: Duration | None = None,
     joining: int = 0,
 ) -> QuorumImpact:
-    """Return the effect on quorum of stopping each group in turn, using the votes that the running daemons report.
+    """Return the effect on quorum of stopping each group of nodes in turn, using the running daemons' votes.
 
     `joining` is the number of nodes that are started before the first group stops. Each counts as one vote.
     """
@@ -182,7 +182,7 @@ def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again
 
 
 def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> QuorumImpact:
-    """Return the effect on quorum of rolling out a file or a key, using the votes in the new file."""
+    """Return the effect on quorum of rolling out a corosync.conf or an authkey, using the new configuration's votes."""
     members = [node.name for node in nodes if node.was_in_ring]
     restarted = [node.name for node in nodes if node.rejoins]
     started = [node.name for node in nodes if node.service_action in STARTS and not node.rejoins]

@@ -31,12 +31,12 @@ from corotui.ssh.file_scripts import sha256_of
 
 
 def has_complete_cmap(running: Mapping[str, str], release: Version) -> bool:
-    """True if the daemon's cmap contains every setting of its file. This holds for 2.x and 3.x, but not for 1.x."""
+    """True if this corosync release stores all settings of corosync.conf in cmap, as 2.x and 3.x do but not 1.x."""
     return release.grammar > 1 and "totem.version" in running
 
 
 def has_full_reload(release: Version) -> bool:
-    """True if a reload applies nearly all options in this release."""
+    """True if this corosync release can apply nearly all configuration changes with a reload."""
     return release.major >= 3
 
 
@@ -105,14 +105,14 @@ class PlanInputs:
     facts: Mapping[str, NodeFacts]
     snapshots: Mapping[str, NodeSnapshot]
     known_digests: Collection[str] = ()
-    """sha256 of every configuration that was ever rolled out from this directory."""
+    """The sha256 of every corosync.conf that was ever rolled out from this cluster directory."""
     options: PlanOptions = DEFAULT_OPTIONS
     ring: Ring | None = None
     """The cluster as the running daemons report it, or None if it was not queried."""
     renews_key: bool = False
-    """True if all nodes get a new key, regardless of their current keys."""
+    """True if all nodes get a new authkey, regardless of their current authkeys."""
     given_sha256: str = ""
-    """The sha256 of corosync.conf before corotui increased its config_version, or "" if it was not increased."""
+    """The sha256 of corosync.conf before corotui increased config_version, or "" if there was no increase."""
 
     @cached_property
     def names(self) -> tuple[str, ...]:
@@ -126,17 +126,17 @@ class PlanInputs:
 
     @cached_property
     def target_summary(self) -> ConfSummary:
-        """The summary of the file to roll out."""
+        """The parsed summary of the corosync.conf to roll out."""
         return summary.summarize(self.conf, self.target_release)
 
     @cached_property
     def target_effects(self) -> ConfEffects:
-        """The effective timeouts and quorum settings of the file to roll out."""
+        """The effective timeouts and quorum settings of the corosync.conf to roll out."""
         return compute_effects(parse(self.conf), release=self.target_release)
 
     @cached_property
     def versions(self) -> dict[str, list[str]]:
-        """The node names for each installed corosync version."""
+        """Maps each installed corosync version to the names of the nodes that have it."""
         versions: dict[str, list[str]] = {}
         for name, facts in self.facts.items():
             if facts.corosync.version:
@@ -154,13 +154,13 @@ class PlanInputs:
 
     @cached_property
     def diagnostics(self) -> Sequence[Diagnostic]:
-        """The problems in the file to roll out, checked against these nodes."""
+        """The problems in the corosync.conf to roll out, checked against the cluster's nodes."""
         environment = conf_environment(self.facts.values())
         return check(parse(self.conf), release=self.target_release, environment=environment)
 
     @cached_property
     def conf_sha256(self) -> str:
-        """sha256 of the file to roll out."""
+        """The sha256 of the corosync.conf to roll out."""
         return sha256_of(self.conf)
 
     def summary_on(self, node: str) -> ConfSummary | None:
@@ -174,7 +174,7 @@ class PlanInputs:
         return running_diff(snapshot.conf, snapshot.cmap, self.conf, self.target_release)
 
     def has_unapplied_settings(self, node: str) -> bool:
-        """True if a daemon with an incomplete cmap (1.x) is running with values that differ from its file."""
+        """True if a corosync 1.x daemon, whose cmap is incomplete, has settings that differ from its corosync.conf."""
         snapshot = self.snapshots[node]
         if snapshot.conf is None or has_complete_cmap(snapshot.cmap, self.target_release):
             return False
@@ -210,7 +210,7 @@ class PlanInputs:
 
     @property
     def current_conf(self) -> bytes | None:
-        """The corosync.conf of the largest partition, or None if the files differ or the cluster is not running."""
+        """The corosync.conf of the largest partition, or None if its members' files differ or no node is running."""
         confs = {self.snapshots[name].conf for name in self.main_ring}
         return confs.pop() if len(confs) == 1 else None
 
@@ -225,15 +225,15 @@ class PlanInputs:
         return frozenset(number for name in self.main_ring for number in tools.member_ids(self.snapshots[name].cmap))
 
     def conf_action(self, node: str) -> ConfAction:
-        """Return KEEP if the node already has the file to roll out, otherwise WRITE."""
+        """Return KEEP if the node already has the corosync.conf to roll out, otherwise WRITE."""
         return ConfAction.KEEP if self.snapshots[node].sha256_of(CONF_PATH) == self.conf_sha256 else ConfAction.WRITE
 
     @cached_property
     def key_source(self) -> tuple[str, bool]:
-        """The node that provides the authkey and whether it has to create the key, or ("", False) if none is needed.
+        """Return the node that provides the authkey, and whether that node has to generate the authkey first.
 
-        The order of preference is: the operator's choice, the key that most running nodes use, the key that most nodes
-        have, and the key of the first node.
+        The result is ("", False) if no authkey is needed. The order of preference is: the operator's choice, the
+        authkey that most running nodes use, the authkey that most nodes have, and the authkey of the first node.
         """
         if not self.target_summary.needs_key:
             return "", False
@@ -253,7 +253,7 @@ class PlanInputs:
         return max(usable, key=lambda name: (running[usable[name]], counts[usable[name]])), False
 
     def uses_key(self, node: str) -> bool:
-        """True if the node's running daemon reads its key from the path that the new configuration specifies."""
+        """True if the node's running daemon reads its authkey from the path that the new configuration specifies."""
         snapshot = self.snapshots[node]
         present = self.summary_on(node)
         if not snapshot.running:
@@ -298,7 +298,7 @@ class RequiredRestart(IntEnum):
     RELOAD = auto()
     ROLLING = auto()
     STOP = auto()
-    """All daemons must be stopped at the same time."""
+    """The change requires all daemons to be stopped at the same time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -314,7 +314,7 @@ class ServiceActions:
 
 
 def choose_service_actions(inputs: PlanInputs) -> ServiceActions:
-    """Return the action for each daemon.
+    """Return whether to start, reload or restart corosync on each node.
 
     All running members apply a change the same way, using the most disruptive method that any of them requires.
     """
@@ -357,7 +357,7 @@ def _movable_links(inputs: PlanInputs, changes: Sequence[SettingChange]) -> tupl
 
 
 def _required_restart(inputs: PlanInputs, node: str, moved_links: Sequence[int] = ()) -> RequiredRestart:
-    """Return the action that the change requires on one member, based on the daemon's values rather than its file.
+    """Return the reload or restart that one member needs, based on its running settings rather than its file.
 
     Changes to `moved_links` need only a reload.
     """
@@ -379,7 +379,7 @@ def _required_restart(inputs: PlanInputs, node: str, moved_links: Sequence[int] 
 def _service_action(
     inputs: PlanInputs, node: str, required: Mapping[str, RequiredRestart], strictest: RequiredRestart
 ) -> ServiceAction:
-    """Return the action for one node's daemon.
+    """Return whether to start, reload or restart corosync on one node.
 
     `required` has entries only for the members of the largest partition.
     """

@@ -17,11 +17,11 @@ from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.inputs import PlanInputs
 
 SHORT_DIGEST = 12
-"""The number of hex digits of a key's sha256 to show. This is enough to compare keys."""
+"""The number of hex digits of an authkey's sha256 to display, which is enough to tell authkeys apart."""
 
 
 def find_key_refusals(inputs: PlanInputs) -> tuple[Refusal, ...]:
-    """Return the refusals for an invalid key path, an unsafe key file, or keys that differ between nodes."""
+    """Return the refusals for an invalid authkey path, an unsafe authkey file, or nodes with different authkeys."""
     if not inputs.target_summary.needs_key:
         return ()
     path = inputs.target_summary.key_path
@@ -41,7 +41,7 @@ def find_key_refusals(inputs: PlanInputs) -> tuple[Refusal, ...]:
 
 
 def _refuse_unsafe_files(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
-    """Refuse to read or replace a file that may not be an authkey."""
+    """Refuse to read or replace a file that might not be an authkey."""
     source, creates = inputs.key_source
     replaced = [name for name in inputs.names if inputs.key_changes(name)]
     read = [source] if replaced and not creates else []
@@ -66,7 +66,7 @@ def _refuse_unsafe_files(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
 
 
 def _refuse_different_keys(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
-    """Refuse to overwrite a node's key with another node's key, unless the operator selected the source."""
+    """Refuse to overwrite a node's authkey with that of another node, unless the operator chose the source node."""
     source = inputs.key_source[0]
     replaced = [
         name
@@ -83,7 +83,7 @@ def _refuse_different_keys(inputs: PlanInputs, path: str) -> Iterator[Refusal]:
 
 
 def _describe_keys(inputs: PlanInputs, path: str) -> str:
-    """Return one sentence per distinct key, with its nodes, short sha256 and modification time."""
+    """Return one sentence per distinct authkey, giving its nodes, shortened sha256 and modification time."""
     holders: dict[str, list[str]] = {}
     for name in inputs.names:
         if (digest := inputs.snapshots[name].sha256_of(path)) != ABSENT:

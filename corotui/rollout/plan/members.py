@@ -36,12 +36,12 @@ from corotui.ssh.fanout import NodeResults
 
 @dataclass(frozen=True)  # no slots: cached properties
 class MemberPlanner:
-    """Plans for former, dead and skipped nodes, which the rollout does not configure."""
+    """Plans the handling of former, dead and skipped nodes, which the rollout does not configure."""
 
     inputs: PlanInputs
     request: MemberRequest
     former: NodeResults[NodeSnapshot]
-    """The snapshot or the error of each former member."""
+    """The snapshot of each former member, or the error if the member could not be queried."""
 
     @cached_property
     def changes(self) -> MemberChanges:
@@ -122,7 +122,7 @@ class MemberPlanner:
 
     @cached_property
     def _after(self) -> Votes | None:
-        """The votes of all configured nodes according to the new file."""
+        """The votes of all nodes according to the new corosync.conf."""
         return votes_in_file(self.inputs, self.inputs.names)
 
     @cached_property
@@ -142,7 +142,7 @@ class MemberPlanner:
 
     @cached_property
     def _removed(self) -> dict[int, ConfNode]:
-        """The entries of the running nodelist that the new file does not have under any node ID."""
+        """The entries of the running nodelist that the new corosync.conf does not contain under any node ID."""
         inputs = self.inputs
         target = conf_nodes(parse(inputs.conf))
         if not target or not all(belongs_to_cluster(inputs, name) for name in inputs.main_ring):
@@ -205,7 +205,7 @@ class MemberPlanner:
             )
 
     def _refuse_unlisted_members(self) -> Iterator[Refusal]:
-        """Refuse a file that omits a running member whose removal was not requested.
+        """Refuse a corosync.conf that omits a running member whose removal was not requested.
 
         Such a member is either still in cluster.toml, or in neither file. In the second case corotui cannot reach it.
         """
@@ -328,7 +328,7 @@ def dead_sentences(dead: Sequence[str], votes: Votes | None) -> Iterator[str]:
 
 
 def absent_sentences(absent: Sequence[str], votes: Votes | None, inputs: PlanInputs) -> Iterator[str]:
-    """Yield the plan's sentences for skipped nodes, including what happens if they start with the old file."""
+    """Yield the plan's sentences for skipped nodes, including what happens if they start with the old corosync.conf."""
     if not absent:
         return
     names = format_list(absent)
@@ -349,7 +349,7 @@ def absent_sentences(absent: Sequence[str], votes: Votes | None, inputs: PlanInp
 
 
 def pending_change_warnings(pending: Sequence[PendingChange], plan: Plan, absent: Sequence[str]) -> Iterator[str]:
-    """Yield a warning for each node with a pending change that this rollout updates or skips again."""
+    """Yield a warning for each node that missed an earlier change and is now updated or skipped again."""
     for change in pending:
         if change.node in absent:
             yield f"{change.node} has not received generation {change.generation}, and will also miss this change."
@@ -388,7 +388,7 @@ def describe_pending_changes(pending: Sequence[PendingChange]) -> str:
 
 
 def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
-    """Return a successful outcome with a report of the nodes that were removed or skipped."""
+    """Return the outcome of a successful rollout, extended with the nodes that were removed or skipped."""
     if outcome.status is not RolloutStatus.DONE:
         return outcome
     members = plan.members

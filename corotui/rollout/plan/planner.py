@@ -140,7 +140,7 @@ A slow machine needs this long to start the daemon, regardless of the totem time
 def build_plan(
     inputs: PlanInputs, actions: ServiceActions, *, writes_conf: bool = False, writes_key: bool = False
 ) -> Plan:
-    """Return a basic plan with the actions for each node, which the specific planners then extend. Pure.
+    """Return a basic plan with the actions for each node, to be extended for the specific kind of change. Pure.
 
     `writes_conf` and `writes_key` select whether the nodes get the file and the key of `inputs` or keep their own.
     """

@@ -23,9 +23,9 @@ PVE_CONF = "/etc/pve/corosync.conf"
 
 
 _STALE_MEMBER_BUG_UNTIL = Version(3, 1, 10)
-"""The last release in which a node that joins and exits immediately can remain a member of process groups."""
+"""The last corosync release in which a node that joins and exits immediately can stay in process groups."""
 _has_stale_member_fix = re.compile(r"3\.1\.10-pve(?:[3-9]|\d\d)").match
-"""Matches the Proxmox package versions that include the fix (corosync pull request 828)."""
+"""Matches the Proxmox corosync versions that fix stale process group members (corosync pull request 828)."""
 
 
 def is_proxmox(facts: Mapping[str, NodeFacts], node: str) -> bool:

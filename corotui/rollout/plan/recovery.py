@@ -35,7 +35,7 @@ _SUMMARY = {
 
 @dataclass(frozen=True, slots=True)
 class RecoveryPlan:
-    """What `recover` will do."""
+    """The plan that `corotui recover` follows to finish or roll back an interrupted change."""
 
     action: RecoveryAction = RecoveryAction.NONE
     run_id: int = 0
@@ -46,19 +46,19 @@ class RecoveryPlan:
     """True if the operator requested a rollback."""
     impact: Impact = NO_IMPACT
     inherited: Overrides = NO_OVERRIDES
-    """The overrides that were approved with the interrupted change. They also cover its recovery."""
+    """The overrides that were approved for the interrupted change, which also apply to its recovery."""
     observed: Fingerprint = field(default_factory=dict)
     """The state of the cluster directory and of the nodes when the plan was made."""
     failed_checks: tuple[Refusal, ...] = ()
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
+        """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
         return {**self.observed, "the journal": (self.run_id, self.action), "the impact": self.impact}
 
     @property
     def summary(self) -> tuple[str, ...]:
-        """The plan as sentences."""
+        """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
         return (f"{self.title} was interrupted. {_SUMMARY[self.action]}",)

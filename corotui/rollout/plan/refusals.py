@@ -57,7 +57,7 @@ def _refuse_mixed_versions(inputs: PlanInputs) -> Iterator[Refusal]:
 
 
 def refuse_unready(build: str) -> Refusal:
-    """Return the refusal for a cluster that lacks encryption or knet although the corosync build requires both.
+    """Return the refusal for a corosync build that requires knet and encryption if the cluster lacks either.
 
     `build` is the name of that build in the message.
     """
@@ -75,7 +75,7 @@ def format_nodes_by_value(names: Mapping[str, Sequence[str]]) -> str:
 
 
 ELSEWHERE = "address-elsewhere"
-"""The `conf check` code for an address that is configured for a node but not present on it.
+"""Code of the finding that corosync.conf gives a node an address that the node does not have.
 
 `find_absent_addresses` handles this case instead, because it knows whether the daemon will bind the address.
 """
@@ -90,7 +90,7 @@ def _refuse_conf_errors(inputs: PlanInputs) -> Iterator[Refusal]:
 
 
 def _refuse_unlisted(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iterator[Refusal]:
-    """Refuse to start corosync 3 on a node that is missing from the nodelist: it would exit immediately.
+    """Refuse to start corosync 3 on a node that is missing from the nodelist, as corosync would exit immediately.
 
     An entry that matches no known node might be this node. In that case the decision is left to `corosync -t`.
     """
@@ -197,7 +197,10 @@ def _refuse_device_settings(inputs: PlanInputs) -> Iterator[Refusal]:
 
 
 _SLOW_SECONDS = 4.0
-"""The longest acceptable response time. A healthy node takes 0.2 s, and a rollout queries it about eight times."""
+"""The longest acceptable response time of a node, in seconds.
+
+A healthy node takes 0.2 s, and a rollout queries each node about eight times.
+"""
 
 
 _SLOW_FACTOR = 4
@@ -223,11 +226,11 @@ def _refuse_slow_nodes(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iterato
 
 
 ABSENT_ADDRESS = "address-absent"
-"""The code of the refusals from `find_absent_addresses`."""
+"""The refusal code for a configured address that the node does not have; see `find_absent_addresses`."""
 
 
 def find_absent_addresses(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iterator[Refusal]:
-    """Refuse to configure an address that its node does not have, because that link would stay down.
+    """Refuse to configure an address that is not assigned to the node, because the link would stay down.
 
     A start or restart binds all addresses of a node; a reload binds only new ones. Nodes are matched to the nodelist by
     name, and host names are resolved on the node itself. Addresses on loopback and on interfaces that are down count as
@@ -247,7 +250,7 @@ def find_absent_addresses(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> Iter
 
 
 def _own_addresses(inputs: PlanInputs, node: str) -> Mapping[int, str]:
-    """Return a node's addresses in the new file by link number. Empty if the nodelist does not list the node."""
+    """Return a node's addresses in the new corosync.conf by link number. Empty if the node is not in the nodelist."""
     target = inputs.target_summary
     return next((target.addresses[number] for number, name in target.node_names.items() if name == node), {})
 

@@ -58,7 +58,7 @@ def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
 
 
 def _nodes_with(plan: Plan, *actions: StrEnum) -> tuple[str, ...]:
-    """Return the nodes for which any of these actions is planned."""
+    """Return the nodes for which any of the given service actions is planned."""
     return tuple(
         node.name
         for node in plan.nodes
@@ -67,7 +67,7 @@ def _nodes_with(plan: Plan, *actions: StrEnum) -> tuple[str, ...]:
 
 
 def quorum_risk(quorum: QuorumImpact) -> str:
-    """Return the text that describes the risk to quorum of a step that affects running members."""
+    """Return the text that describes the quorum risk of a step that affects running members."""
     return f"quorum {describe_quorum(quorum)}"
 
 
@@ -190,7 +190,7 @@ _MAX_SENTENCE = 2000  # characters; a misbehaving node can report 20,000 setting
 
 
 def describe_settings(changes: Sequence[SettingChange]) -> Iterator[str]:
-    """Yield a sentence for each changed setting. Changes after the eighth are combined into one sentence."""
+    """Yield a sentence for each of the first eight changed settings, and one sentence for all remaining changes."""
     for change in changes[:8]:
         yield excerpt(change.sentence, 200)
     if rest := [change.sentence for change in changes[8:]]:
@@ -221,14 +221,20 @@ def find_drift(inputs: PlanInputs) -> tuple[str, ...]:
 
 
 def _mixed_releases(inputs: PlanInputs) -> Iterator[str]:
-    """Report different releases of one major version. Different major versions are refused instead."""
+    """Report nodes that run different releases of the same major corosync version.
+
+    Different major versions cause a refusal instead.
+    """
     if len(inputs.versions) > 1 and len(inputs.series) == 1:
         releases = format_nodes_by_value(inputs.versions)
         yield f"A reload is not possible, because the nodes run different corosync releases ({releases})."
 
 
 def _manual_edits(inputs: PlanInputs) -> Iterator[str]:
-    """Report files that did not come from this directory, if there is a rolled-out file to compare them with."""
+    """Report corosync.conf files that were not rolled out from this cluster directory.
+
+    Nothing is reported unless there is a rolled-out file to compare them with.
+    """
     reference = _reference_conf(inputs)
     known = (inputs.conf_sha256, inputs.given_sha256, *inputs.known_digests)
     for name in inputs.names:
@@ -245,7 +251,10 @@ def _manual_edits(inputs: PlanInputs) -> Iterator[str]:
 
 
 def _reference_conf(inputs: PlanInputs) -> bytes | None:
-    """Return a rolled-out file that a node still has, or else the file to roll out. None before the first rollout."""
+    """Return a rolled-out corosync.conf that a node still has, or else the corosync.conf to roll out.
+
+    Returns None before the first rollout.
+    """
     for snapshot in inputs.snapshots.values():
         if snapshot.conf and snapshot.sha256_of(CONF_PATH) in inputs.known_digests:
             return snapshot.conf

@@ -60,7 +60,7 @@ async def plan_service_change(
     request: ServiceRequest,
     options: PlanOptions = DEFAULT_OPTIONS,
 ) -> Plan:
-    """Query the nodes and return the plan for the request. Changes nothing.
+    """Query the nodes and return the plan that starts, stops or restarts corosync. Changes nothing.
 
     Raises UsageError for a node that is not in cluster.toml, and the errors of `take_situation`.
     """
@@ -73,7 +73,7 @@ async def plan_service_change(
 
 
 def make_service_plan(situation: Situation, chosen: Sequence[str], request: ServiceRequest) -> Plan:
-    """Return the plan for the chosen nodes. Pure.
+    """Return the plan that starts, stops or restarts corosync on the chosen nodes. Pure.
 
     Nodes that are already in the requested state are left alone. A restart is rolling if that keeps quorum.
     """
@@ -165,7 +165,7 @@ def _refuse_other_version(inputs: PlanInputs, affected: Sequence[str]) -> Iterat
 
 
 def _refuse_incompatible_settings(inputs: PlanInputs, affected: Sequence[str], order: StartOrder) -> Iterator[Refusal]:
-    """Refuse to start a node with settings, such as the transport or cipher, that would keep it from joining."""
+    """Refuse to start a node whose settings, such as the transport or cipher, would prevent it from joining."""
     together = set(affected) if order is StartOrder.TOGETHER else set()
     for name in affected:
         own = inputs.snapshots[name].conf

@@ -32,7 +32,7 @@ class Situation:
     inputs: PlanInputs
     """The state of the reachable nodes. `inputs.conf` is the configuration that the cluster is running."""
     current: Ring
-    """The cluster as the reachable nodes report it."""
+    """The cluster state that the reachable nodes report."""
 
 
 async def take_situation(
@@ -71,7 +71,7 @@ async def take_situation(
 
 
 def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str]) -> None:
-    """Raise an error for the first of these nodes that has no connection or no facts.
+    """Raise an error for the first given node that is not connected or whose facts could not be gathered.
 
     A connected node can lack facts, for example if sudo hangs.
     """
@@ -83,7 +83,7 @@ def _require(shells: Shells, facts: Mapping[str, NodeFacts], names: Sequence[str
 def refuse_stopped(
     inputs: PlanInputs, names: Sequence[str], change: str, *, next_step: str = "Run `corotui start` first."
 ) -> Iterator[Refusal]:
-    """Refuse a change if corosync is stopped on any of these nodes, because the change could not be verified there.
+    """Refuse a change if corosync is stopped on any given node, because the change cannot be verified on that node.
 
     `change` names the change in the message, such as "the new key".
     """

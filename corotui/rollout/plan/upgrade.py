@@ -119,7 +119,7 @@ def make_build_upgrade_plan(
 
 
 def _make_plan(situation: Situation, present: Mapping[str, str], target: str, swaps: Mapping[str, PackageSwap]) -> Plan:
-    """Return the plan that replaces packages on one node at a time.
+    """Return the plan that replaces the corosync packages on one node at a time.
 
     `present` has the installed corosync package version of every node. `swaps` covers only the nodes that change.
     """
@@ -153,7 +153,7 @@ _PREPARATION = (
 
 
 def choose_version(versions: Mapping[str, PackageVersions], to: str) -> str:
-    """Return the version to install. Raises RefusedError if no matching version is available on all nodes.
+    """Return the corosync version to install. Raises RefusedError unless all nodes can get a matching version.
 
     A node that already has the version does not need a repository that offers it.
     """

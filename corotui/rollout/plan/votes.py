@@ -28,7 +28,7 @@ class Votes:
 
     @property
     def present(self) -> int:
-        """Votes of the members and the quorum device."""
+        """The number of votes that the current members and the quorum device cast."""
         return min(sum(self.members.values()) + self.device, self.total)
 
     @property
@@ -50,7 +50,7 @@ class Votes:
 
 
 def votes_in_file(inputs: PlanInputs, members: Collection[str], conf: bytes | None = None) -> Votes | None:
-    """Return the votes of `members` according to `conf`, which defaults to the file to roll out.
+    """Return the votes of `members` according to `conf`, which defaults to the corosync.conf to roll out.
 
     Returns None without votequorum, and for corosync 1.x, which counts votes differently.
     """

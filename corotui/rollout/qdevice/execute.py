@@ -75,7 +75,7 @@ rm -f {_CA_FILE}
     timeout=60.0,
     name="qdevice-init",
 )
-"""Creates a new database with the qnetd CA certificate from stdin."""
+"""Script that creates a node's certificate database from the qnetd CA certificate on stdin."""
 _CERTIFICATE = RemoteScript(
     _PREAMBLE
     + f"""\
@@ -102,9 +102,12 @@ certutil -K -d "$db" -f "$db/pwdfile.txt" 2>&1 | grep -q "Cluster Cert" || {{
     timeout=60.0,
     name="qdevice-certificate",
 )
-"""`qdevice-certificate ACTION`. "request NAME" creates the cluster's key and prints a signing request. "signed" reads
-the signed certificate from stdin and exports it with the key to a file. "import" imports that file. "import" and
-"check" delete the file, and fail unless the database has the key."""
+"""Script that manages the cluster's quorum device certificate: `qdevice-certificate ACTION`.
+
+"request NAME" creates the cluster's private key and prints a signing request. "signed" reads the signed certificate
+from stdin and exports it with the private key to a file. "import" imports that file. "import" and "check" delete the
+file, and fail unless the database has the private key.
+"""
 
 
 _END = RemoteScript(
@@ -127,8 +130,10 @@ sync -f "$db" 2>/dev/null || sync
 """,
     name="qdevice-end",
 )
-"""`qdevice-end ACTION`. "settle" deletes the backup database, "remove" deletes all databases, and "put-back" restores
-the backup."""
+"""Script that cleans up a node's certificate databases: `qdevice-end ACTION`.
+
+"settle" deletes the backup database, "remove" deletes all databases, and "put-back" restores the backup.
+"""
 
 
 async def make_certificates(run: JournaledRun, qnetd: Shell, cluster_name: str) -> None:
@@ -163,7 +168,7 @@ async def make_certificates(run: JournaledRun, qnetd: Shell, cluster_name: str) 
 
 
 async def end_certificates(shells: Shells, how: Literal["settle", "remove", "put-back"]) -> None:
-    """Keep, delete or roll back the certificates on all nodes. `how` is an action of _END.
+    """Keep, delete or roll back the certificates on all nodes. `how` is "settle", "remove" or "put-back".
 
     Raises the errors of failed nodes, except for "settle": the device is already voting, and a leftover backup is
     harmless.
@@ -256,7 +261,7 @@ async def _install(shell: Shell, facts: NodeFacts, package: str) -> None:
 
 
 async def prepare_host(shell: Shell, host: QnetdHost) -> str:
-    """Install corosync-qnetd, create its CA and start it, if necessary. Return a summary of what was done.
+    """Install corosync-qnetd, create its CA and start the service, as needed. Return a summary of what was done.
 
     Raises CommandError or WorkError if a step fails, and the errors of `Shell.run`.
     """
@@ -316,7 +321,7 @@ async def query_device(shells: Shells) -> list[QdeviceReport]:
 async def prepare(
     run: JournaledRun, qnetd: Shell, host: QnetdHost, plan: QdevicePlan, facts: Mapping[str, NodeFacts]
 ) -> None:
-    """Install the packages, set up qnetd, and check that every node can reach its port.
+    """Install the packages, set up qnetd, and check that all nodes reach the qnetd port. The cluster is not changed.
 
     Does not change the cluster. Raises the error of a failed step.
     """
@@ -397,7 +402,7 @@ class DeviceChange:
     """A quorum device change as recorded in the journal."""
 
     action: str
-    """Either "add" or "remove"."""
+    """The action on the quorum device: "add" or "remove"."""
     host: str
     """The address that the nodes use for qnetd."""
     ssh: Ssh | None = None
@@ -405,7 +410,7 @@ class DeviceChange:
     algorithm: str = ""
     """The algorithm that the operator requested, or "" if corotui chose it."""
     last_step: str = ""
-    """The last step that was started, or ""."""
+    """The name of the last step that was started, or "" if no step was started."""
     undo_began: bool = False
     """True if the change failed and its rollback had started. Such a change is not retried."""
 
@@ -418,7 +423,7 @@ class DeviceChange:
         return Node(self.host, self.host, self.ssh or default)
 
     def to_json(self) -> dict[str, object]:
-        """Return the plan as stored in the journal. It contains no secret: the SSH key is a path."""
+        """Return the quorum device change as JSON for the journal. It has no secrets: the SSH key is only a path."""
         return {
             "action": self.action,
             "host": self.host,
@@ -429,7 +434,7 @@ class DeviceChange:
 
 
 def _is_in_progress(run: RunRecord, directory: Directory) -> bool:
-    """True if a process is still working on the run. It holds no lock between some steps, so its PID is checked."""
+    """True if a process is still working on the run. Checks the PID, as no lock is held between some steps."""
     holder = LockHolder("", str(directory.path), run.pid, run.began, boot=run.plan.get("boot", ""))
     return run.state is RunState.RUNNING and (directory.is_locked or holder.is_other_local_process)
 

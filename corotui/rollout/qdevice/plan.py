@@ -43,16 +43,16 @@ PREPARE, CERTIFICATES, CONFIGURATION, SERVICE, VOTE = STEPS = (
 
 @dataclass(frozen=True, slots=True)
 class QdeviceStep:
-    """One step of the plan."""
+    """One step of the plan for adding or removing a quorum device."""
 
     step: str
-    """One of STEPS."""
+    """The name of the step, which is one of STEPS."""
     where: str
-    """The nodes, or the host of qnetd."""
+    """Where the step runs: on the cluster nodes or on the qnetd host."""
     what: str
-    """A description in the imperative."""
+    """A description of the step, in the imperative mood."""
     command: str
-    """The equivalent shell command."""
+    """The shell command that an operator would run to perform the step manually."""
     risk: str
     """The possible effect on the cluster during the step."""
     undo: str
@@ -66,7 +66,7 @@ class DeviceRequest:
     host: Node | None = None
     """The qnetd host to add, or None to remove the device."""
     algorithm: Algorithm | None = None
-    """None selects the algorithm by the number of nodes."""
+    """The qnetd voting algorithm, or None to choose one based on the number of nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ class QdevicePlan:
     """The plan for adding or removing a quorum device."""
 
     action: str
-    """Either "add" or "remove"."""
+    """The action on the quorum device: "add" or "remove"."""
     cluster_name: str
     """totem.cluster_name, which identifies the cluster to qnetd."""
     host: str
@@ -85,7 +85,7 @@ class QdevicePlan:
     algorithm: str = ""
     """The voting algorithm, a value of `Algorithm`."""
     reason: str = ""
-    """Why this algorithm was chosen."""
+    """Why the voting algorithm was chosen."""
     quorum: tuple[str, ...] = ()
     """Sentences that give the vote counts before, during and after the change."""
     steps: tuple[QdeviceStep, ...] = ()
@@ -94,9 +94,9 @@ class QdevicePlan:
     packages_missing: tuple[str, ...] = ()
     """The nodes on which corosync-qdevice has to be installed."""
     is_done: bool = False
-    """True if there is nothing to do."""
+    """True if the quorum device is already in the requested state, so there is nothing to do."""
     stops_first: bool = True
-    """True if corosync-qdevice is stopped before the reload, because the nodes have quorum without its votes."""
+    """True if corosync-qdevice is stopped before the reload, which is safe if the nodes have quorum without it."""
     replaces: bool = False
     """True if corosync.conf already has this device, so that the plan only completes its setup."""
     request: DeviceRequest = DeviceRequest()
@@ -105,7 +105,7 @@ class QdevicePlan:
 
     @property
     def impact(self) -> Impact:
-        """The impact of the rollout. The other steps do not affect quorum, nodes or resources."""
+        """The impact of the corosync.conf rollout. The plan's other steps do not affect quorum, nodes or resources."""
         if self.rollout is None:
             return NO_IMPACT
         # A removal that fails after its rollout can only be finished.
@@ -123,7 +123,7 @@ class QdevicePlan:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """A summary of the plan's inputs and actions, which is compared to detect that the plan is out of date."""
+        """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
         rollout = {} if self.rollout is None else self.rollout.fingerprint
         return {**rollout, "the quorum device": (self.host, self.algorithm, self.steps, self.is_done, self.replaces)}
 
@@ -143,24 +143,24 @@ class QnetdHost:
     """The host of corosync-qnetd."""
 
     name: str
-    """The name to show in messages."""
+    """The name of the qnetd host to show in messages."""
     facts: NodeFacts
     installed: bool = False
     """True if the corosync-qnetd service exists."""
     active: bool = False
-    """True if the service is running."""
+    """True if the corosync-qnetd service is running."""
     enabled: bool = False
-    """True if the service is enabled at boot."""
+    """True if the corosync-qnetd service is enabled at boot."""
     ca: Certificate | None = None
     """The CA certificate, or None if the CA has not been created."""
     tls: str = ""
-    """The TLS mode that the daemon reports, or "" if it is not running."""
+    """The TLS mode that corosync-qnetd reports, or "" if corosync-qnetd is not running."""
     clients: tuple[str, ...] = ()
-    """Addresses of the nodes that are connected under this cluster's name."""
+    """Addresses of the nodes that are connected to qnetd under this cluster's name."""
 
 
 def steps_to_add(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
-    """Yield the steps in an order that keeps quorum: certificates, configuration and reload, then the service.
+    """Yield the steps that add a quorum device without losing quorum: certificates, configuration, then the service.
 
     The service fails if it starts before its certificates and configuration exist.
     """
@@ -227,7 +227,7 @@ def steps_to_add(host: QnetdHost, plan: QdevicePlan, after: QuorumConfig) -> Ite
 
 
 def steps_to_remove(plan: QdevicePlan, after: QuorumConfig) -> Iterator[QdeviceStep]:
-    """Yield the steps that remove the device.
+    """Yield the steps that remove the quorum device.
 
     If a running corosync-qdevice loses its configuration, it exits without unregistering, and corosync lists it until
     the next restart (3.0.3 with 3.1.7). The service is therefore stopped first, unless the nodes need its votes.
@@ -264,9 +264,9 @@ class Algorithm(StrEnum):
     """The qnetd voting algorithms (corosync-qdevice(8), MODEL NET ALGORITHMS)."""
 
     FFSPLIT = "ffsplit"
-    """The device has one vote. It goes to the larger partition, or to the half that the tie breaker selects."""
+    """The quorum device gives its one vote to the larger partition, or to the half that the tie breaker selects."""
     LMS = "lms"
-    """The device has one vote fewer than there are nodes, so the last node that can reach qnetd keeps quorum."""
+    """The quorum device has one vote fewer than there are nodes, so the last node that reaches qnetd keeps quorum."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,11 +275,11 @@ class DeviceConf:
 
     data: bytes
     notes: tuple[str, ...] = ()
-    """One sentence for each change in the file other than the quorum device itself."""
+    """One sentence for each change to corosync.conf other than the quorum device itself."""
 
 
 def choose_algorithm(node_count: int) -> tuple[Algorithm, str]:
-    """Return the algorithm for a cluster of this size, and the reason for the choice.
+    """Return the qnetd voting algorithm for a cluster of this size, and the reason for the choice.
 
     ffsplit is suitable only for an even number of nodes (corosync-qdevice(8), 3.0.3).
     """
@@ -295,7 +295,7 @@ def choose_algorithm(node_count: int) -> tuple[Algorithm, str]:
 
 
 def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
-    """Return the file with a quorum device. An existing device is moved to `host` and keeps its other settings.
+    """Return corosync.conf with a quorum device. An existing device is moved to `host` and keeps its other settings.
 
     Raises RefusedError if the file has options that votequorum does not allow with a device (exec/votequorum.c, 3.1.7),
     and UsageError if it cannot be edited.
@@ -324,7 +324,7 @@ def with_device(conf: bytes, host: str, algorithm: Algorithm) -> DeviceConf:
 
 
 def without_device(conf: bytes) -> DeviceConf:
-    """Return the file without a quorum device. Raises UsageError if the file cannot be edited.
+    """Return corosync.conf without a quorum device. Raises UsageError if the file cannot be edited.
 
     A two-node cluster gets `two_node`, because otherwise neither node could keep quorum alone.
     """
@@ -337,7 +337,7 @@ def without_device(conf: bytes) -> DeviceConf:
 
 
 def device_host(conf: bytes) -> str:
-    """Return the quorum device host in a file, or "" if the file has no device."""
+    """Return the quorum device host from a corosync.conf, or "" if no quorum device is configured."""
     document = parse(conf)
     if not option_value(document, "quorum.device.model"):
         return ""
@@ -345,7 +345,7 @@ def device_host(conf: bytes) -> str:
 
 
 def only_device_differs(conf: bytes, other: bytes) -> bool:
-    """True if two files differ only in the quorum device, the options that it replaces, and config_version."""
+    """True if two corosync.conf files differ only in the quorum device, the options it replaces, and config_version."""
 
     def without_device_settings(data: bytes) -> bytes:
         document = edit.remove_sections(parse(data), "quorum.device").document
@@ -428,7 +428,7 @@ def raise_if_refused(
 
 
 def _outer_addresses(facts: NodeFacts) -> set[IpAddress]:
-    """Return the addresses that can identify a machine. Host-internal addresses are the same on many machines."""
+    """Return the addresses that identify a machine, omitting host-internal addresses that many machines share."""
     return {address.ip for interface, address in facts.routable_addresses() if not is_host_internal(interface)}
 
 
