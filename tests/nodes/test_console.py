@@ -176,8 +176,7 @@ def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> Non
             assert ui.read(next_one, LONG), ui.screen.text
             pending.update(contacts(ui))
             ui.answer("Enter")
-        wait_until_idle(ui)
-        assert ui.screen.text.count("✗ unreachable") == 3
+        assert ui.read(lambda: ui.screen.text.count("✗ unreachable") == 3, LONG), ui.screen.text
 
 
 def test_doctor_finds_and_fixes_a_firewall_that_blocks_cluster_traffic(ring: PracticeCluster, tmp_path: Path) -> None:

@@ -200,7 +200,7 @@ class MemberPlanner:
                 "leaving-unreached",
                 f"corosync must be stopped before the node is removed, but the node is unreachable ({reason}).",
                 node=name,
-                next_step=f"Power the node on. If it is permanently dead, run `corotui member remove {name} --dead` "
+                next_step=f"Power the node on. If it will not return, run `corotui member remove {name} --dead` "
                 "(in the console, press X on the Nodes screen).",
             )
 
@@ -277,8 +277,8 @@ class MemberPlanner:
                 "absent-quorum",
                 f"Without {format_list(self.changes.absent)}, the remaining nodes have {after} votes, but quorum "
                 f"requires {after.needed}.",
-                next_step="Bring more nodes online first. If the missing nodes will not return, run `corotui member remove "
-                f"{' '.join(self.changes.absent)} --dead`.",
+                next_step="Bring more nodes online first. If the missing nodes will not return, run "
+                f"`corotui member remove {' '.join(self.changes.absent)} --dead`.",
             )
 
 

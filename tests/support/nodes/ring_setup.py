@@ -49,6 +49,8 @@ def form_ring(practice: PracticeCluster, conf: str = "") -> None:
     write_key = f"umask 277; cat >{AUTHKEY}.new; mv {AUTHKEY}.new {AUTHKEY}"
 
     def prepare(node: str) -> None:
+        # Pacemaker retries its start on a new node, and each attempt cancels a pending stop of corosync.
+        inside(practice, node, "systemctl stop pacemaker 2>/dev/null || true")
         inside(practice, node, "systemctl stop corosync; rm -f /etc/corosync/*.corotui-*")
         inside(practice, node, f"cat >{CONF}", stdin=conf or conf_text(practice))
         inside(practice, node, write_key, stdin=key)
