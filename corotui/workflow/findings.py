@@ -60,7 +60,7 @@ def collect_findings(
     latency_ms: float | None = None,
     is_complete: bool = True,
 ) -> dict[Step, tuple[Finding, ...]]:
-    """Return all findings by step, most severe first.
+    """Return all findings, grouped by step. Within each step, the most severe findings come first.
 
     `probe_findings` come from the last UDP probe and from the chosen links. `latency_ms` is the longest round-trip time
     in that probe. `is_complete` is True if `facts` covers every node of the cluster.

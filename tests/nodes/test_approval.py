@@ -94,7 +94,7 @@ COMMANDS = {
     "doctor DIR --fix daemon-stopped": node3_stopped,
     "recover DIR": interrupted,
 }
-REFUSED_AFTER_EDIT = {("key", "node"), ("qdevice", "node"), ("qdevice", "file")}
+REFUSED_AFTER_EDIT = {("key", "node"), ("qdevice", "file")}
 """These commands refuse to plan while files differ, so there is no second prompt."""
 
 

@@ -34,7 +34,7 @@ def _sections_in_nodes(context: LintContext) -> Iterator[Diagnostic]:
     for section in context.document.root.walk():
         if section.path.startswith("nodelist.node."):
             message = f"The section {to_display(section.name)} is inside a node."
-            why = "Before corosync 3.1.10 its closing brace ends the node, and later options go to the next node."
+            why = "Before 3.1.10, a nested section ends the node section, so later options apply to the next node."
             yield context.at(section.head, "key").warning("section-in-node", message, why)
 
 
