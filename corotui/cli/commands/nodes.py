@@ -97,7 +97,7 @@ async def check(args: argparse.Namespace, out: Output) -> int:
     is_harmless = worst_severity(state.findings).rank > Severity.WARNING.rank  # a higher severity has a lower rank
     if is_harmless and is_verified and not failed:
         nodes = format_count(len(state.nodes), "node")
-        out.data(f"{out.mark('ok')} No problems found that would prevent a cluster of {nodes}.")
+        out.data(f"{out.mark('ok')} No problems found that would prevent {nodes} from forming a cluster.")
     return _conclude(state.findings, failed, out)
 
 

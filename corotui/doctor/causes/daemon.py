@@ -37,7 +37,7 @@ from corotui.prerequisites.packages import reinstall_corosync, restore_library
 from corotui.ssh.remote_script import MISSING_SECTION
 
 SLOW_NODE = "node-slow"
-"""Code of the finding that commands on a node time out, whether or not they belong to corosync."""
+"""Finding code reported when commands on a node time out, whether or not they belong to corosync."""
 _NO_PROCESS = "no corosync process is running as root"
 _PROCESS_STATES = {
     "T": "stopped by a signal",

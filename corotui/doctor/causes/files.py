@@ -21,7 +21,7 @@ from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.inputs import has_outdated_pings
 
 NOT_APPLIED = "conf-not-applied"
-"""Code of the finding that the cluster directory's corosync.conf differs from the file on the nodes."""
+"""Finding code reported when the cluster directory's corosync.conf differs from the file on the nodes."""
 SCHED_RR = "system.sched_rr"
 _NAME = "totem.cluster_name"
 

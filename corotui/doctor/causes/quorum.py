@@ -52,7 +52,7 @@ _LEFT = re.compile(r" was formed\. Members.* left: ([\d ]+)", re.ASCII)
 _RESTART_WINDOW = 60.0  # seconds
 _DETECTION_TIME = 10.0  # seconds until peers detect a node failure, with a typical token timeout
 RECENTLY_LOST = "lost-lately"
-"""Code of the finding that a node failed recently and has rejoined."""
+"""Finding code reported when a node failed recently and has rejoined."""
 _MAX_AGE = 30 * 60  # seconds after which a scheduling pause is no longer reported
 _TOOL = "corosync-quorumtool -s"
 _WAIT_FOR_ALL = "With wait_for_all, all nodes must be online to gain quorum after a start or a loss of quorum."
