@@ -16,7 +16,7 @@ from corotui.directory import Directory
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.history.store import CELLS, HistoryEntry, RingHistory, Watched, load_moment, make_sample
-from corotui.ring.log import KEPT, MergedLog
+from corotui.ring.log import MAX_LOG_LINES, MergedLog
 from corotui.ring.membership import merge_views
 from corotui.ring.model import LinkView, LoggedLine, NodeView, Ring
 from corotui.ring.ready import Need
@@ -184,11 +184,11 @@ async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path
 
 def test_merged_log_keeps_the_newest_lines() -> None:
     log = MergedLog()
-    for number in range(KEPT + 10):
+    for number in range(MAX_LOG_LINES + 10):
         log.add(LoggedLine(float(-number if number % 2 else number), "node1", "x"))
-    assert len(log.lines) == KEPT
+    assert len(log.lines) == MAX_LOG_LINES
     assert log.lines == sorted(log.lines, key=lambda line: line.at)
-    assert log.lines[-1].at == KEPT + 8
+    assert log.lines[-1].at == MAX_LOG_LINES + 8
 
 
 CONTEXT = StyleContext(DARK, lambda: NOW).render_context(120)

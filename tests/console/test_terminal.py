@@ -16,7 +16,7 @@ import pytest
 
 from corotui.directory import Directory
 from tests.support.code_structure import CHECKOUT
-from tests.support.terminal import PATIENCE, Terminal, terminal
+from tests.support.terminal import TIMEOUT, Terminal, terminal
 
 BUGGY_CONSOLE = """
 import sys
@@ -81,7 +81,7 @@ def test_signal_restores_the_terminal(cluster: str, number: signal.Signals) -> N
 def test_sigtstp_restores_the_terminal_and_sigcont_redraws(cluster: str) -> None:
     with started(cluster) as ui:
         ui.process.send_signal(signal.SIGTSTP)
-        assert ui.read(lambda: _restored(ui.output), PATIENCE)
+        assert ui.read(lambda: _restored(ui.output), TIMEOUT)
         assert not ui.screen.text.strip()
         os.waitid(os.P_PID, ui.process.pid, os.WSTOPPED)
         ui.process.send_signal(signal.SIGCONT)
@@ -142,7 +142,7 @@ def test_stalled_terminal_does_not_block_exit(cluster: str) -> None:
             ui.press("Left")
             time.sleep(0.03)
         ui.process.send_signal(signal.SIGTERM)
-        assert ui.process.wait(PATIENCE) == 143
+        assert ui.process.wait(TIMEOUT) == 143
 
 
 def test_non_utf8_mouse_report_does_not_end_the_console(cluster: str) -> None:

@@ -11,7 +11,8 @@ from tests.support.nodes.cli_runner import corotui, healthy, on_all
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.practice_factory import PracticeFactory
 
-pytestmark = pytest.mark.nodes
+# The first run downloads and builds three images for each release, which takes long with a slow mirror.
+pytestmark = [pytest.mark.nodes, pytest.mark.timeout(1800)]
 
 TOKEN = "corosync-cmapctl -g runtime.config.totem.token; pidof corosync pacemakerd"
 
