@@ -176,7 +176,8 @@ def test_unknown_host_key_prompts_and_is_rejected_by_default(clean: Path) -> Non
             assert ui.read(next_one, LONG), ui.screen.text
             pending.update(contacts(ui))
             ui.answer("Enter")
-        assert ui.read(lambda: ui.screen.text.count("✗ unreachable") == 3, LONG), ui.screen.text
+        assert ui.read(lambda: "cannot reach node1, node2, node3" in ui.screen.text, LONG), ui.screen.text
+    assert not any(known.read_text() for known in clean.rglob("known_hosts"))
 
 
 def test_doctor_finds_and_fixes_a_firewall_that_blocks_cluster_traffic(ring: PracticeCluster, tmp_path: Path) -> None:
