@@ -75,7 +75,7 @@ def format_nodes_by_value(names: Mapping[str, Sequence[str]]) -> str:
 
 
 ELSEWHERE = "address-elsewhere"
-"""Finding code reported when corosync.conf gives a node an address that the node does not have.
+"""The `conf check` diagnostic for an address in corosync.conf that its node does not have.
 
 `find_absent_addresses` handles this case instead, because it knows whether the daemon will bind the address.
 """
