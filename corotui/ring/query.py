@@ -12,7 +12,8 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring
 from corotui.ring.node_report import NodeReport, make_view, parse_report
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, fetch_pacemaker
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
+from corotui.ring.pacemaker_query import fetch_pacemaker
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript
 from corotui.ssh.shell import Shell

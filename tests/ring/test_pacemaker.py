@@ -11,7 +11,9 @@ import pytest
 from corotui.cluster.finding import Finding, Severity
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.model import NodeView, Ring
-from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, parse_pacemaker, parse_status
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
+from corotui.ring.pacemaker_query import parse_pacemaker
+from corotui.ring.pacemaker_xml import parse_status
 from corotui.ring.resources import ResourceTracker, with_pacemaker
 from corotui.ssh.remote_script import OutputSection
 from tests.support.changing_rings import GONE, between, healthy_ring, without_node3

@@ -15,7 +15,8 @@ from dataclasses import replace
 from corotui.cluster.events import ProgressState
 from corotui.cluster.limits import joined
 from corotui.errors import CorotuiError, WorkError
-from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus, fetch_pacemaker
+from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
+from corotui.ring.pacemaker_query import fetch_pacemaker
 from corotui.rollout.execute.run import RolloutRun
 from corotui.rollout.history.journal import RESOURCES
 from corotui.rollout.model import Outcome, RolloutStatus

@@ -15,7 +15,8 @@ from corotui.conf.constants import CONF_DIR
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
 from corotui.ring import tools
-from corotui.ring.pacemaker import STATUS, parse_status
+from corotui.ring.pacemaker_query import STATUS
+from corotui.ring.pacemaker_xml import parse_status
 from corotui.rollout.model import STARTS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
