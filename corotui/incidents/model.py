@@ -1,0 +1,276 @@
+"""An incident, and the report that lists incidents. The values of all enumerations appear in JSON output.
+
+Times are Unix timestamps that are corrected for clock skew. `corotui.incidents.text` renders the sentences.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from corotui.logs.model import LogEvent, LogGap, NodeLogs
+
+
+class IncidentKind(StrEnum):
+    """The most severe result of an incident."""
+
+    FENCED = "fenced"
+    FENCING_FAILED = "fencing-failed"
+    WATCHDOG_RESET = "watchdog-reset"
+    UNEXPECTED_REBOOT = "unexpected-reboot"
+    NODE_LOST = "node-lost"
+    QUORUM_LOST = "quorum-lost"
+    RESOURCE_FAILED = "resource-failed"
+    DAEMON_FAILED = "daemon-failed"
+    TOKEN_LOST = "token-lost"  # noqa: S105
+    PLANNED_REBOOT = "planned-reboot"
+    PLANNED_RESTART = "planned-restart"
+    PLANNED_STOP = "planned-stop"
+
+
+class TriggerKind(StrEnum):
+    """What began an incident."""
+
+    NETWORK = "network"
+    """The node was running, but could not reach the other nodes."""
+    NIC_DOWN = "nic-down"
+    NIC_HANG = "nic-hang"
+    PACKETS_REJECTED = "packets-rejected"
+    SILENT = "silent"
+    """The node stopped logging: it froze, crashed or lost power."""
+    UNREACHABLE = "unreachable"
+    """The other nodes lost the node, and its own log is not available."""
+    PAUSE = "pause"
+    OUT_OF_MEMORY = "out-of-memory"
+    KERNEL_LOCKUP = "kernel-lockup"
+    KERNEL_PANIC = "kernel-panic"
+    DAEMON_DIED = "daemon-died"
+    STOP_FAILED = "stop-failed"
+    RESOURCE_FAILED = "resource-failed"
+    FENCE_REQUEST = "fence-request"
+    NEVER_JOINED = "never-joined"
+    SBD_DISK_LOST = "sbd-disk-lost"
+    QDEVICE_LOST = "qdevice-lost"
+    ADMINISTRATOR = "administrator"
+    UNKNOWN = "unknown"
+
+
+class Confidence(StrEnum):
+    """How well the logs support a statement."""
+
+    CERTAIN = "certain"
+    """A log line states it."""
+    LIKELY = "likely"
+    """It is inferred from several lines, or from their absence."""
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Trigger:
+    """The first cause that the logs show."""
+
+    kind: TriggerKind
+    node: str
+    at: float
+    confidence: Confidence
+    subject: str = ""
+    """The resource, daemon, interface or disk."""
+    action: str = ""
+    """The operation that failed, or what the administrator did."""
+    detail: str = ""
+    """A quotation from the log: an exit reason, a signal or a command line."""
+    user: str = ""
+    seconds: float | None = None
+    evidence: tuple[LogEvent, ...] = ()
+
+
+class FenceMethod(StrEnum):
+    """How a node was fenced or reset."""
+
+    DEVICE = "device"
+    SBD_DISK = "sbd-disk"
+    SBD_WATCHDOG = "sbd-watchdog"
+    PROXMOX_WATCHDOG = "proxmox-watchdog"
+    MANUAL = "manual"
+    """A person confirmed that the node is down."""
+
+
+class FenceOutcome(StrEnum):
+    """The result of a fencing."""
+
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Fencing:
+    """The fencing of one node, or its reset by a watchdog. A field that the logs do not show is empty."""
+
+    target: str
+    method: FenceMethod
+    outcome: FenceOutcome
+    at: float
+    """The time of the result if there is one, otherwise of the decision."""
+    action: str = ""
+    decided_by: str = ""
+    requested_by: str = ""
+    """The program that requested the fencing, if it was not Pacemaker's controller."""
+    reason: str = ""
+    """A quotation from the log."""
+    executed_by: str = ""
+    device: str = ""
+    delay: float | None = None
+    failed_attempts: int = 0
+    error: str = ""
+    evidence: tuple[LogEvent, ...] = ()
+
+
+class DowntimeKind(StrEnum):
+    """What was unavailable."""
+
+    QUORUM = "quorum"
+    RESOURCE = "resource"
+    PROMOTED_ROLE = "promoted-role"
+
+
+@dataclass(frozen=True, slots=True)
+class Downtime:
+    """A period in which a resource was down, or nodes had no quorum."""
+
+    kind: DowntimeKind
+    start: float
+    end: float | None
+    """None if the logs show no recovery."""
+    at_least: float
+    """The lower bound in seconds."""
+    at_most: float | None
+    """The upper bound in seconds, or None if the logs give none."""
+    resource: str = ""
+    nodes: tuple[str, ...] = ()
+    """The nodes without quorum, or the node on which the resource ran before."""
+    recovered_on: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Promotion:
+    """The promotion of a resource on a node."""
+
+    resource: str
+    node: str
+    at: float
+
+
+class EntryRole(StrEnum):
+    """How a timeline entry relates to the trigger."""
+
+    CONTEXT = "context"
+    TRIGGER = "trigger"
+    CONSEQUENCE = "consequence"
+    RECOVERY = "recovery"
+
+
+@dataclass(frozen=True, slots=True)
+class TimelineEntry:
+    """One step of an incident. `event.line` is the log line, and `event.node` the node that wrote it."""
+
+    at: float
+    role: EntryRole
+    event: LogEvent
+    repeats: int = 1
+    """How often the node logged the same event."""
+
+
+class PreventionKind(StrEnum):
+    """A measure that would prevent the incident or make it shorter."""
+
+    ADD_LINK = "add-link"
+    SEPARATE_LINKS = "separate-links"
+    CHECK_INTERFACE = "check-interface"
+    CHECK_KEYS = "check-keys"
+    LIMIT_BACKUP = "limit-backup"
+    CHECK_MACHINE = "check-machine"
+    AVOID_PAUSES = "avoid-pauses"
+    LIMIT_MEMORY = "limit-memory"
+    INVESTIGATE_DAEMON = "investigate-daemon"
+    FIX_STOP = "fix-stop"
+    FIX_RESOURCE = "fix-resource"
+    FIX_FENCING = "fix-fencing"
+    DELAY_START = "delay-start"
+    START_ALL_NODES = "start-all-nodes"
+    ADD_SBD_DISKS = "add-sbd-disks"
+    CHECK_QDEVICE = "check-qdevice"
+    RAISE_WATCHDOG = "raise-watchdog"
+    STOP_CLEANLY = "stop-cleanly"
+    KEEP_JOURNAL = "keep-journal"
+
+
+@dataclass(frozen=True, slots=True)
+class Prevention:
+    """A measure, and the node and resource, daemon or device to which it applies."""
+
+    kind: PreventionKind
+    node: str = ""
+    subject: str = ""
+
+
+class UnknownKind(StrEnum):
+    """A question that the logs do not answer."""
+
+    LOG_MISSING = "log-missing"
+    LOG_TAIL_LOST = "log-tail-lost"
+    WHY_SILENT = "why-silent"
+    WHY_UNREACHABLE = "why-unreachable"
+    WHERE_PACKETS_LOST = "where-packets-lost"
+    WHO_SENT_SIGNAL = "who-sent-signal"
+    WHICH_USER = "which-user"
+    FENCE_RESULT = "fence-result"
+    CLOCK_SKEW = "clock-skew"
+
+
+@dataclass(frozen=True, slots=True)
+class Unknown:
+    """An open question about a node."""
+
+    kind: UnknownKind
+    node: str = ""
+    seconds: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Incident:
+    """One trigger and its consequences."""
+
+    kind: IncidentKind
+    nodes: tuple[str, ...]
+    """The nodes that were fenced, lost or restarted, or on which a resource failed."""
+    start: float
+    end: float
+    trigger: Trigger
+    timeline: tuple[TimelineEntry, ...] = ()
+    fencings: tuple[Fencing, ...] = ()
+    downtimes: tuple[Downtime, ...] = ()
+    promotions: tuple[Promotion, ...] = ()
+    prevention: tuple[Prevention, ...] = ()
+    unknowns: tuple[Unknown, ...] = ()
+
+    @property
+    def planned(self) -> bool:
+        """True for an orderly stop, restart or reboot."""
+        return self.kind in (IncidentKind.PLANNED_REBOOT, IncidentKind.PLANNED_RESTART, IncidentKind.PLANNED_STOP)
+
+
+@dataclass(frozen=True, slots=True)
+class IncidentReport:
+    """The incidents in a set of logs, and which logs were read."""
+
+    incidents: tuple[Incident, ...]
+    """Oldest first."""
+    nodes: tuple[NodeLogs, ...]
+    node_names: Mapping[int, str] = field(default_factory=dict)
+    clock_offsets: Mapping[str, float] = field(default_factory=dict)
+    """The seconds by which a node's clock was ahead of the others. Nodes with a correct clock are omitted."""
+    gaps: tuple[LogGap, ...] = ()
+    since: float | None = None
+    """The start of the period that was searched, or None for the whole logs."""

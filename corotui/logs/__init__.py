@@ -1,0 +1,1 @@
+"""Log lines of the cluster stack and the operating system, and the typed events that they report."""

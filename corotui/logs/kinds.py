@@ -1,0 +1,110 @@
+"""The kinds of log events. A comment lists the fields of `LogEvent` that the kind sets, if the message has them."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+
+class LogKind(StrEnum):
+    """What a log line reports. The values appear in JSON output."""
+
+    # The operating system
+    BOOT = "boot"
+    SHUTDOWN = "shutdown"  # action
+    POWER_KEY = "power-key"
+    JOURNAL_UNCLEAN = "journal-unclean"
+    CLOCK_STEP = "clock-step"  # seconds
+    SUDO_COMMAND = "sudo-command"  # user, detail
+    COROTUI_CHANGE = "corotui-change"  # user, detail
+    UNIT_STARTING = "unit-starting"  # unit
+    UNIT_STARTED = "unit-started"  # unit
+    UNIT_STOPPING = "unit-stopping"  # unit
+    UNIT_STOPPED = "unit-stopped"  # unit
+    UNIT_DIED = "unit-died"  # unit, detail
+    BACKUP_STARTED = "backup-started"  # detail
+    NIC_DOWN = "nic-down"  # device
+    NIC_UP = "nic-up"  # device
+    NIC_HANG = "nic-hang"  # device
+    OUT_OF_MEMORY = "out-of-memory"  # unit
+    SEGFAULT = "segfault"  # unit
+    LOCKUP = "lockup"  # seconds
+    HUNG_TASK = "hung-task"  # unit, seconds
+    KERNEL_PANIC = "kernel-panic"  # detail
+    DISK_ERROR = "disk-error"  # device
+    WATCHDOG_RESET = "watchdog-reset"
+
+    # corosync, knet and the quorum device
+    COROSYNC_STARTED = "corosync-started"
+    COROSYNC_STOPPING = "corosync-stopping"
+    COROSYNC_FAILED = "corosync-failed"  # detail
+    COROSYNC_KILLED = "corosync-killed"  # node_id (the sender), detail
+    CONFIG_RELOAD = "config-reload"  # node_id
+    LINK_DOWN = "link-down"  # node_id, link
+    LINK_UP = "link-up"  # node_id, link
+    PACKET_REJECTED = "packet-rejected"
+    TOKEN_LATE = "token-late"  # noqa: S105  # seconds
+    TOKEN_LOST = "token-lost"  # noqa: S105  # seconds
+    RETRANSMIT = "retransmit"
+    PAUSE = "pause"  # seconds
+    MEMBERSHIP = "membership"  # ring, joined, left
+    MEMBERS = "members"  # members
+    LEAVE_MISSING = "leave-missing"  # left
+    QUORUM_LOST = "quorum-lost"
+    QUORUM_GAINED = "quorum-gained"
+    QDEVICE_WAIT = "qdevice-wait"  # seconds
+    QDEVICE_LOST = "qdevice-lost"
+
+    # Pacemaker
+    PACEMAKER_STARTED = "pacemaker-started"
+    PACEMAKER_STOPPING = "pacemaker-stopping"
+    DAEMON_DIED = "daemon-died"  # unit, detail
+    COROSYNC_CONNECTION_LOST = "corosync-connection-lost"
+    NODE_LOST = "node-lost"  # target, node_id
+    NODE_JOINED = "node-joined"  # target, node_id
+    DC_LOST = "dc-lost"  # target
+    DC_ELECTED = "dc-elected"
+    OPERATION_STARTED = "operation-started"  # action, resource, target
+    OPERATION_RESULT = "operation-result"  # action, resource, target, ok, detail
+    OPERATION_TIMEOUT = "operation-timeout"  # action, resource, seconds
+    OPERATION_FAILED = "operation-failed"  # action, resource, target, detail
+    RESOURCE_ACTION = "resource-action"  # action, resource, target (from), actor (to)
+    RESOURCE_BANNED = "resource-banned"  # resource, target
+    NODE_UNCLEAN = "node-unclean"  # target, detail
+    FENCE_DECIDED = "fence-decided"  # target, detail
+    FENCE_SCHEDULED = "fence-scheduled"  # target
+    FENCE_REQUESTED = "fence-requested"  # target, action, client
+    FENCE_DELEGATED = "fence-delegated"  # target, action, actor
+    FENCE_DELAYED = "fence-delayed"  # target, action, device, seconds
+    FENCE_DEVICE_RESULT = "fence-device-result"  # target, action, device, ok, detail
+    FENCE_RESULT = "fence-result"  # target, action, actor, client, origin, ok, detail
+    FENCE_NO_DEVICE = "fence-no-device"  # target
+    FENCE_GAVE_UP = "fence-gave-up"  # target
+    FENCE_WATCHDOG_WAIT = "fence-watchdog-wait"  # target, seconds
+    FENCE_WATCHDOG_ASSUMED = "fence-watchdog-assumed"  # target
+    FENCE_CONFIRMED_MANUALLY = "fence-confirmed-manually"  # target
+    FENCE_NEEDS_QUORUM = "fence-needs-quorum"
+    FENCED_WHILE_RUNNING = "fenced-while-running"  # actor, origin
+
+    # SBD
+    SBD_MESSAGE_SENT = "sbd-message-sent"  # action, target
+    SBD_MESSAGE_RECEIVED = "sbd-message-received"  # action, actor, device
+    SBD_DISK_LOST = "sbd-disk-lost"  # device
+    SBD_UNHEALTHY = "sbd-unhealthy"  # unit (the servant), detail
+    SBD_NO_QUORUM = "sbd-no-quorum"
+    SBD_NO_LIVENESS = "sbd-no-liveness"  # seconds
+    SBD_RESET = "sbd-reset"  # detail
+
+    # DLM
+    DLM_FENCE_REQUESTED = "dlm-fence-requested"  # node_id
+    DLM_FENCE_RESULT = "dlm-fence-result"  # node_id, ok
+    DLM_KILL = "dlm-kill"  # node_id, detail
+    DLM_ABANDONED = "dlm-abandoned"  # resource (the lockspace)
+
+    # Proxmox VE
+    PVE_LOCK_LOST = "pve-lock-lost"
+    PVE_WATCHDOG_WARNING = "pve-watchdog-warning"
+    PVE_WATCHDOG_EXPIRED = "pve-watchdog-expired"
+    PVE_FENCE_DECIDED = "pve-fence-decided"  # target
+    PVE_FENCE_CONFIRMED = "pve-fence-confirmed"  # target
+    PVE_SERVICE_RECOVERED = "pve-service-recovered"  # resource, target (from), actor (to)
+    PVE_CPG_STALLED = "pve-cpg-stalled"
