@@ -9,17 +9,16 @@ class LogKind(StrEnum):
     """What a log line reports. The values appear in JSON output."""
 
     # The operating system
-    BOOT = "boot"
+    BOOT = "boot"  # action (the stage: "marker", "kernel" or "init")
     SHUTDOWN = "shutdown"  # action
     POWER_KEY = "power-key"
     JOURNAL_UNCLEAN = "journal-unclean"
-    CLOCK_STEP = "clock-step"  # seconds
+    CLOCK_STEP = "clock-step"
     SUDO_COMMAND = "sudo-command"  # user, detail
-    COROTUI_CHANGE = "corotui-change"  # user, detail
+    COROTUI_CHANGE = "corotui-change"  # user, action
     UNIT_STARTING = "unit-starting"  # unit
     UNIT_STARTED = "unit-started"  # unit
     UNIT_STOPPING = "unit-stopping"  # unit
-    UNIT_STOPPED = "unit-stopped"  # unit
     UNIT_DIED = "unit-died"  # unit, detail
     BACKUP_STARTED = "backup-started"  # detail
     NIC_DOWN = "nic-down"  # device
@@ -67,7 +66,7 @@ class LogKind(StrEnum):
     OPERATION_RESULT = "operation-result"  # action, resource, target, ok, detail
     OPERATION_TIMEOUT = "operation-timeout"  # action, resource, seconds
     OPERATION_FAILED = "operation-failed"  # action, resource, target, detail
-    RESOURCE_ACTION = "resource-action"  # action, resource, target (from), actor (to)
+    RESOURCE_ACTION = "resource-action"  # action, resource, instance, role, target (from), actor (to)
     RESOURCE_BANNED = "resource-banned"  # resource, target
     NODE_UNCLEAN = "node-unclean"  # target, detail
     FENCE_DECIDED = "fence-decided"  # target, detail

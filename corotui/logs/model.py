@@ -52,6 +52,10 @@ class LogEvent:
     joined: tuple[int, ...] = ()
     left: tuple[int, ...] = ()
     resource: str = ""
+    instance: int | None = None
+    """The number of a clone instance."""
+    role: str = ""
+    """The role that a resource has before an action: "Started", "Promoted", "Master"."""
     action: str = ""
     """A resource operation ("stop", "promote") or a fencing action ("reboot", "off")."""
     device: str = ""

@@ -1,0 +1,131 @@
+"""Turn log lines into events. All commands use this parser, for journals, files and archives.
+
+To filter a log quickly, keep the lines that contain one of `KEY_PHRASES`, or whose tag is one of `PROGRAMS`.
+
+Besides the fields of `LogEvent`, a pattern may have these groups:
+
+- `milliseconds` and `duration` (such as "1m30s") set `seconds`.
+- `result` sets `ok`, and `detail` if it is a failure.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from functools import cache
+from typing import Any, Final
+
+from corotui.logs.kinds import LogKind
+from corotui.logs.messages import PACEMAKER_PROGRAMS, PATTERNS, UNIT_NAMES, EventPattern
+from corotui.logs.model import LogEvent, LogLine
+
+PROGRAMS: Final = tuple(PATTERNS)
+"""The syslog tags of all programs that log events."""
+
+
+def _key_phrases() -> tuple[str, ...]:
+    phrases = {row.phrase for rows in PATTERNS.values() for row in rows if row.phrase}
+    shortest = [phrase for phrase in phrases if not any(other in phrase for other in phrases - {phrase})]
+    return tuple(sorted(shortest))
+
+
+KEY_PHRASES: Final = _key_phrases()
+"""Literal, case-sensitive phrases. The text of every event except a boot marker contains at least one."""
+
+_MAX_TEXT = 1000  # bounds the time that a pattern can take
+_PACEMAKER_PREFIX = re.compile(
+    r"\s*(?:\(\w+(?:@[\w.:]+)?\)\s+)?(?:(?:crit|error|warning|notice|info|debug):\s+)?"
+    r"(?:(?:[a-z]\w*_\w+|Log\w+|stage\d):\s+)?"
+)
+_PACEMAKER_NODE_ID = re.compile(r"\bnodeid=(\d{1,10})")
+_KERNEL_PREFIX = re.compile(r"\s*(?:\[\s*[\d.]+\]\s*)?(?:\[\s*[TC]\d+\]\s*)?")
+_SUCCESS = re.compile(r"(?i)(?:0\b|ok\b|started$|stopped$|(?:8 \()?(?:master|promoted)\)?$)")
+_NO_RESULT = re.compile(r"(?i)cancel|pending|.*\bdegraded")
+_RESULT_CODE = re.compile(r"-?\d+ \((.*)\)")
+_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|[dhms])")
+_UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_LOGIN_UNIT = re.compile(r"user@|user-runtime-dir@|[Ss]ession |User (?:Manager|Runtime|Slice)|[Uu]ser-\d")
+_NO_NODE = ("<no-one>", "<anyone>", "the cluster", "a human", "unknown node")
+_OPERATION_KINDS = (LogKind.OPERATION_RESULT, LogKind.OPERATION_STARTED, LogKind.OPERATION_TIMEOUT)
+
+
+def parse_event(line: LogLine) -> LogEvent | None:
+    """Return the event that a line reports, or None if the line is not an event."""
+    if line.program not in PATTERNS:
+        return None
+    if line.program == "systemd" and line.pid not in (None, 1):
+        return None  # a user's service manager also starts and shuts down
+    text = _message(line)
+    for row in PATTERNS[line.program]:
+        if row.phrase in text and (match := _compiled(row.pattern).search(text)):
+            return _event(row, line, match.groupdict())
+    return None
+
+
+def parse_events(lines: Iterable[LogLine]) -> list[LogEvent]:
+    """Return the events among the lines, in the same order."""
+    return [event for event in map(parse_event, lines) if event is not None]
+
+
+def is_relevant(text: str) -> bool:
+    """True if the text contains a key phrase. If not, the line is not an event."""
+    return any(phrase in text for phrase in KEY_PHRASES)
+
+
+_compiled = cache(re.compile)
+
+
+def _message(line: LogLine) -> str:
+    """Return the text without the decoration that depends on the log format."""
+    text = line.text[:_MAX_TEXT].rstrip()
+    if line.program in PACEMAKER_PROGRAMS:
+        return _PACEMAKER_PREFIX.sub("", text, count=1).partition(" | ")[0].replace("#011", " ").rstrip()
+    if line.program == "kernel":
+        return _KERNEL_PREFIX.sub("", text, count=1)
+    return text
+
+
+def _event(row: EventPattern, line: LogLine, groups: Mapping[str, str | None]) -> LogEvent | None:
+    fields: dict[str, Any] = {"action": row.action}  # Any: the type depends on the field
+    for name, value in groups.items():
+        if value is not None:
+            fields.update(_convert(name, value))
+    if _NO_RESULT.match(groups.get("result") or "") or _LOGIN_UNIT.match(fields.get("unit", "")):
+        return None
+    if row.kind in _OPERATION_KINDS:
+        fields.setdefault("target", line.node)
+    if row.kind is LogKind.OPERATION_RESULT and "_monitor_0" in line.text:
+        fields["action"] = "probe"  # versions before 1.1.16 do not name probes
+    if row.kind in (LogKind.NODE_LOST, LogKind.NODE_JOINED) and (node_id := _PACEMAKER_NODE_ID.search(line.text)):
+        fields["node_id"] = int(node_id[1])
+    return LogEvent(row.kind, line, **fields)
+
+
+def _convert(name: str, value: str) -> dict[str, object]:
+    """Return the fields that a group of a pattern sets."""
+    match name:
+        case "node_id" | "link" | "instance":
+            return {name: int(value)}
+        case "members" | "joined" | "left":
+            return {name: tuple(map(int, value.split()))}
+        case "seconds":
+            return {name: float(value)}
+        case "milliseconds":
+            return {"seconds": float(value) / 1000}
+        case "duration":
+            return {"seconds": sum(float(number) * _UNIT_SECONDS[unit] for number, unit in _DURATION.findall(value))}
+        case "result":
+            return _result(value)
+        case "unit":
+            return {name: UNIT_NAMES.get(value, value)}
+        case "actor" if value in _NO_NODE:
+            return {}
+        case _:
+            return {name: value}
+
+
+def _result(text: str) -> dict[str, object]:
+    if _SUCCESS.match(text):
+        return {"ok": True}
+    with_code = _RESULT_CODE.fullmatch(text)
+    return {"ok": False, "detail": with_code[1] if with_code else text}
