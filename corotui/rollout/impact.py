@@ -5,6 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from corotui.stack.model import Layer
+from corotui.stack.resets import Reset
+from corotui.stack.risks import Risk
+
 
 @dataclass(frozen=True, slots=True)
 class Duration:
@@ -120,8 +124,16 @@ class Impact:
     """Nodes that are stopped and stay in the configuration."""
     removed: tuple[str, ...] = ()
     """Nodes that are removed from the cluster."""
-    reset: tuple[str, ...] = ()
-    """Nodes that a watchdog may reset as a consequence of the change."""
+    layers: tuple[Layer, ...] = ()
+    """The mechanisms that can reset or fence nodes of this cluster."""
+    resets: tuple[Reset, ...] = ()
+    """The nodes that are reset or fenced as a consequence of the change."""
+    resets_all: bool = False
+    """True if no node of the cluster escapes a reset."""
+    rollback_resets: tuple[Reset, ...] = ()
+    """Further nodes that are reset if the change fails and is rolled back."""
+    risks: tuple[Risk, ...] = ()
+    """The conditions that the change introduces, under which a later event resets nodes or stops services."""
     resources: tuple[ResourceImpact, ...] = ()
     duration: Duration | None = None
     """The total time for all corosync restarts, or None if no member restarts or there is no estimate."""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count, format_duration, format_list
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact, Rollback
+from corotui.stack.reset_text import describe_layers, describe_resets, group_resets
 
 _MAX_NAMES = 8
 _FULL_RESTART = "about 30 s"
@@ -76,9 +78,17 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
         yield "Nodes", nodes
     for resources in impact.resources:
         yield "Resources", f"{resources.node}: {describe_resources(resources)}"
+    for group in group_resets(impact.resets):
+        yield "Fencing", describe_resets(group)
+    if impact.layers and not impact.resets:
+        yield "Fencing", f"none expected ({describe_layers(impact.layers)})"
+    for risk in impact.risks:
+        yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}"
     if impact.duration is not None:
         yield "Duration", f"about {impact.duration} to restart corosync"
     yield "Rollback", describe_rollback(impact.rollback)
+    for group in group_resets(impact.rollback_resets):
+        yield "Rollback", f"A rollback is not harmless. {describe_resets(group)}"
 
 
 def impact_lines(impact: Impact) -> tuple[str, ...]:
@@ -88,7 +98,6 @@ def impact_lines(impact: Impact) -> tuple[str, ...]:
 
 def _node_phrases(impact: Impact) -> Iterator[str]:
     for names, future in (
-        (impact.reset, "may be reset by the watchdog"),
         (impact.removed, "will be removed"),
         (impact.stopped, "will stop corosync"),
         (impact.restarted, "will leave the cluster and rejoin"),

@@ -6,9 +6,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
+from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.rollout.impact_text import describe_loss, describe_resources
+from corotui.stack.reset_text import describe_resets, group_resets, safe_procedure
+from corotui.stack.resets import ResetReason
 
 QUORUM_LOSS = "quorum"
 """The refusal code that is used when a plan would make the cluster lose quorum."""
@@ -33,6 +36,8 @@ class Override(StrEnum):
     """Read or replace a file that is not known to be an authkey."""
     QUORUM = "quorum"
     """Let the cluster lose quorum, or gain quorum by removing nodes."""
+    RESET = "reset"
+    """Let SBD, Pacemaker or a watchdog reset the nodes that the plan names."""
 
 
 _FLAGS = {
@@ -44,6 +49,7 @@ _FLAGS = {
     Override.KEY_SOURCE: "--key-from",
     Override.KEY_FILE: "--accept-key-file",
     Override.QUORUM: "--allow-quorum-loss",
+    Override.RESET: "--allow-reset",
 }
 
 
@@ -120,13 +126,11 @@ NO_OVERRIDES = Overrides()
 
 def impact_refusals(impact: Impact) -> Iterator[Refusal]:
     """Yield the refusals that a plan's impact causes, such as for a loss of quorum. All commands use these rules."""
-    if impact.reset:
-        yield Refusal(
-            "proxmox",
-            f"The cluster would be without quorum while Proxmox VE runs HA resources on {format_list(impact.reset)}. "
-            "The watchdog resets such a node after one minute without quorum.",
-            next_step="Remove the resources from HA first (`ha-manager remove SID`), then try again.",
-        )
+    yield from _reset_refusals(impact)
+    for risk in impact.risks:
+        if risk.severity is Severity.ERROR:
+            next_step = f"{risk.advice} To accept the risk, use --allow-finding {risk.code}."
+            yield Refusal(risk.code, risk.message, next_step=next_step, override=Override.FINDING)
     if impact.quorum.is_lost:
         yield Refusal(
             "quorum-lost" if impact.removed else QUORUM_LOSS,
@@ -152,3 +156,15 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
                 "--allow-pacemaker to proceed.",
                 override=Override.PACEMAKER,
             )
+
+
+def _reset_refusals(impact: Impact) -> Iterator[Refusal]:
+    for group in group_resets(impact.resets):
+        reason = group[0].reason
+        code = "proxmox" if reason is ResetReason.PROXMOX_HA else "reset"
+        what = describe_resets(group)
+        if impact.resets_all:
+            yield Refusal(code, f"{what} No flag allows a reset of all nodes.", next_step=safe_procedure(reason))
+        else:
+            next_step = f"{safe_procedure(reason)} To accept the reset, use --allow-reset."
+            yield Refusal(code, what, next_step=next_step, override=Override.RESET)

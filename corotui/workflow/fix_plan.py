@@ -8,8 +8,8 @@ from enum import Enum, auto
 
 from corotui.cluster.finding import Finding, Remedy, RollOut
 from corotui.cluster.model import InstallMethod
+from corotui.conf.version import Version
 from corotui.errors import RefusedError
-from corotui.facts.model import NodeFacts
 from corotui.ring.model import Ring
 from corotui.rollout.approval import Fingerprint
 from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, Rollback
@@ -17,7 +17,8 @@ from corotui.rollout.impact_text import impact_lines
 from corotui.rollout.model import Plan, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Refusal
-from corotui.rollout.plan.forecast import quorum_during_stops, reset_nodes, resource_impacts, stop_groups
+from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
+from corotui.rollout.plan.resets import ChangeContext, with_resets
 from corotui.workflow.setup_errors import other_installations, remedy_commands
 from corotui.workflow.state import WorkflowState
 
@@ -82,7 +83,8 @@ class FixPlan:
             quorum=first.quorum if is_first_worse and not second.quorum.is_lost else second.quorum,
             started=_union(first.started, second.started),
             restarted=_union(first.restarted, second.restarted),
-            reset=_union(first.reset, second.reset),
+            resets=tuple(dict.fromkeys((*first.resets, *second.resets))),
+            resets_all=first.resets_all or second.resets_all,
             resources=tuple(dict.fromkeys((*first.resources, *second.resources))),
         )
 
@@ -145,9 +147,7 @@ def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
 
 
-def restart_impact(
-    names: Sequence[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], facts: Mapping[str, NodeFacts]
-) -> Impact:
+def restart_impact(names: Sequence[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], release: Version) -> Impact:
     """Return the impact of remedies that start or restart corosync on these nodes, one at a time."""
     restarted = tuple(name for name in names if name in ring.members)
     started = tuple(name for name in names if name not in ring.members)
@@ -157,14 +157,19 @@ def restart_impact(
     groups = stop_groups(restarted, StartOrder.ROLLING)
     quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after)
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
-    return Impact(
+    impact = Impact(
         quorum=quorum,
         started=started,
         restarted=restarted,
-        # A cluster that has no quorum must stay repairable, so only a new loss of quorum counts.
-        reset=reset_nodes(facts, ring.members, quorum, stops_member=False),
         resources=resource_impacts(states, names, StartOrder.ROLLING),
     )
+    context = ChangeContext(
+        snapshots,
+        tuple(name for name, snapshot in snapshots.items() if snapshot.running),
+        release,
+        pacemaker_starts=tuple(name for name in names if name in states and states[name].follows),
+    )
+    return with_resets(impact, context)
 
 
 def _union(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:

@@ -109,10 +109,10 @@ class Fixes(Operations):
             impact = NO_IMPACT
             restarts = list(dict.fromkeys(self._node_of(remedy) for remedy in remedies if remedy.starts_corosync))
             if restarts:
-                ring = await ring_query.query_ring(await self.shells.opening(), self.expected_ring)
-                if set(restarts) & set(ring.members):
-                    await self.nodes.refresh_facts(ring.members)
-                impact = restart_impact(restarts, ring, snapshots, self.state.facts)
+                all_shells = await self.shells.opening()
+                ring = await ring_query.query_ring(all_shells, self.expected_ring)
+                everywhere = (await on_nodes(all_shells, partial(take_snapshot, key_path=key_path))).ok
+                impact = restart_impact(restarts, ring, everywhere, self.release)
 
             summary = [f"Fix on {self._node_of(remedy)}: {remedy.title}." for remedy in remedies]
             rollout = None

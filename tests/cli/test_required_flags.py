@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -11,6 +12,7 @@ from corotui.doctor import Examination
 from corotui.rollout.approval import required_flags
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact
 from corotui.rollout.model import Plan
+from corotui.stack.resets import Reset, ResetReason
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.fixtures import Machines
@@ -40,8 +42,11 @@ def test_each_effect_on_resources_requires_the_expected_allow_flags(effect: Reso
     assert required_flags(Plan("db", b"", "", (), impact=impact)) == (() if effect == "unmanaged" else (PACEMAKER,))
 
 
-def test_plan_that_would_reset_a_node_cannot_be_allowed_by_any_flag() -> None:
-    (refusal,) = Plan("db", b"", "", (), impact=Impact(reset=("node1",))).refusals
+@pytest.mark.parametrize("reason", ResetReason)
+def test_reset_requires_its_flag_and_no_flag_allows_resetting_all_nodes(reason: ResetReason) -> None:
+    impact = Impact(resets=(Reset("node1", reason),))
+    assert required_flags(Plan("db", b"", "", (), impact=impact)) == ("--allow-reset",)
+    (refusal,) = Plan("db", b"", "", (), impact=replace(impact, resets_all=True)).refusals
     assert refusal.override is None
 
 

@@ -21,6 +21,8 @@ from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Override, Refusal
 from corotui.rollout.plan.members import name_warnings
 from corotui.ssh.file_scripts import sha256_of
+from corotui.stack.model import NodeStack
+from corotui.stack.proxmox import ProxmoxHa
 from tests.support.package_conf import PACKAGE_CONF
 from tests.support.rollout.plan_builder import (
     CONF,
@@ -351,8 +353,9 @@ def test_stopped_proxmox_node_is_refused_with_rejoin_advice(missed: bool) -> Non
 
 def test_full_restart_is_refused_with_proxmox_ha_resources() -> None:
     changed = ring_conf(extra="    ip_version: ipv4\n")
-    result = plan(changed, ring(), other=managed("proxmox", "proxmox-ha"))
-    assert result.impact.reset
+    armed = {name: replace(node, stack=NodeStack(proxmox=ProxmoxHa(is_armed=True))) for name, node in ring().items()}
+    result = plan(changed, armed, other=managed("proxmox"))
+    assert result.impact.resets_all
     assert [refusal.override for refusal in proxmox_refusals(result)] == [None]
     assert not proxmox_refusals(plan(changed, ring(), other=managed("proxmox")))
 

@@ -8,9 +8,10 @@ from typing import Any
 from corotui.cli.parser import Parser
 
 APPROVAL = """Before changing anything, corotui shows the plan and prompts for confirmation. Use --yes to run without a
-prompt. --yes does not override safety checks: a plan that interrupts quorum also requires --allow-quorum-loss, and a
-plan that moves or stops Pacemaker resources requires --allow-pacemaker. If files or nodes change after planning, you
-are prompted again with a new plan; without a prompt, the command exits with code 4."""
+prompt. --yes does not override safety checks: a plan that interrupts quorum also requires --allow-quorum-loss, a plan
+that moves or stops Pacemaker resources requires --allow-pacemaker, and a plan that gets a node reset or fenced requires
+--allow-reset. If files or nodes change after planning, you are prompted again with a new plan; without a prompt, the
+command exits with code 4."""
 """The help paragraph about confirmation, shared by all commands that change a cluster."""
 
 
@@ -79,18 +80,18 @@ def add_allow_slow(parser: Parser) -> None:
     _add_override(parser, "--allow-slow", "slow", "change a node even if it takes seconds to respond")
 
 
-def add_allow_finding(parser: Parser) -> None:
+def _add_allow_finding(parser: Parser) -> None:
     parser.add_argument(
         "--allow-finding",
         action="append",
         default=[],
         metavar="CODE",
-        help="proceed even if `corotui check` reports the error CODE; may be repeated",
+        help="proceed even if the plan or `corotui check` reports the error CODE; may be repeated",
     )
 
 
 def add_impact_overrides(parser: Parser) -> None:
-    """Add the flags that allow a plan to lose quorum or to affect Pacemaker resources."""
+    """Add the flags that allow a plan to lose quorum, to affect Pacemaker resources or to reset nodes."""
     _add_override(
         parser,
         "--allow-quorum-loss",
@@ -98,6 +99,8 @@ def add_impact_overrides(parser: Parser) -> None:
         "proceed even if the cluster would lose quorum, or would gain it only because nodes are removed",
     )
     _add_override(parser, "--allow-pacemaker", "pacemaker", "proceed even if Pacemaker resources would move or stop")
+    _add_override(parser, "--allow-reset", "reset", "proceed even if a node would be reset or fenced")
+    _add_allow_finding(parser)
 
 
 def add_stop_options(parser: Parser) -> None:
@@ -128,7 +131,6 @@ def add_rollout_overrides(parser: Parser) -> None:
     add_allow_slow(parser)
     add_flag(parser, "--keep", help="leave a failed change in place instead of rolling it back")
     add_stop_options(parser)
-    add_allow_finding(parser)
 
 
 def add_change_options(parser: Parser) -> None:

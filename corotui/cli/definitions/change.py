@@ -6,7 +6,6 @@ import argparse
 
 from corotui.cli.definitions.arguments import (
     APPROVAL,
-    add_allow_finding,
     add_allow_slow,
     add_change_options,
     add_cluster_arguments,
@@ -343,7 +342,6 @@ def _add_all_nodes_arguments(parser: Parser) -> None:
     parser.add_argument("place", nargs="?", metavar="DIR", help="cluster directory (default: current directory)")
     _add_service_options(parser)
     add_stop_options(parser)
-    add_allow_finding(parser)
 
 
 @GROUP.command(
@@ -396,7 +394,6 @@ shows the expected downtime. Pacemaker is stopped before corosync and started af
 def restart(parser: Parser) -> None:
     _add_selected_nodes_arguments(parser)
     add_stop_options(parser)
-    add_allow_finding(parser)
     order = parser.add_mutually_exclusive_group()
     add_flag(order, "--rolling", help="restart one node at a time, even if that interrupts quorum")
     add_flag(order, "--together", help="restart the nodes simultaneously")

@@ -7,7 +7,7 @@ from functools import partial
 
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.directory import Directory
-from corotui.errors import RefusedError
+from corotui.errors import CorotuiError, RefusedError
 from corotui.ring import query as ring_query
 from corotui.rollout.approval import Approved, raise_if_changed, verify
 from corotui.rollout.directory_files import directory_digests
@@ -75,7 +75,9 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
             return RecoveryPlan(undo=undo)
         entries = journal.entries(record.id)
         action = _recovery_action(journal, record, undo=undo)
-        plan = plan_from_json(record.plan, read_rolled_out(record, GenerationStore(directory, journal)))
+        generations = GenerationStore(directory, journal)
+        plan = plan_from_json(record.plan, read_rolled_out(record, generations))
+        previous = _previous_conf(plan, generations)
     observed: dict[str, object] = {**directory_digests(directory)}
     inherited = inherited_overrides(plan, record.plan.get("overrides"), action)
     if action is RecoveryAction.CLEAN_UP:
@@ -90,8 +92,18 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     if action is RecoveryAction.FINISH:
         impact = finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
     else:
-        impact = rollback_impact(plan, nodes_to_restore(entries), ring, snapshots, is_unmanaged=is_unmanaged)
+        impact = rollback_impact(plan, nodes_to_restore(entries), previous, ring, snapshots, is_unmanaged=is_unmanaged)
     return RecoveryPlan(action, record.id, record.title, undo, impact, inherited, observed)
+
+
+def _previous_conf(plan: Plan, generations: GenerationStore) -> bytes | None:
+    """Return the corosync.conf that a rollback restores, or None if no generation has it."""
+    digests = generations.digests()
+    numbers = [digests[node.conf_sha256_before] for node in plan.nodes if node.conf_sha256_before in digests]
+    try:
+        return generations.read_conf(numbers[0]) if numbers else None
+    except CorotuiError:
+        return None
 
 
 def _recovery_action(journal: Journal, record: RunRecord, *, undo: bool) -> RecoveryAction:

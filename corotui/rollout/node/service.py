@@ -15,12 +15,12 @@ from corotui.conf.constants import CONF_DIR
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
 from corotui.ring import tools
-from corotui.ring.pacemaker_query import STATUS
 from corotui.ring.pacemaker_xml import parse_status
 from corotui.rollout.model import STARTS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
+from corotui.stack import query as stack_query
 
 STOP_LIMIT = 1800.0
 """The timeout for stopping Pacemaker, in seconds. pacemaker.service waits 30 minutes for resources to stop."""
@@ -43,12 +43,7 @@ REENABLE_PACEMAKER = (
 
 PACEMAKER_SECTIONS = f"""\
 if {_DISABLED_BY_COROTUI}; then section pacemaker-disabled true; fi
-{STATUS}\
-if [ -n "$pacemaker_pids" ]; then
-  section pacemaker-name limit 5 crm_node -n
-  section pacemaker-status pacemaker_status
-fi
-"""
+{stack_query.SECTIONS}"""
 """Shell code that prints the output sections that `parse_pacemaker` needs besides `service` and `processes`."""
 
 _STOP_PACEMAKER = RemoteScript(

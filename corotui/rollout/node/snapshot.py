@@ -23,6 +23,8 @@ from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.file_scripts import FileOwner
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, describe_limits, text_of
 from corotui.ssh.shell import Shell
+from corotui.stack.model import NO_NODE_STACK, NodeStack
+from corotui.stack.query import parse_stack
 
 SCRIPT = FramedScript(
     file_scripts.PREAMBLE
@@ -102,6 +104,8 @@ class NodeSnapshot:
     started: int | None = None
     """When the daemon started, in Unix seconds; None if no daemon runs, or if the time is unknown."""
     pacemaker: PacemakerState = field(default_factory=PacemakerState)
+    stack: NodeStack = NO_NODE_STACK
+    """The software above corosync."""
     cmap: Mapping[str, str] = field(default_factory=dict)
     """The running daemon's cmap.
 
@@ -200,6 +204,7 @@ def parse_snapshot(node: str, sections: Mapping[str, OutputSection]) -> NodeSnap
         running=len(running),
         started=max((process.started or 0 for process in running), default=0) or None,
         pacemaker=parse_pacemaker(sections),
+        stack=parse_stack(sections),
         cmap=tools.parse_map(text("cmap")) or tools.parse_objects(text("objects")),
         device_votes=(quorum.device_votes or 0) if quorum is not None else 0,
         missing_directories=tuple(dict.fromkeys(line for line in lines_of(text("missing")) if line)),

@@ -7,8 +7,6 @@ from dataclasses import replace
 from math import ceil
 
 from corotui.conf.effects import ConfEffects
-from corotui.facts.gather import PROXMOX_HA
-from corotui.facts.model import NodeFacts
 from corotui.ring.membership import StopForecast, forecast_stop
 from corotui.ring.model import Ring
 from corotui.rollout.impact import (
@@ -24,7 +22,8 @@ from corotui.rollout.impact import (
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.inputs import PlanInputs
-from corotui.rollout.plan.votes import running_votes, votes_in_file
+from corotui.rollout.plan.resets import plan_context, with_resets
+from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with, votes_in_file
 
 _RESTART_SECONDS = 1.0
 """Seconds that a restarted corosync needs on a small machine before it starts to look for its peers."""
@@ -63,23 +62,13 @@ def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: 
         started=started,
         restarted=restarted,
         stopped=stopped,
-        reset=reset_nodes(inputs.facts, inputs.in_ring, quorum, stops_member=stops_member),
         resources=resource_impacts(inputs.pacemaker, touched, plan.order, is_unmanaged=bool(plan.kept_resources)),
         duration=restart_time(inputs.target_effects).times(restarts) if restarts else None,
         rollback=rollback,
     )
+    impact = with_resets(impact, plan_context(plan, inputs))
     keeps_quorum = stops_member and quorum.effect in (QuorumEffect.KEPT, QuorumEffect.NOT_COUNTED)
     return replace(plan, impact=impact, keeps_quorum=keeps_quorum, may_lose_quorum=quorum.is_lost)
-
-
-def reset_nodes(
-    facts: Mapping[str, NodeFacts], members: Collection[str], quorum: QuorumImpact, *, stops_member: bool
-) -> tuple[str, ...]:
-    """Return the nodes that a watchdog may reset: pve-ha-lrm stops feeding the watchdog while there is no quorum."""
-    prolongs_outage = stops_member and quorum.effect is QuorumEffect.ABSENT
-    if not quorum.is_lost and not prolongs_outage:
-        return ()
-    return tuple(name for name in members if name in facts and PROXMOX_HA in facts[name].managers)
 
 
 def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> tuple[str, ...]:
@@ -154,31 +143,6 @@ def _with_votes(forecast: StopForecast, added: int) -> StopForecast:
         return forecast
     left = forecast.votes_left + added
     return replace(forecast, keeps_quorum=left >= forecast.quorum, votes_left=left, votes=forecast.votes + added)
-
-
-def is_quorate_now(inputs: PlanInputs) -> bool:
-    """True if the running cluster has quorum.
-
-    The state that the daemons report takes precedence, because corosync.conf does not show the effect of
-    last_man_standing, a tie breaker or expected votes that were set manually.
-    """
-    if inputs.ring is not None:
-        return inputs.ring.quorate
-    votes = running_votes(inputs)
-    return votes is None or votes.has_quorum
-
-
-def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again: bool) -> bool:
-    """True if these nodes have quorum under the new corosync.conf.
-
-    `forms_again` is True if no quorate member stays up, in which case wait_for_all applies (votequorum(5)).
-    """
-    votes = votes_in_file(inputs, present)
-    if votes is None or not present:
-        return bool(present)
-    effects = inputs.target_effects
-    waits = forms_again and effects.wait_for_all and len(present) < effects.nodes
-    return votes.has_quorum and not waits
 
 
 def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> QuorumImpact:

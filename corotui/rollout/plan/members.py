@@ -30,6 +30,7 @@ from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.proxmox_refusals import absent_warnings
 from corotui.rollout.plan.refusals import belongs_to_cluster
 from corotui.rollout.plan.report import quorum_risk
+from corotui.rollout.plan.resets import ChangeContext, plan_context, with_resets
 from corotui.rollout.plan.votes import Votes, running_votes, votes_in_file
 from corotui.ssh.fanout import NodeResults
 
@@ -66,6 +67,8 @@ class MemberPlanner:
             removed=(*changes.leaving_names, *changes.dead),
             resources=(*leaving_resources, *plan.impact.resources),
         )
+        if changes.leaving or changes.dead:
+            impact = with_resets(impact, self._context(plan))
         report = plan.report
         if changes.leaving:
             first = PlanStep(
@@ -101,6 +104,17 @@ class MemberPlanner:
                 *absent_warnings(self.inputs, changes.absent),
                 *plan.warnings,
             ),
+        )
+
+    def _context(self, plan: Plan) -> ChangeContext:
+        """Return the context for predicting resets, including the nodes that are removed."""
+        context = plan_context(plan, self.inputs)
+        running = [node.name for node in self.changes.leaving if node.was_running]
+        return replace(
+            context,
+            snapshots={**context.snapshots, **{name: self.former.ok[name] for name in self.changes.leaving_names}},
+            members=(*context.members, *running),
+            removal_keeps_quorum=self._remaining is None or self._remaining.has_quorum or not context.was_quorate,
         )
 
     @cached_property

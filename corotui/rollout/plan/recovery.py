@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
 from corotui.rollout.approval import Fingerprint, gate_json
 from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
@@ -13,6 +14,7 @@ from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, 
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
+from corotui.rollout.plan.resets import ChangeContext, pacemaker_starts, with_resets
 
 
 class RecoveryAction(StrEnum):
@@ -76,6 +78,7 @@ def finishing_impact(
     return _impact(
         pending,
         plan.order,
+        plan.conf,
         ring,
         snapshots,
         removed=plan.members.leaving_names,
@@ -86,9 +89,15 @@ def finishing_impact(
 
 
 def rollback_impact(
-    plan: Plan, touched: Collection[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], *, is_unmanaged: bool
+    plan: Plan,
+    touched: Collection[str],
+    previous_conf: bytes | None,
+    ring: Ring,
+    snapshots: Mapping[str, NodeSnapshot],
+    *,
+    is_unmanaged: bool,
 ) -> Impact:
-    """Return the impact of rolling back corosync on the nodes in `touched`."""
+    """Return the impact of rolling back corosync on the nodes in `touched`, to `previous_conf` if that is known."""
     # A reload is reverted by another reload, which stops nothing.
     nodes = [
         plan.rollback_plan(node)
@@ -99,6 +108,7 @@ def rollback_impact(
     return _impact(
         nodes,
         StartOrder.ROLLING if is_rolling else StartOrder.TOGETHER,
+        previous_conf,
         ring,
         snapshots,
         removed=(),
@@ -126,6 +136,7 @@ def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: Reco
         checks.add(Override.QUORUM)
     if recorded is None and not plan.kept_resources:
         checks.add(Override.PACEMAKER)
+    checks.discard(Override.RESET)  # the recovery may reset other nodes than the change would have
     restarts_member = any(node.rejoins for node in plan.nodes)
     if action is RecoveryAction.ROLL_BACK and not restarts_member:
         # The rollback stops only nodes that the change started, so it gives up only a quorum that the change created.
@@ -136,6 +147,7 @@ def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: Reco
 def _impact(
     nodes: Sequence[NodePlan],
     order: StartOrder,
+    conf: bytes | None,
     ring: Ring,
     snapshots: Mapping[str, NodeSnapshot],
     *,
@@ -155,7 +167,7 @@ def _impact(
         groups = [(*stopped, *restarted)]
         joining = 0
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
-    return Impact(
+    impact = Impact(
         quorum=quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining),
         started=started,
         restarted=restarted,
@@ -164,3 +176,14 @@ def _impact(
         resources=resource_impacts(states, (*restarted, *stopped, *removed), order, is_unmanaged=is_unmanaged),
         rollback=rollback,
     )
+    context = ChangeContext(
+        snapshots,
+        tuple(name for name, snapshot in snapshots.items() if snapshot.running),
+        next((node.release for node in nodes if node.release), DEFAULT_RELEASE),
+        conf=conf,
+        order=order,
+        pacemaker_starts=pacemaker_starts(nodes),
+        uses_maintenance=is_unmanaged,
+    )
+    # Risks were accepted with the change, and must not keep it from being finished or rolled back.
+    return replace(with_resets(impact, context), risks=())

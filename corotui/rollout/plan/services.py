@@ -28,7 +28,6 @@ from corotui.rollout.model import (
 )
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import (
-    is_quorate_with,
     quorum_during_stops,
     restart_time,
     stop_groups,
@@ -49,6 +48,7 @@ from corotui.rollout.plan.report import (
     step_sentences,
 )
 from corotui.rollout.plan.situation import Situation, take_situation
+from corotui.rollout.plan.votes import is_quorate_with
 from corotui.ssh.fanout import Shells
 
 

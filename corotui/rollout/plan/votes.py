@@ -75,3 +75,28 @@ def running_votes(inputs: PlanInputs) -> Votes | None:
     votes = votes_in_file(inputs, {labels[number] for number in inputs.member_ids if number in labels}, conf)
     waits = all(snapshot.cmap.get("runtime.votequorum.wait_for_all_status") == "1" for snapshot in snapshots)
     return replace(votes, waits=waits) if votes is not None and votes.members else None
+
+
+def is_quorate_now(inputs: PlanInputs) -> bool:
+    """True if the running cluster has quorum.
+
+    The state that the daemons report takes precedence, because corosync.conf does not show the effect of
+    last_man_standing, a tie breaker or expected votes that were set manually.
+    """
+    if inputs.ring is not None:
+        return inputs.ring.quorate
+    votes = running_votes(inputs)
+    return votes is None or votes.has_quorum
+
+
+def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again: bool) -> bool:
+    """True if these nodes have quorum under the new corosync.conf.
+
+    `forms_again` is True if no quorate member stays up, in which case wait_for_all applies (votequorum(5)).
+    """
+    votes = votes_in_file(inputs, present)
+    if votes is None or not present:
+        return bool(present)
+    effects = inputs.target_effects
+    waits = forms_again and effects.wait_for_all and len(present) < effects.nodes
+    return votes.has_quorum and not waits

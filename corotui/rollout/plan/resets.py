@@ -1,0 +1,160 @@
+"""Adds to an impact how Pacemaker, SBD, DLM and Proxmox HA would react to the change. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from corotui.conf.version import Version
+from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect, Rollback
+from corotui.rollout.model import STARTS, NodePlan, Plan, StartOrder
+from corotui.rollout.node.snapshot import NodeSnapshot
+from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with
+from corotui.stack.model import Stack
+from corotui.stack.resets import Reset, predict_resets
+from corotui.stack.risks import transition_risks
+from corotui.stack.transition import Stop, Transition, corosync_settings
+
+_NO_QUORUM_BEFORE = (QuorumEffect.NOT_RUNNING, QuorumEffect.ABSENT, QuorumEffect.REGAINED, QuorumEffect.FORCED)
+_NO_QUORUM_AFTER = (QuorumEffect.LOST, QuorumEffect.ABSENT)
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeContext:
+    """What a prediction of resets needs besides the impact."""
+
+    snapshots: Mapping[str, NodeSnapshot]
+    """The state of all reachable nodes, including nodes that will be removed."""
+    members: tuple[str, ...]
+    """The nodes that run corosync now."""
+    release: Version
+    conf: bytes | None = None
+    """The corosync.conf that the nodes will run, or None if the change keeps their file."""
+    order: StartOrder = StartOrder.ROLLING
+    pacemaker_starts: tuple[str, ...] = ()
+    killed: tuple[str, ...] = ()
+    """The nodes on which corosync is killed rather than stopped."""
+    uses_maintenance: bool = False
+    was_quorate: bool | None = None
+    """Whether the cluster has quorum now, or None to derive that from the impact."""
+    is_quorate_after: bool | None = None
+    """Whether the cluster has quorum afterwards, or None to derive that from the impact."""
+    removal_keeps_quorum: bool | None = None
+    """Whether quorum holds while removed nodes stop, or None to derive that from the impact."""
+
+    @property
+    def current_conf(self) -> bytes | None:
+        """The corosync.conf of most members, or of most nodes if the cluster is not running."""
+        names = [name for name in self.members if name in self.snapshots] or list(self.snapshots)
+        confs = Counter(conf for name in names if (conf := self.snapshots[name].conf))
+        return confs.most_common(1)[0][0] if confs else None
+
+
+def stack_of(snapshots: Mapping[str, NodeSnapshot]) -> Stack:
+    """Return the stack of the nodes in these snapshots."""
+    return Stack({name: snapshot.stack for name, snapshot in snapshots.items()})
+
+
+def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
+    """Return the context of a rollout, a service change, a key rotation or an upgrade."""
+    was_quorate = bool(inputs.in_ring) and is_quorate_now(inputs)
+    present = [node.name for node in plan.nodes if node.was_in_ring or node.service_action in STARTS]
+    is_quorate_after = None
+    if not was_quorate and plan.service_change is None:
+        is_quorate_after = is_quorate_with(inputs, present, forms_again=True)
+    return ChangeContext(
+        inputs.snapshots,
+        inputs.in_ring,
+        inputs.target_release,
+        conf=plan.conf,
+        order=plan.order,
+        pacemaker_starts=pacemaker_starts(plan.nodes),
+        uses_maintenance=bool(plan.kept_resources),
+        was_quorate=was_quorate,
+        is_quorate_after=is_quorate_after,
+    )
+
+
+def pacemaker_starts(nodes: Sequence[NodePlan]) -> tuple[str, ...]:
+    """Return the nodes on which these plans start or restart Pacemaker."""
+    return tuple(node.name for node in nodes if node.pacemaker and node.service_action in STARTS)
+
+
+def with_resets(impact: Impact, context: ChangeContext) -> Impact:
+    """Return the impact with the resets and risks that follow from its stops, starts, quorum and settings."""
+    stack = stack_of(context.snapshots)
+    transition = _transition(impact, context)
+    resets = predict_resets(stack, transition)
+    reset_nodes = {reset.node for reset in resets}
+    involved = {*transition.members, *transition.present}
+    rollback_resets: tuple[Reset, ...] = ()
+    if impact.rollback is Rollback.AUTOMATIC:
+        rollback_resets = predict_resets(stack, _reverse(impact, transition))
+    return replace(
+        impact,
+        layers=stack.layers,
+        resets=resets,
+        resets_all=len(involved) > 1 and involved <= reset_nodes,
+        rollback_resets=tuple(reset for reset in rollback_resets if reset.node not in reset_nodes),
+        risks=transition_risks(stack, transition),
+    )
+
+
+def _transition(impact: Impact, context: ChangeContext) -> Transition:
+    members = context.members
+    current = context.current_conf
+    leaving = tuple(name for name in (*impact.stopped, *impact.removed) if name in members)
+    remaining = _without(members, leaving)
+    loses_quorum = impact.quorum.is_lost
+    stops = []
+    if leaving:
+        keeps_quorum = context.removal_keeps_quorum if impact.removed else None
+        stops.append(Stop(leaving, remaining, loses_quorum if keeps_quorum is None else not keeps_quorum))
+    # A running node outside the main partition counts as started, but its corosync is restarted too.
+    restarted = (*impact.restarted, *(name for name in impact.started if name in members))
+    groups = [(name,) for name in restarted] if context.order is StartOrder.ROLLING else [restarted]
+    for group in filter(None, groups):
+        is_clean = not any(name in context.killed for name in group)
+        stops.append(Stop(group, _without(remaining, group), loses_quorum, is_clean))
+    if loses_quorum and not any(stop.loses_quorum for stop in stops):
+        stops.append(Stop((), remaining, loses_quorum=True))
+    was_quorate = context.was_quorate
+    if was_quorate is None:
+        was_quorate = impact.quorum.effect not in _NO_QUORUM_BEFORE
+    is_quorate_after = context.is_quorate_after
+    if is_quorate_after is None:
+        is_quorate_after = impact.quorum.effect not in _NO_QUORUM_AFTER
+    is_unmanaged = any(resources.effect is ResourceEffect.UNMANAGED for resources in impact.resources)
+    return Transition(
+        members,
+        after=corosync_settings(context.conf or current or b"", context.release),
+        before=corosync_settings(current, context.release) if current else None,
+        stops=tuple(stops),
+        present=tuple(dict.fromkeys((*remaining, *impact.started))),
+        pacemaker_starts=context.pacemaker_starts,
+        was_quorate=was_quorate,
+        is_quorate_after=is_quorate_after,
+        uses_maintenance=context.uses_maintenance and is_unmanaged,
+    )
+
+
+def _reverse(impact: Impact, forward: Transition) -> Transition:
+    """Return the transition that rolls a change back: it stops the nodes that were started, with the old settings."""
+    joined = _without(impact.started, forward.members)
+    staying = _without(forward.present, joined)
+    loses_quorum = forward.is_quorate_after and not forward.was_quorate
+    return Transition(
+        forward.present,
+        after=forward.before or forward.after,
+        before=forward.after,
+        stops=(Stop(joined, staying, loses_quorum),) if joined else (),
+        present=forward.members,
+        was_quorate=forward.is_quorate_after,
+        is_quorate_after=forward.was_quorate,
+    )
+
+
+def _without(names: Sequence[str], removed: Collection[str]) -> tuple[str, ...]:
+    return tuple(name for name in names if name not in removed)

@@ -1,0 +1,58 @@
+# Prints the sections that describe the software above corosync. `section processes processes` must run first. A node
+# without that software starts no process here.
+
+# sbd_settings FILE: print the settings as sbd.service reads them, the state of the service, and the header of the first
+# readable disk. The file is not run as shell code. `sbd dump` only reads the disk.
+sbd_settings() {
+    echo "File=$1"
+    [ ! -f "$1" ] || grep -E '^[[:space:]]*(export[[:space:]]+)?SBD_[A-Z_]+=' "$1" | head -n 200
+    if [ -d /run/systemd/system ]; then
+        limit 5 systemctl show sbd -p ActiveState -p UnitFileState -p TimeoutStartUSec
+    fi
+    [ -z "$(daemon_pids sbd)" ] || echo Running=yes
+    [ -f "$1" ] || return 0
+    for disk in $(grep -E '^[[:space:]]*(export[[:space:]]+)?SBD_(DEVICE|OPTS)=' "$1" | grep -oE "/dev/[^;\"' ]+"); do
+        [ ! -b "$disk" ] || ! limit 3 sbd -d "$disk" dump || break
+    done
+}
+
+dlm_state() {
+    for lockspace in /sys/kernel/dlm/*; do [ ! -d "$lockspace" ] || echo "Lockspace=${lockspace##*/}"; done
+    [ -z "$(daemon_pids dlm_controld)" ] || echo Running=yes
+    [ ! -d /run/systemd/system ] || limit 5 systemctl show dlm -p ActiveState -p UnitFileState
+    [ ! -f /etc/dlm/dlm.conf ] || grep -E '^[[:space:]]*protocol[[:space:]]*=' /etc/dlm/dlm.conf
+    return 0
+}
+
+# reduced_cib: print the parts of Pacemaker's configuration that concern fencing. The parameters of resources hold
+# passwords, so only listed elements and options leave the node. A stopped Pacemaker keeps its configuration on disk.
+reduced_cib() {
+    if [ -n "$pacemaker_pids" ] && limit 10 cibadmin -Q; then
+        true
+    else
+        cat /var/lib/pacemaker/cib/cib.xml
+    fi | awk -v RS='<' '
+        /^\/?(cib|crm_config|node|primitive|template|clone|master|group|bundle)[ \t\n\/>]/ { printf "<%s", $0 }
+        /^\/?(rsc_ticket|resource_ref|fencing-level|node_state|ticket_state)[ \t\n\/>]/ { printf "<%s", $0 }
+        /^nvpair.*[ \t\n]name="(stonith-|fencing-|pcmk_|startup-fencing"|no-quorum-policy"|have-watchdog")/ ||
+        /^nvpair.*[ \t\n]name="(priority-fencing-delay|target-role|remote-node)"/ {
+            sub(/\/?>[ \t\r\n]*$/, "")
+            print "<" $0 "/>"
+        }'
+}
+
+if [ -e /etc/sysconfig/sbd ]; then
+    section sbd sbd_settings /etc/sysconfig/sbd
+elif [ -e /etc/default/sbd ] || [ -e /usr/sbin/sbd ]; then
+    section sbd sbd_settings /etc/default/sbd
+fi
+if [ -d /sys/kernel/dlm ] || [ -e /usr/sbin/dlm_controld ] || [ -e /etc/dlm/dlm.conf ]; then
+    section dlm dlm_state
+fi
+if [ -n "$pacemaker_pids" ]; then
+    section pacemaker-name limit 5 crm_node -n
+    section pacemaker-status pacemaker_status
+fi
+if [ -n "$pacemaker_pids" ] || [ -e /var/lib/pacemaker/cib/cib.xml ]; then
+    section cib reduced_cib
+fi
