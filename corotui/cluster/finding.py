@@ -106,6 +106,10 @@ class Remedy:
     """A step that runs before `commands`, such as copying a file between nodes."""
     starts_corosync: bool = False
     """True if the commands start corosync, or restart it if it is running."""
+    kills_corosync: bool = False
+    """True if the commands kill a running corosync without stopping Pacemaker and SBD first."""
+    reloads: bool = False
+    """True if the commands make all members read their corosync.conf again."""
 
     @property
     def is_automatic(self) -> bool:

@@ -149,10 +149,7 @@ async def plan_install(console: Session, title: str) -> PlanDialog[FixPlan] | No
 
 
 def _reloads(findings: Sequence[Finding]) -> bool:
-    # Imported here because the console's first screen does not need the node scripts.
-    from corotui.rollout.node.service import RELOAD
-
-    return any(RELOAD in remedy.commands for finding in findings for remedy in finding.chosen_remedies)
+    return any(remedy.reloads for finding in findings for remedy in finding.chosen_remedies)
 
 
 async def fix(

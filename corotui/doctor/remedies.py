@@ -32,7 +32,7 @@ _KILL = (
 
 def reload_remedy(title: str, node: str) -> Remedy:
     """Return a remedy that reloads the configuration on all members by running a command on `node`."""
-    return Remedy(title, node, (RELOAD,), consequence=_RELOAD_IMPACT, verify=WAIT_FOR_QUORUM)
+    return Remedy(title, node, (RELOAD,), consequence=_RELOAD_IMPACT, verify=WAIT_FOR_QUORUM, reloads=True)
 
 
 def start(
@@ -67,6 +67,7 @@ def start(
         verify=f"{WAIT_FOR_QUORUM}; {WAIT_FOR_PACEMAKER}" if _starts_pacemaker(node) else WAIT_FOR_QUORUM,
         action=action,
         starts_corosync=True,
+        kills_corosync=bool(node.processes) and node.view.hung,
     )
 
 
@@ -144,15 +145,12 @@ def with_related_fixes(chosen: Sequence[Finding], findings: Sequence[Finding]) -
         if finding.node in nodes and finding.severity is Severity.ERROR and finding.certain and finding not in chosen
     ]
     needed = [finding for finding in others if any(remedy.action != RollOut() for remedy in finding.chosen_remedies)]
-    return tuple(
-        sorted(
-            (*chosen, *needed), key=lambda finding: any(_starts_corosync(remedy) for remedy in finding.chosen_remedies)
-        )
-    )
+    ordered = sorted((*chosen, *needed), key=lambda finding: any(map(_waits_for_quorum, finding.chosen_remedies)))
+    return tuple(ordered)
 
 
-def _starts_corosync(remedy: Remedy) -> bool:
-    return remedy.verify.startswith(WAIT_FOR_QUORUM)
+def _waits_for_quorum(remedy: Remedy) -> bool:
+    return remedy.starts_corosync or remedy.reloads
 
 
 def copy_conf(context: DiagnosisContext, node: NodeEvidence) -> tuple[CopyConf, str] | None:

@@ -29,16 +29,20 @@ def parse_stack(sections: Mapping[str, OutputSection]) -> NodeStack:
     text = partial(text_of, sections)
     sbd = parse_sbd(text("sbd")) if "sbd" in sections else None
     dlm = parse_dlm(text("dlm"))
+    cib = parse_cib(text("cib"))
+    unreadable = [name for name in ("sbd", "dlm") if name in sections and not sections[name].is_complete]
+    if cib is None and "cib" in sections and not sections["cib"].is_complete:
+        unreadable.append("cib")
     return NodeStack(
         runs_pacemaker=bool(daemons.processes(text("processes"), "pacemakerd")),
         pacemaker_name=text("pacemaker-name").strip(),
         status=parse_status(text("pacemaker-status"), time.time()),
-        cib=parse_cib(text("cib")),
+        cib=cib,
         sbd=sbd if sbd and sbd.is_in_use else None,
         unused_sbd=sbd if sbd and sbd.settings and not sbd.is_in_use else None,
         dlm=dlm if dlm.is_in_use else None,
         proxmox=proxmox.parse_proxmox(sections),
-        unreadable=tuple(name for name in ("sbd", "dlm", "cib") if name in sections and not sections[name].is_complete),
+        unreadable=tuple(unreadable),
     )
 
 

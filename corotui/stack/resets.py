@@ -170,6 +170,8 @@ def unclean_nodes(stack: Stack, transition: Transition) -> tuple[str, ...]:
     if not transition.is_quorate_after and cib.no_quorum_policy != "ignore":
         return ()
     known = {**(transition.before.node_ids if transition.before else {}), **transition.after.node_ids}
+    if len(set(known.values())) <= len(transition.present):
+        return ()  # No node is absent, even if the nodelist uses other names.
     stopped_cleanly = {name for stop in transition.stops if stop.is_clean for name in stop.nodes}
     absent = [name for name in known if name not in transition.present]
     if not _keeps_pacemaker(stack, transition):

@@ -27,7 +27,7 @@ dlm_state() {
 # reduced_cib: print the parts of Pacemaker's configuration that concern fencing. The parameters of resources hold
 # passwords, so only listed elements and options leave the node. A stopped Pacemaker keeps its configuration on disk.
 reduced_cib() {
-    if [ -n "$pacemaker_pids" ] && limit 10 cibadmin -Q; then
+    if [ -n "$pacemaker_pids" ] && limit 5 cibadmin -Q; then
         true
     else
         cat /var/lib/pacemaker/cib/cib.xml
@@ -49,10 +49,10 @@ fi
 if [ -d /sys/kernel/dlm ] || [ -e /usr/sbin/dlm_controld ] || [ -e /etc/dlm/dlm.conf ]; then
     section dlm dlm_state
 fi
+if [ -n "$pacemaker_pids" ] || [ -e /var/lib/pacemaker/cib/cib.xml ]; then
+    section cib reduced_cib
+fi
 if [ -n "$pacemaker_pids" ]; then
     section pacemaker-name limit 5 crm_node -n
     section pacemaker-status pacemaker_status
-fi
-if [ -n "$pacemaker_pids" ] || [ -e /var/lib/pacemaker/cib/cib.xml ]; then
-    section cib reduced_cib
 fi

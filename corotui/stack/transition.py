@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
-from corotui.conf.document import numbered_nodes, parse
+from corotui.conf.document import numbered_nodes, parse, running_nodes
 from corotui.conf.effects import compute_effects, compute_quorum
 from corotui.conf.version import Version
+from corotui.ring.tools import parse_int
 
 _DEFAULT_SYNC_TIMEOUT_MS = 30_000  # corosync-qdevice(8)
 
@@ -39,23 +40,37 @@ def corosync_settings(conf: bytes, release: Version) -> CorosyncSettings:
     cmap = document.cmap(release)
     effects = compute_effects(document, release=release)
     quorum = compute_quorum(cmap, release, effects.nodes)
-    sync_timeout = None
-    if cmap.text("quorum.device.model"):
-        entry = cmap.entries.get("quorum.device.sync_timeout")
-        is_number = entry is not None and str(entry.value).isdecimal()
-        sync_timeout = int(entry.value) if entry is not None and is_number else _DEFAULT_SYNC_TIMEOUT_MS
     return CorosyncSettings(
         node_ids={node.label: number for number, node in numbered_nodes(document).items()},
         node_votes=sum(quorum.node_votes) if quorum else 0,
         # sbd reads the option itself, so it does not matter whether votequorum ignores it (sbd-cluster.c).
         two_node=bool(cmap.number("quorum.two_node")),
         auto_tie_breaker=quorum is not None and quorum.auto_tie_breaker,
-        sync_timeout_ms=sync_timeout,
+        sync_timeout_ms=_sync_timeout({key: str(entry.value) for key, entry in cmap.entries.items()}),
         failure_ms=effects.dead_node_ms,
         links=len(effects.links),
         cluster_name=cmap.text("totem.cluster_name") or "",
         rrp_mode=cmap.text("totem.rrp_mode") or "",
     )
+
+
+def with_running_values(settings: CorosyncSettings, cmap: Mapping[str, str]) -> CorosyncSettings:
+    """Return the settings with the values that a running daemon has loaded. An incomplete cmap changes nothing."""
+    if "quorum.provider" not in cmap:
+        return settings
+    return replace(
+        settings,
+        two_node=bool(parse_int(cmap.get("quorum.two_node"))),
+        auto_tie_breaker=bool(parse_int(cmap.get("quorum.auto_tie_breaker"))),
+        sync_timeout_ms=_sync_timeout(cmap),
+        links=max((len(node.addresses) for node in running_nodes(cmap, ())), default=settings.links),
+    )
+
+
+def _sync_timeout(values: Mapping[str, str]) -> int | None:
+    if not values.get("quorum.device.model"):
+        return None
+    return parse_int(values.get("quorum.device.sync_timeout")) or _DEFAULT_SYNC_TIMEOUT_MS
 
 
 @dataclass(frozen=True, slots=True)

@@ -147,8 +147,11 @@ def node_remedies(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     return tuple(remedy for remedy in runnable_remedies(findings) if remedy.action != RollOut())
 
 
-def restart_impact(names: Sequence[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], release: Version) -> Impact:
-    """Return the impact of remedies that start or restart corosync on these nodes, one at a time."""
+def remedy_impact(
+    remedies: Sequence[Remedy], ring: Ring, snapshots: Mapping[str, NodeSnapshot], release: Version
+) -> Impact:
+    """Return the impact of remedies that reload corosync, or start or restart it on one node at a time."""
+    names = list(dict.fromkeys(remedy.node for remedy in remedies if remedy.node and remedy.starts_corosync))
     restarted = tuple(name for name in names if name in ring.members)
     started = tuple(name for name in names if name not in ring.members)
     majority = len(ring.nodes) // 2 + 1
@@ -168,6 +171,7 @@ def restart_impact(names: Sequence[str], ring: Ring, snapshots: Mapping[str, Nod
         tuple(name for name, snapshot in snapshots.items() if snapshot.running),
         release,
         pacemaker_starts=tuple(name for name in names if name in states and states[name].follows),
+        killed=tuple(remedy.node for remedy in remedies if remedy.node and remedy.kills_corosync),
     )
     return with_resets(impact, context)
 

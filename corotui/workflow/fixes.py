@@ -18,7 +18,6 @@ from corotui.rollout.approval import Approved, verify
 from corotui.rollout.directory_files import directory_digests, raise_if_directory_changed
 from corotui.rollout.impact import NO_IMPACT
 from corotui.rollout.model import Outcome, Plan, RolloutStatus
-from corotui.rollout.node.service import RELOAD
 from corotui.rollout.node.snapshot import take_snapshot
 from corotui.ssh.fanout import on_nodes
 from corotui.ssh.lock import ClusterLock
@@ -29,7 +28,7 @@ from corotui.workflow.fix_plan import (
     FixPlan,
     installation_plan,
     node_remedies,
-    restart_impact,
+    remedy_impact,
     runnable_remedies,
 )
 from corotui.workflow.local_state import LocalState
@@ -107,12 +106,12 @@ class Fixes(Operations):
                 observed[f"the files and services of {name}"] = (snapshot.sums, snapshot.running)
 
             impact = NO_IMPACT
-            restarts = list(dict.fromkeys(self._node_of(remedy) for remedy in remedies if remedy.starts_corosync))
-            if restarts:
+            if any(remedy.starts_corosync or remedy.reloads for remedy in remedies):
                 all_shells = await self.shells.opening()
                 ring = await ring_query.query_ring(all_shells, self.expected_ring)
                 everywhere = (await on_nodes(all_shells, partial(take_snapshot, key_path=key_path))).ok
-                impact = restart_impact(restarts, ring, everywhere, self.release)
+                located = [replace(remedy, node=self._node_of(remedy)) for remedy in remedies]
+                impact = remedy_impact(located, ring, everywhere, self.release)
 
             summary = [f"Fix on {self._node_of(remedy)}: {remedy.title}." for remedy in remedies]
             rollout = None
@@ -208,7 +207,7 @@ class Fixes(Operations):
 
     def _affected_nodes(self, remedies: Sequence[Remedy]) -> list[str]:
         """Return the nodes that the remedies change. A reload makes every member reread its corosync.conf."""
-        if any(RELOAD in remedy.commands for remedy in remedies):
+        if any(remedy.reloads for remedy in remedies):
             return list(self.state.node_names)
         return [self._node_of(remedy) for remedy in remedies]
 

@@ -467,5 +467,5 @@ def pings_outdated(context: DiagnosisContext) -> Iterator[Finding]:
                     f"the ping timers do not match the token timeout of {token} ms", first.name, "corosync-cmapctl"
                 ),
             ),
-            remedies=(Remedy(title, first.name, (RELOAD,), consequence=impact),),
+            remedies=(Remedy(title, first.name, (RELOAD,), consequence=impact, reloads=True),),
         )

@@ -6,7 +6,10 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from corotui.cluster.model import Node
 from corotui.conf.version import Version
+from corotui.ring import tools
+from corotui.ring.expected import names_from_conf
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect, Rollback
 from corotui.rollout.model import STARTS, NodePlan, Plan, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
@@ -15,7 +18,7 @@ from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with
 from corotui.stack.model import Stack
 from corotui.stack.resets import Reset, predict_resets
 from corotui.stack.risks import transition_risks
-from corotui.stack.transition import Stop, Transition, corosync_settings
+from corotui.stack.transition import CorosyncSettings, Stop, Transition, corosync_settings, with_running_values
 
 _NO_QUORUM_BEFORE = (QuorumEffect.NOT_RUNNING, QuorumEffect.ABSENT, QuorumEffect.REGAINED, QuorumEffect.FORCED)
 _NO_QUORUM_AFTER = (QuorumEffect.LOST, QuorumEffect.ABSENT)
@@ -43,13 +46,16 @@ class ChangeContext:
     """Whether the cluster has quorum afterwards, or None to derive that from the impact."""
     removal_keeps_quorum: bool | None = None
     """Whether quorum holds while removed nodes stop, or None to derive that from the impact."""
+    nodes: Sequence[Node] = ()
+    """The nodes in cluster.toml, which give names to nodelist entries that have only addresses."""
 
     @property
-    def current_conf(self) -> bytes | None:
-        """The corosync.conf of most members, or of most nodes if the cluster is not running."""
+    def typical_snapshot(self) -> NodeSnapshot | None:
+        """The snapshot of a member that has the most common corosync.conf, or of any such node without members."""
         names = [name for name in self.members if name in self.snapshots] or list(self.snapshots)
-        confs = Counter(conf for name in names if (conf := self.snapshots[name].conf))
-        return confs.most_common(1)[0][0] if confs else None
+        snapshots = [self.snapshots[name] for name in names if self.snapshots[name].conf]
+        counts = Counter(snapshot.conf for snapshot in snapshots)
+        return max(snapshots, key=lambda snapshot: counts[snapshot.conf], default=None)
 
 
 def stack_of(snapshots: Mapping[str, NodeSnapshot]) -> Stack:
@@ -69,6 +75,7 @@ def plan_context(plan: Plan, inputs: PlanInputs) -> ChangeContext:
         inputs.in_ring,
         inputs.target_release,
         conf=plan.conf,
+        nodes=inputs.cluster.nodes,
         order=plan.order,
         pacemaker_starts=pacemaker_starts(plan.nodes),
         uses_maintenance=bool(plan.kept_resources),
@@ -104,7 +111,12 @@ def with_resets(impact: Impact, context: ChangeContext) -> Impact:
 
 def _transition(impact: Impact, context: ChangeContext) -> Transition:
     members = context.members
-    current = context.current_conf
+    typical = context.typical_snapshot
+    before = None
+    if typical is not None:
+        # The file may have been edited since the daemons read it.
+        before = with_running_values(_settings(typical.conf, context), typical.cmap)
+    conf = context.conf or (typical.conf if typical else None)
     leaving = tuple(name for name in (*impact.stopped, *impact.removed) if name in members)
     remaining = _without(members, leaving)
     loses_quorum = impact.quorum.is_lost
@@ -129,8 +141,8 @@ def _transition(impact: Impact, context: ChangeContext) -> Transition:
     is_unmanaged = any(resources.effect is ResourceEffect.UNMANAGED for resources in impact.resources)
     return Transition(
         members,
-        after=corosync_settings(context.conf or current or b"", context.release),
-        before=corosync_settings(current, context.release) if current else None,
+        after=_settings(conf, context),
+        before=before,
         stops=tuple(stops),
         present=tuple(dict.fromkeys((*remaining, *impact.started))),
         pacemaker_starts=context.pacemaker_starts,
@@ -138,6 +150,17 @@ def _transition(impact: Impact, context: ChangeContext) -> Transition:
         is_quorate_after=is_quorate_after,
         uses_maintenance=context.uses_maintenance and is_unmanaged,
     )
+
+
+def _settings(conf: bytes | None, context: ChangeContext) -> CorosyncSettings:
+    """Return the settings of a file, with each node named as in cluster.toml."""
+    settings = corosync_settings(conf or b"", context.release)
+    names = names_from_conf(conf, context.nodes)
+    for name, snapshot in context.snapshots.items():
+        node_id = tools.local_node_id(snapshot.cmap)
+        if node_id is not None and name not in settings.node_ids:
+            names[node_id] = name
+    return replace(settings, node_ids={names.get(number, label): number for label, number in settings.node_ids.items()})
 
 
 def _reverse(impact: Impact, forward: Transition) -> Transition:

@@ -159,6 +159,13 @@ class Machine(FakeShell):
         for top in (
             "/etc/corosync",
             "/etc/pve",
+            "/etc/default",
+            "/etc/sysconfig",
+            "/etc/dlm",
+            "/sys/kernel/dlm",
+            "/usr/sbin/sbd",
+            "/usr/sbin/dlm_controld",
+            "/var/lib/pacemaker",
             "/var/lib/corosync",
             "/var/log",
             "/run/systemd/system",
