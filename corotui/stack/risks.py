@@ -87,8 +87,7 @@ def _device_risks(stack: Stack, settings: CorosyncSettings) -> Iterator[Risk]:
 
 def _raise_watchdog(sbd: Sbd, seconds: int) -> str:
     if sbd.is_diskless:
-        change = f"Set SBD_WATCHDOG_TIMEOUT={seconds} in {sbd.path} on all nodes"
-        change += f" and stonith-watchdog-timeout to {2 * seconds}"
+        change = f"Set stonith-watchdog-timeout to {2 * seconds} and SBD_WATCHDOG_TIMEOUT={seconds} in {sbd.path}"
     else:
         change = f"Create the SBD disks again with `sbd -d DISK -1 {seconds} -4 {2 * seconds} create`"
     return f"{change}, then run `corotui restart --together`."

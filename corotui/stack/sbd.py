@@ -25,7 +25,10 @@ class Sbd:
     """True if sbd.service starts together with corosync."""
     disks: tuple[str, ...] = ()
     watchdog_timeout: int = DEFAULT_WATCHDOG_TIMEOUT
-    """How long a node may be unhealthy before it is reset. The header of a disk overrides the settings file."""
+    """How long a node may be unhealthy before it is reset. The header of a disk overrides the settings file.
+
+    If the file was edited after sbd started, this is the shorter of the old and the new value.
+    """
     msgwait: int | None = None
     """How long a fence message on a disk may take to be read, or None without a readable disk."""
     watchdog_device: str = "/dev/watchdog"
@@ -65,9 +68,12 @@ def parse_sbd(text: str) -> Sbd:
     listed = re.split(r"[;\s]+", values.get("SBD_DEVICE", ""))
     disks = tuple(dict.fromkeys(filter(None, (*listed, *_DISK_OPTION.findall(options)))))
     header = {name: int(seconds) for name, seconds in _HEADER_TIMEOUT.findall(text)}
+    watchdog_device = values.get("SBD_WATCHDOG_DEV") or "/dev/watchdog"
     timeout = header.get("watchdog") or _configured_timeout(values)
+    if "Edited" in values and not disks:
+        timeout = min(timeout, _kernel_timeout(values, watchdog_device))
     msgwait = header.get("msgwait")
-    # Each -P on the command line toggles the setting (sbd-inquisitor.c, main), unless the variable is set.
+    # Giving -P twice switches the check off (sbd(8)).
     watches_by_default = options.split().count("-P") != 2
     return Sbd(
         is_active=is_unit_active(values) or "Running" in values,
@@ -75,7 +81,7 @@ def parse_sbd(text: str) -> Sbd:
         disks=disks,
         watchdog_timeout=timeout,
         msgwait=msgwait,
-        watchdog_device=values.get("SBD_WATCHDOG_DEV") or "/dev/watchdog",
+        watchdog_device=watchdog_device,
         watches_pacemaker=parse_boolean(values.get("SBD_PACEMAKER"), default=watches_by_default),
         is_strict="-z" in options.split(),
         start_delay=_start_delay(values.get("SBD_DELAY_START", ""), msgwait or 2 * timeout),
@@ -89,6 +95,12 @@ def _configured_timeout(values: Mapping[str, str]) -> int:
     option = re.search(r"(?:^|\s)-1\s*(\d{1,6})", values.get("SBD_OPTS", ""), re.ASCII)
     seconds = parse_seconds(option[1] if option else values.get("SBD_WATCHDOG_TIMEOUT"))
     return int(seconds) if seconds and seconds >= 1 else DEFAULT_WATCHDOG_TIMEOUT
+
+
+def _kernel_timeout(values: Mapping[str, str], device: str) -> int:
+    """Return the timeout of a watchdog device, or sbd's default if the kernel does not report it."""
+    name = "watchdog0" if device == "/dev/watchdog" else device.rpartition("/")[2]
+    return max(int(parse_seconds(values.get(name)) or DEFAULT_WATCHDOG_TIMEOUT), 1)
 
 
 def _start_delay(setting: str, automatic: int) -> int:

@@ -10,6 +10,13 @@ sbd_settings() {
         limit 5 systemctl show sbd -p ActiveState -p UnitFileState -p TimeoutStartUSec
     fi
     [ -z "$(daemon_pids sbd)" ] || echo Running=yes
+    # sbd reads the file only when it starts. After an edit, only the kernel knows the timeout that is in effect.
+    if [ -e /run/sbd.pid ] && [ "$1" -nt /run/sbd.pid ]; then
+        echo Edited=yes
+        for watchdog in /sys/class/watchdog/*; do
+            [ ! -r "$watchdog/timeout" ] || echo "${watchdog##*/}=$(cat "$watchdog/timeout")"
+        done
+    fi
     [ -f "$1" ] || return 0
     for disk in $(grep -E '^[[:space:]]*(export[[:space:]]+)?SBD_(DEVICE|OPTS)=' "$1" | grep -oE "/dev/[^;\"' ]+"); do
         [ ! -b "$disk" ] || ! limit 3 sbd -d "$disk" dump || break

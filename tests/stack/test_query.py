@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -83,6 +85,17 @@ async def test_sbd_is_in_use_if_its_service_is_active_or_enabled(machine, path, 
     assert (sbd.is_diskless, sbd.watchdog_timeout) == (True, 15)
     assert (stack.sbd is not None) is is_used
     assert not (machine.root / "ran").exists()
+
+
+@pytest.mark.parametrize(("kernel", "started", "expected"), [("15", 1, 15), (None, 1, 5), ("15", 1 << 32, 35)])
+async def test_longer_timeout_counts_only_after_sbd_has_restarted(machine, kernel, started, expected):
+    put(machine, "etc/default/sbd", "SBD_WATCHDOG_TIMEOUT=35\n")
+    put(machine, "run/sbd.pid")
+    os.utime(machine.root / "run/sbd.pid", (started, started))
+    if kernel:
+        put(machine, "sys/class/watchdog/watchdog0/timeout", kernel)
+    machine.install("systemctl", "echo ActiveState=active")
+    assert (await fetch_node_stack(machine)).sbd.watchdog_timeout == expected
 
 
 async def test_lockspaces_are_found_without_pacemaker(machine):

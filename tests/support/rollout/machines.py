@@ -163,6 +163,8 @@ class Machine(FakeShell):
             "/etc/sysconfig",
             "/etc/dlm",
             "/sys/kernel/dlm",
+            "/sys/class/watchdog",
+            "/run/sbd.pid",
             "/usr/sbin/sbd",
             "/usr/sbin/dlm_controld",
             "/var/lib/pacemaker",
