@@ -52,6 +52,7 @@ def _interface(link: re.Match[str]) -> Interface:
     parent = "" if kind == "veth" or re.fullmatch(r"if\d+|NONE", parent) else parent
     # Tunnels and loopback have no state of their own.
     up = _UP_STATES.get(values.get("state", ""), {"UP", "LOWER_UP"} <= {*flags})
+    bond_mode = details.get("mode", "") if kind == "bond" else ""
     return Interface(
         link["name"],
         mac=mac_address(values.get("link/ether", "")),
@@ -67,6 +68,8 @@ def _interface(link: re.Match[str]) -> Interface:
         source=_ip(details.get("local", "")) if kind else None,
         device=(values | details).get("parentdev", ""),
         switch=(values | details).get("switchid", ""),
+        bond_mode=bond_mode,
+        lacp_rate=details.get("lacp_rate", "") if bond_mode == "802.3ad" else "",
     )
 
 

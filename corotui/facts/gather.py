@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import hashlib
 import re
 import time
@@ -15,6 +16,7 @@ from corotui.facts import addresses, daemons, machine
 from corotui.facts.cloud import parse_cloud
 from corotui.facts.daemons import DaemonProcess
 from corotui.facts.model import Corosync, NodeFacts
+from corotui.facts.pmxcfs import parse_pmxcfs
 from corotui.ssh.fanout import NodeResults, Shells, on_nodes
 from corotui.ssh.local import LocalShell
 from corotui.ssh.remote_script import FramedScript, describe_limits, read_script
@@ -86,6 +88,8 @@ def parse_facts(
         commands=programs,
         packages=_packages(text("packages")),
         managers=tuple(dict.fromkeys(name for name in text("managers").split() if name in MANAGERS)),
+        pmxcfs=parse_pmxcfs(text("pmxcfs")),
+        proxmox_conf=_shared_conf(text("shared-conf")),
         selinux=text("selinux").strip(),
         directories=directories,
         left_out=left_out,
@@ -114,6 +118,15 @@ def _corosync(
         features=machine.corosync_features(texts.get("version", "")),
         sample=_is_sample(conf, texts.get("sample", "")),
     )
+
+
+def _shared_conf(encoded: str) -> str | None:
+    """Decode /etc/pve/corosync.conf from Base64. Return None if the file was not read."""
+    try:
+        conf, _ = bounded_conf(base64.b64decode(encoded))
+    except ValueError:
+        return None
+    return conf.decode("latin-1") or None
 
 
 def _is_sample(conf: bytes, text: str) -> bool:

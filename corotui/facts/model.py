@@ -24,6 +24,7 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.conf.version import Version, version_or_none
 from corotui.facts.daemons import DaemonProcess, Service
+from corotui.facts.pmxcfs import Pmxcfs
 
 IpAddress = IPv4Address | IPv6Address
 IpNetwork = IPv4Network | IPv6Network
@@ -107,6 +108,10 @@ class Interface:
     """The network card's bus address, such as "0000:03:00.1". Empty for a virtual interface or if unknown."""
     switch: str = ""
     """The connected switch, identified by its LLDP name or the kernel's switch ID. Empty if unknown."""
+    bond_mode: str = ""
+    """The mode of a bond, such as "active-backup" or "802.3ad". Empty for other interfaces."""
+    lacp_rate: str = ""
+    """The LACP rate of an 802.3ad bond: "slow" or "fast". Empty for other interfaces."""
 
 
 def describe_state(enabled: bool | None, carrier: bool | None, up: bool | None) -> str:
@@ -357,6 +362,10 @@ class NodeFacts:
     """The version of each package that the facts script checked for and found installed."""
     managers: tuple[str, ...] = ()
     """Other cluster management tools on the node: "proxmox", "proxmox-ha", "pcsd" or "crmsh"."""
+    pmxcfs: Pmxcfs | None = None
+    """The state of /etc/pve, or None if Proxmox VE is not installed."""
+    proxmox_conf: str | None = None
+    """Content of /etc/pve/corosync.conf decoded as Latin-1, up to MAX_CONF_SIZE. None if it could not be read."""
     selinux: str = ""
     """The SELinux mode: "enforcing", "permissive", or "" if SELinux is disabled or not installed."""
     directories: tuple[str, ...] = ()

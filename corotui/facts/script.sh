@@ -168,12 +168,21 @@ selinux() {
     if [ "$enforce" = 1 ]; then echo enforcing; else echo permissive; fi
 }
 
-# Detect other cluster management tools. Proxmox VE mounts its replicated files, including corosync.conf, at /etc/pve
-# (pmxcfs(8)). pcsd stores its clusters in /var/lib/pcsd. crmsh writes a log of its actions.
+# Proxmox VE mounts its replicated files, including corosync.conf, at /etc/pve (pmxcfs(8)). After one failed read,
+# nothing else is read there.
+pmxcfs() {
+    found=$(pmxcfs_state)
+    printf '%s\n' "$found"
+    ! printf '%s\n' "$found" | grep -q '^shared ' || readable=yes
+}
+
+shared_conf() { found=$(pve_limit 3 head -c 262145 "$ETC/pve/corosync.conf" && echo .) && printf %s "${found%.}" | base64; }
+
+# Detect other cluster management tools. pcsd stores its clusters in /var/lib/pcsd. crmsh writes a log of its actions.
 managers() {
-    if grep -q " $ETC/pve fuse" "$PROC/mounts"; then
+    if [ -n "$proxmox" ]; then
         echo proxmox
-        ! limit 2 grep -q '^[a-z]' "$ETC/pve/ha/resources.cfg" || echo proxmox-ha
+        [ -z "$readable" ] || ! pve_limit 2 grep -qs '^[a-z]' "$ETC/pve/ha/resources.cfg" || echo proxmox-ha
     fi
     [ ! -d /var/lib/pcsd ] || ! limit 5 systemctl -q is-active pcsd || echo pcsd
     [ ! -s /var/log/crmsh/crmsh.log ] || echo crmsh
@@ -305,6 +314,12 @@ section ip6tables filter_table ip6_tables_names ip6tables
 section synchronised synchronised
 section disks disks
 section selinux selinux
+proxmox= readable=
+if is_proxmox || grep -qs " $ETC/pve fuse" "$PROC/mounts"; then
+    proxmox=yes
+    section pmxcfs pmxcfs
+    [ -z "$readable" ] || section shared-conf shared_conf
+fi
 section managers managers
 section cloud cloud
 section end date +%s.%N

@@ -1,0 +1,163 @@
+"""The state of pmxcfs, the Proxmox VE cluster file system that is mounted at /etc/pve, on one node.
+
+`pmxcfs_state` in ssh/functions.sh prints the lines that are parsed here.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from ipaddress import ip_address
+from typing import Final
+
+from corotui.cluster.text import one_line
+from corotui.conf.constants import MAX_NODES
+from corotui.ssh.remote_script import TIMEOUT_EXIT_CODE
+
+SYNC_LIMIT: Final = 10
+"""Seconds after which a synchronization counts as blocked. It normally takes a fraction of a second."""
+_RECONNECT_LIMIT = 15  # seconds after corosync's start; pmxcfs reconnects every 6 s (pve-cluster 9.1, loop.c)
+_LINE = re.compile(r"^([a-z-]+)(?: (.*))?$", re.MULTILINE)
+_COPY = re.compile(r"([0-9a-f]{64}) ?(\d{0,20})", re.ASCII)
+
+
+class PmxcfsState(StrEnum):
+    """The state of pmxcfs on a node."""
+
+    OK = "ok"
+    STOPPED = "stopped"
+    """/etc/pve is not mounted, or the daemon has exited and left its mount behind."""
+    FROZEN = "frozen"
+    """Reading /etc/pve timed out."""
+    SYNCING = "syncing"
+    """pmxcfs is reconnecting or synchronizing after a recent change. This normally ends within seconds."""
+    BLOCKED = "blocked"
+    """A synchronization has not finished, so writes hang."""
+    FAILED = "failed"
+    """pmxcfs has left its process group after an internal error, and no longer receives updates."""
+    READ_ONLY = "read-only"
+    """pmxcfs has no quorum, or no connection to corosync."""
+    LOCAL = "local"
+    """pmxcfs runs in local mode although the node belongs to a cluster. Writes are not replicated."""
+    STANDALONE = "standalone"
+    """The node does not belong to a Proxmox VE cluster: /etc/pve has no corosync.conf."""
+    UNKNOWN = "unknown"
+    """/etc/pve could not be read for another reason, such as missing privileges."""
+
+
+@dataclass(frozen=True, slots=True)
+class Pmxcfs:
+    """The Proxmox VE cluster file system (/etc/pve) as a node sees it."""
+
+    state: PmxcfsState
+    """The state of pmxcfs on this node."""
+    online: tuple[str, ...] = ()
+    """The nodes whose pmxcfs is connected. A frozen pmxcfs still counts as connected."""
+    offline: tuple[str, ...] = ()
+    """The other nodes of the Proxmox VE cluster."""
+    addresses: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The management address of each node, by name."""
+    conf_sha256: str = ""
+    """The checksum of /etc/pve/corosync.conf; empty if the file could not be read."""
+    conf_version: int | None = None
+    """The config_version of /etc/pve/corosync.conf; None if unknown."""
+    local_sha256: str = ""
+    """The checksum of /etc/corosync/corosync.conf; empty if the file could not be read."""
+    local_version: int | None = None
+    """The config_version of /etc/corosync/corosync.conf; None if unknown."""
+    error: str = ""
+    """The error message from reading /etc/pve, if there was one."""
+
+    @property
+    def conf_differs(self) -> bool:
+        """True if both copies of corosync.conf could be read, and they differ."""
+        return bool(self.conf_sha256 and self.local_sha256) and self.conf_sha256 != self.local_sha256
+
+
+def parse_pmxcfs(text: str) -> Pmxcfs | None:
+    """Parse the output of `pmxcfs_state`. Return None if the node does not run Proxmox VE. Never raises."""
+    lines = dict(_LINE.findall(text))
+    if "proxmox" not in lines:
+        return None
+    members = _object(_load_json(lines.get("members", "")))
+    listed = list(_object(members.get("nodelist")).items())[:MAX_NODES]
+    nodes = {one_line(name, limit=255): _object(node) for name, node in listed}
+    conf_sha256, conf_version = _parse_copy(lines.get("shared", ""))
+    local_sha256, local_version = _parse_copy(lines.get("local", ""))
+    return Pmxcfs(
+        state=_state(lines, members),
+        online=tuple(sorted(name for name, node in nodes.items() if node.get("online"))),
+        offline=tuple(sorted(name for name, node in nodes.items() if not node.get("online"))),
+        addresses={name: address for name, node in nodes.items() if (address := _address(node.get("ip")))},
+        conf_sha256=conf_sha256,
+        conf_version=conf_version,
+        local_sha256=local_sha256,
+        local_version=local_version,
+        error=one_line(lines.get("error", ""), limit=200).strip(),
+    )
+
+
+def _state(lines: Mapping[str, str], members: Mapping[str, object]) -> PmxcfsState:
+    if "unmounted" in lines or "not connected" in lines.get("error", ""):  # ENOTCONN, after the daemon was killed
+        return PmxcfsState.STOPPED
+    if lines.get("failed") == str(TIMEOUT_EXIT_CODE):
+        return PmxcfsState.FROZEN
+    if not members:
+        return PmxcfsState.UNKNOWN
+    if "cluster" not in members:
+        return _state_without_cluster(lines)
+    if not _object(members["cluster"]).get("quorate"):
+        return PmxcfsState.SYNCING if _is_reconnecting(lines) else PmxcfsState.READ_ONLY
+    if "left" in lines:
+        return PmxcfsState.FAILED
+    waited = _seconds(lines.get("syncing", ""))
+    if waited is None:
+        return PmxcfsState.OK
+    return PmxcfsState.BLOCKED if waited >= SYNC_LIMIT else PmxcfsState.SYNCING
+
+
+def _state_without_cluster(lines: Mapping[str, str]) -> PmxcfsState:
+    """Return the state of a pmxcfs that lists no cluster. It learns the cluster's name and nodes from corosync."""
+    if "shared" not in lines:
+        return PmxcfsState.STANDALONE
+    if "writable" in lines:
+        return PmxcfsState.LOCAL
+    return PmxcfsState.SYNCING if _is_reconnecting(lines) else PmxcfsState.READ_ONLY
+
+
+def _is_reconnecting(lines: Mapping[str, str]) -> bool:
+    age = _seconds(lines.get("corosync-age", ""))
+    return age is not None and age < _RECONNECT_LIMIT
+
+
+def _seconds(text: str) -> int | None:
+    return int(text) if re.fullmatch(r"-?[0-9]{1,12}", text) else None
+
+
+def _parse_copy(text: str) -> tuple[str, int | None]:
+    """Return the checksum and the config_version of one copy of corosync.conf."""
+    match = _COPY.fullmatch(text)
+    if match is None:
+        return "", None
+    return match[1], int(match[2]) if match[2] else None
+
+
+def _load_json(text: str) -> object:
+    try:
+        return json.loads(text)
+    except (ValueError, RecursionError):
+        return None
+
+
+def _object(value: object) -> Mapping[str, object]:
+    return value if isinstance(value, dict) else {}
+
+
+def _address(value: object) -> str:
+    try:
+        return str(ip_address(str(value)))
+    except ValueError:
+        return ""
