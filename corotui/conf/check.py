@@ -17,7 +17,7 @@ from corotui.conf.damage import find_damage, foreign_lines
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Severity, Stage, add_below, remove_line, write_value
 from corotui.conf.document import RING_ADDRESS, Document, conf_nodes, member_addresses, option_value, parse
 from corotui.conf.host import Host, intended_address, parse_address
-from corotui.conf.lint import cluster, logging, names_and_values, quorum, structure
+from corotui.conf.lint import cluster, logging, names_and_values, proxmox, quorum, structure
 from corotui.conf.lint.context import Environment, build_context
 from corotui.conf.size import find_excess
 from corotui.conf.syntax import (
@@ -62,6 +62,7 @@ _LINTS = (
     cluster.lint_timers,
     cluster.lint_security,
     logging.lint_logging,
+    proxmox.lint_proxmox,
 )
 
 

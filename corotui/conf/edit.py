@@ -25,6 +25,8 @@ from corotui.conf.document import (
 )
 from corotui.conf.generate import TWO_NODE_COMMENT
 from corotui.conf.host import address_problem
+from corotui.conf.proxmox import looks_like_proxmox
+from corotui.conf.proxmox_grammar import interface_edits, links_without_interface
 from corotui.conf.syntax import MAX_LINE_LENGTH, ConfLine, TextEdit, to_display, to_latin1, to_utf8
 from corotui.conf.version import Version
 from corotui.errors import UsageError
@@ -203,7 +205,16 @@ def set_key(document: Document, key: str, value: str, release: Version = DEFAULT
     """Set an option by its cmap key in this release, such as `"totem.interface.1.mcastport"`.
 
     The line with the effective value is changed. If there is no such line, it is added, with its section if necessary.
+    In a file of Proxmox VE, a change of a link also adds the `interface` sections that Proxmox VE requires.
     """
+    result = _set_key(document, key, value, release)
+    is_about_link = key.startswith("totem.interface.") or RING_ADDRESS(key.rpartition(".")[2])
+    if is_about_link and looks_like_proxmox(result.document):
+        return _with_interfaces(result.document, links_without_interface(result.document))
+    return result
+
+
+def _set_key(document: Document, key: str, value: str, release: Version) -> EditResult:
     entry = document.cmap(release).entries.get(key)
     match = _MAP_KEY(key)
     if entry is not None:
@@ -243,13 +254,14 @@ def set_links(document: Document, addresses: Sequence[Mapping[int, str]]) -> Edi
     """Set the addresses of all nodes.
 
     `addresses` has one mapping from link to address for each node, in nodelist order. The `interface` sections of links
-    that are no longer used are removed, because corosync rejects a link without an address.
+    that are no longer used are removed, because corosync rejects a link without an address. If the file has `interface`
+    sections, each new link gets one, because Proxmox VE requires them for all links or for none.
     """
     edits: list[TextEdit] = []
-    unused: set[int] = set()
+    previous: set[int] = set()
     for section, wanted in zip(document.sections("nodelist.node"), addresses, strict=True):
         present = {int(ring[1]): line for line in section.options if (ring := RING_ADDRESS(line.key))}
-        unused |= present.keys()
+        previous |= present.keys()
         edits += [
             present[link].with_value(_checked(address, "An address"))
             for link, address in wanted.items()
@@ -258,8 +270,16 @@ def set_links(document: Document, addresses: Sequence[Mapping[int, str]]) -> Edi
         new = {f"ring{link}_addr": address for link, address in sorted(wanted.items()) if link not in present}
         if new:
             edits.append(_new_options(document, section, new, after=max(present.values(), default=None)))
-    unused -= {link for wanted in addresses for link in wanted}
-    return splice(document, [*edits, *_without_links(document, unused)])
+    links = {link for wanted in addresses for link in wanted}
+    edited = splice(document, edits).document
+    missing = links_without_interface(edited)
+    if not looks_like_proxmox(document):
+        missing = [link for link in missing if link not in previous]
+    return remove_links(_with_interfaces(edited, missing).document, previous - links)
+
+
+def _with_interfaces(document: Document, links: Iterable[int]) -> EditResult:
+    return splice(document, interface_edits(document, links))
 
 
 def remove_links(document: Document, links: Collection[int]) -> EditResult:
@@ -394,7 +414,8 @@ def describe_quorum_adjustments(before: Document, after: Document) -> tuple[str,
 def _with_two_node(document: Document) -> Document:
     """Set two_node if there are exactly two nodes, and remove it otherwise.
 
-    It is not set if a tie breaker or a quorum device already resolves a network split.
+    It is not set if a tie breaker or a quorum device already resolves a network split. It is also not set for
+    Proxmox VE, which relies on the loss of quorum to fence a node.
     """
     if option_value(document, "quorum.provider") != "corosync_votequorum":
         return document
@@ -403,6 +424,8 @@ def _with_two_node(document: Document) -> Document:
     has_tie_breaker = option_value(document, "quorum.auto_tie_breaker") == "1"
     resolves_split = has_tie_breaker or option_value(document, "quorum.device.model")
     if len(nodes) == 2:
+        if looks_like_proxmox(document):
+            return document
         if resolves_split or any(node.votes != 1 for node in nodes) or (line is not None and line.value == "1"):
             return document
         return set_option(document, "quorum.two_node", "1").document

@@ -15,6 +15,7 @@ from corotui.conf.document import Document
 from corotui.conf.lint.context import Environment
 from corotui.conf.summary import log_directories, summarize
 from corotui.conf.version import Version, version_or_none
+from corotui.facts.gather import PROXMOX, PROXMOX_HA
 from corotui.facts.model import NodeFacts
 from corotui.prerequisites.packages import (
     install_packages,
@@ -267,6 +268,8 @@ def conf_environment(facts: Iterable[NodeFacts], *, latency_ms: float | None = N
             node.node: {name: tuple(map(str, addresses)) for name, addresses in node.resolves.items()} for node in nodes
         },
         addresses={node.node: tuple(str(address.ip) for _, address in node.addresses()) for node in nodes},
+        proxmox=any(PROXMOX in node.managers for node in nodes) if nodes else None,
+        proxmox_ha=any(PROXMOX_HA in node.managers for node in nodes),
     )
 
 

@@ -16,6 +16,7 @@ from corotui.conf.summary import ring_ports, summarize
 from corotui.facts.model import NodeFacts
 from corotui.network import findings as network
 from corotui.network.proposals import propose_links
+from corotui.prerequisites.bonds import bond_findings
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.rollout.model import Plan
 from corotui.rollout.overrides import Override, Refusal
@@ -74,7 +75,7 @@ def collect_findings(
     node_findings = prerequisites.findings(facts, install, ports or (BASE_PORT,)) if facts else ()
     return {
         Step.SOFTWARE: by_severity(node_findings),
-        Step.NETWORK: by_severity([*names_and_links, *probe_findings]),
+        Step.NETWORK: by_severity([*names_and_links, *bond_findings(facts, used), *probe_findings]),
         Step.CONFIGURATION: conf_findings(conf, facts, install, latency_ms),
     }
 

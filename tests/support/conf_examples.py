@@ -44,6 +44,20 @@ def conf(
     return "\n".join([part for part in [*parts, rest] if part]).encode() + b"\n"
 
 
+def proxmox_conf(totem: str = "", count: int = 3, *, ring1: bool = False, quorum: str = "", rest: str = "") -> bytes:
+    """Return a file with the options that pvecm writes, and with the given additions."""
+    usual = "interface {\nlinknumber: 0\n}\nip_version: ipv4-6\nlink_mode: passive"
+    nodes = tuple(node(number, "quorum_votes: 1", ring1=ring1) for number in range(1, count + 1))
+    provider = f"provider: corosync_votequorum\n{quorum}".strip()
+    return conf(f"{usual}\n{totem}".strip(), nodes, provider, rest, crypto="secauth: on")
+
+
+def subsystem_logging(*names: str) -> str:
+    """Return a logging section that enables debug messages for each subsystem."""
+    return "logging {\n" + "".join(f"logger_subsys {{\nsubsys: {name}\ndebug: on\n}}\n" for name in names) + "}"
+
+
+SECOND_INTERFACE = "interface {\nlinknumber: 1\n}"
 HOST = Host("node1", ("10.77.0.1",), {"node2": ("10.77.0.2",), "here": ("127.0.1.1",)}, 256, {"/k": 40}, ())
 MACHINE = Environment(host=HOST)
 KEYLESS = Environment(host=Host("node1", ("10.77.0.1",), {}, None))
@@ -376,6 +390,16 @@ EXAMPLES: dict[str, Example] = {
         conf(nodes=(node(1, "quorum_votes: 0"), node(2))), conf(nodes=(node(1, "quorum_votes: 1"), node(2)))
     ),
     "secauth": Example(conf("secauth: on"), conf(crypto="secauth: on")),
+    "proxmox-syntax": Example(proxmox_conf("token:5000"), proxmox_conf("token: 5000")),
+    "proxmox-section-repeated": Example(
+        proxmox_conf(rest=subsystem_logging("KNET", "QUORUM")), proxmox_conf(rest=subsystem_logging("KNET"))
+    ),
+    "proxmox-interface": Example(proxmox_conf(ring1=True), proxmox_conf(SECOND_INTERFACE, ring1=True)),
+    "proxmox-link": Example(proxmox_conf(SECOND_INTERFACE), proxmox_conf(SECOND_INTERFACE, ring1=True)),
+    "proxmox-version": Example(b"# config_version: 0\n" + proxmox_conf(), b"# version: 0\n" + proxmox_conf()),
+    "proxmox-watchdog": Example(proxmox_conf("token: 30000"), proxmox_conf("token: 10000")),
+    "proxmox-two-node": Example(proxmox_conf(count=2, quorum="two_node: 1"), proxmox_conf(count=2)),
+    "proxmox-latency": Example(proxmox_conf(), conf(), environment=Environment(latency_ms=20)),
     "sctp": Example(conf("interface {\nknet_transport: sctp\n}"), conf("interface {\nknet_transport: udp\n}")),
     "debug": Example(conf(rest="logging {\ndebug: on\n}"), conf(rest="logging {\ndebug: off\n}")),
 }

@@ -11,6 +11,7 @@ from corotui.conf.diagnostic import Part, Place
 from corotui.conf.document import RING_ADDRESS, ConfNode, Document, Section, conf_nodes
 from corotui.conf.effects import ConfLink, Timers, conf_links, effective_timers, effective_transport
 from corotui.conf.host import Address, Host, parse_address
+from corotui.conf.proxmox import looks_like_proxmox
 from corotui.conf.syntax import ConfLine, child_path
 from corotui.conf.version import Version
 
@@ -32,6 +33,10 @@ class Environment:
     """The interface addresses of each node."""
     host: Host | None = None
     """The host for which the daemon's behavior is predicted."""
+    proxmox: bool | None = None
+    """Whether the nodes run Proxmox VE. If None, this is guessed from the file."""
+    proxmox_ha: bool = False
+    """True if Proxmox VE's HA manager is known to be in use."""
 
 
 class PlacedOption(NamedTuple):
@@ -72,6 +77,12 @@ class LintContext:
     links: tuple[ConfLink, ...]
     timers: Timers
     """The totem timers that corosync uses, whether configured or by default."""
+
+    @property
+    def is_proxmox(self) -> bool:
+        """True if the nodes run Proxmox VE, or if that is unknown and the file looks like Proxmox's."""
+        known = self.environment.proxmox
+        return looks_like_proxmox(self.document) if known is None else known
 
     def at(self, line: ConfLine | int | None, part: Part = "line") -> Place:
         """Return the position of a line or line number for a diagnostic. None or 0 refers to the whole file."""

@@ -13,7 +13,7 @@ from corotui.conf.diagnostic import Diagnostic, Fix, Severity, add_below, remove
 from corotui.conf.effects import QuorumConfig, compute_quorum, is_valid_tie_breaker
 from corotui.conf.lint.context import LintContext
 from corotui.conf.options import Option
-from corotui.conf.syntax import TextEdit, to_display
+from corotui.conf.syntax import ConfLine, TextEdit, to_display
 
 DEVICE_SECTIONS = ("quorum.device.net", "quorum.device.heuristics")
 """Sections that only corosync-qdevice reads."""
@@ -91,10 +91,7 @@ def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterato
         and needs_both
         and not quorum.auto_tie_breaker
     ):
-        why = "With two_node: 1 and fencing, the surviving node keeps quorum."
-        fix = add_below(context.document, provider, "two_node: 1")
-        message = "If one of the two nodes fails, the other node loses quorum."
-        yield context.at(provider).warning("two-node-missing", message, why, fix=fix)
+        yield _two_nodes_without_majority(context, provider)
     wait = context.option("quorum.wait_for_all")
     if is_on and wait is not None and not quorum.wait_for_all:
         why = (
@@ -102,6 +99,19 @@ def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterato
             "enables it by default."
         )
         yield context.at(wait).warning("wait-for-all-off", "two_node is set, but wait_for_all is disabled.", why)
+
+
+def _two_nodes_without_majority(context: LintContext, provider: ConfLine) -> Diagnostic:
+    message = "If one of the two nodes fails, the other node loses quorum."
+    if context.is_proxmox:
+        why = (
+            "Run `pvecm qdevice setup ADDRESS` with the address of a third machine. Do not use two_node: Proxmox VE "
+            "fences a node only when it loses quorum, so both nodes would keep running after a network split."
+        )
+        return context.at(provider).warning("two-node-missing", f"{message} Add a quorum device.", why)
+    why = "With two_node: 1 and fencing, the surviving node keeps quorum."
+    fix = add_below(context.document, provider, "two_node: 1")
+    return context.at(provider).warning("two-node-missing", message, why, fix=fix)
 
 
 def _tie_breaker(context: LintContext, quorum: QuorumConfig) -> Iterator[Diagnostic]:
