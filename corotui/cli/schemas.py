@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from corotui.cli.output import VERSION
+from corotui.facts.pmxcfs import Pmxcfs
 from corotui.ring.json_form import json_schema
 from corotui.ring.model import DeviceView, NodeView, event_schema
 
@@ -20,6 +21,7 @@ def load_schemas() -> dict[str, Any]:  # Any: JSON
     known: dict[str, Any] = json.loads(Path(__file__).with_name("schemas.json").read_text(encoding="utf-8"))
     known["$defs"]["NodeView"] = json_schema(NodeView)
     known["$defs"]["DeviceView"] = json_schema(DeviceView)
+    known["$defs"]["Pmxcfs"] = json_schema(Pmxcfs)
     known["$defs"]["RingEvent"] = event_schema()
     known["documents"]["change"] = _change_document()
     return known

@@ -9,6 +9,7 @@ from ipaddress import AddressValueError, IPv4Address
 from corotui.cluster.model import Node
 from corotui.conf.document import conf_nodes, numbered_nodes, parse
 from corotui.conf.effects import compute_quorum
+from corotui.conf.proxmox import looks_like_proxmox
 from corotui.conf.version import Version
 
 
@@ -56,6 +57,8 @@ class ExpectedRing:
     """Whether the cluster is healthy only if its quorum device votes. A rollout does not wait for the device's vote."""
     absent: tuple[str, ...] = ()
     """Nodes in corosync.conf that the operator chose to skip. Links to these nodes are ignored."""
+    is_proxmox: bool = False
+    """Whether corosync.conf looks like the file of a Proxmox VE cluster."""
 
 
 def expected_ring(
@@ -91,4 +94,12 @@ def ring_from_conf(
         return ExpectedRing(nodes, names, absent=tuple(absent))
     expected = None if quorum.last_man_standing else max(quorum.expected, quorum.votes)
     missing = sum(node.votes for node in conf_nodes(parse(conf or b"")) if node.name in absent)
-    return ExpectedRing(nodes, names, quorum.votes - missing, expected, quorum.device_votes, absent=tuple(absent))
+    return ExpectedRing(
+        nodes,
+        names,
+        quorum.votes - missing,
+        expected,
+        quorum.device_votes,
+        absent=tuple(absent),
+        is_proxmox=looks_like_proxmox(parse(conf or b"")),
+    )

@@ -18,6 +18,7 @@ from corotui.conf.version import version_or_none
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.links import link_findings
 from corotui.ring.model import ErrorReason, NodeView, Ring, responding_views
+from corotui.ring.pmxcfs import pmxcfs_findings
 
 SPLIT_BRAIN = "split-brain"
 """Finding code for several partitions of one cluster that have quorum simultaneously."""
@@ -54,7 +55,9 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
     ordered = tuple(sorted(views, key=lambda view: place(view.name)))
     wrong_votes = vote_findings(ordered, main, expected_ring)
     silent_device = device_findings(ordered, main, expected_ring)
+    pmxcfs = pmxcfs_findings(ordered, is_proxmox=expected_ring.is_proxmox)
     findings = (
+        *pmxcfs,
         *node_findings(ordered, expected),
         *membership_findings(ordered, parts, main, expected, unheard),
         *wrong_votes,
@@ -76,6 +79,7 @@ def merge_views(views: Sequence[NodeView], expected_ring: ExpectedRing) -> Ring:
         nodes=ordered,
         findings=by_severity(findings),
         unheard=unheard,
+        pmxcfs_severity=next((item.severity for item in pmxcfs if item.severity is not Severity.INFO), Severity.OK),
     )
 
 

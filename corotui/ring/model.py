@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from corotui.cluster.finding import Finding, Severity
+from corotui.facts.pmxcfs import Pmxcfs
 from corotui.ring.event_kinds import EventFields, EventKind, EventSource, Wording
 from corotui.ring.event_text import current_wording
 from corotui.ring.json_form import TRANSIENT, json_key, json_schema, to_json_form
@@ -126,6 +127,10 @@ class NodeView:
     """One message for each command whose output exceeded a size limit."""
     device: DeviceView | None = None
     """The quorum device; None if the node has none."""
+    pmxcfs: Pmxcfs | None = None
+    """The state of /etc/pve; None if the node does not run Proxmox VE."""
+    login_failed: bool = field(default=False, metadata=TRANSIENT)
+    """Whether sshd responded, but rejected the login or did not complete it."""
     settings: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False, metadata=TRANSIENT)
     """The running configuration, by cmap key; empty if unknown."""
     last_pause: tuple[int, float] | None = field(default=None, metadata=TRANSIENT)
@@ -192,7 +197,7 @@ class Ring:
     """The cluster state, merged from the views of all nodes."""
 
     healthy: bool
-    """Whether the cluster is fully operational.
+    """Whether corosync is fully operational.
 
     All nodes respond, have quorum, and report the same ring ID and exactly the expected members and votes (including
     those of a quorum device). Every link is connected at both ends.
@@ -213,6 +218,13 @@ class Ring:
     """The Pacemaker state; None if Pacemaker was not queried or is not installed."""
     pacemaker_severity: Severity = Severity.OK
     """The highest severity among the findings for Pacemaker and its resources, ignoring INFO."""
+    pmxcfs_severity: Severity = Severity.OK
+    """The highest severity among the findings for Proxmox VE's /etc/pve, ignoring INFO."""
+
+    @property
+    def is_operational(self) -> bool:
+        """True if corosync is healthy and /etc/pve, if there is one, has no problem. Users see this as "healthy"."""
+        return self.healthy and self.pmxcfs_severity is Severity.OK
 
     @property
     def links(self) -> tuple[LinkSummary, ...]:
@@ -239,7 +251,7 @@ class Ring:
     def to_json(self) -> dict[str, object]:
         """Return the cluster state as a JSON object."""
         return {
-            "healthy": self.healthy,
+            "healthy": self.is_operational,
             "quorate": self.quorate,
             "expected": self.expected_count,
             "members": list(self.members),

@@ -96,6 +96,16 @@ take_sample() {
     fi
 }
 
+# Signal each change of /etc/pve. This runs apart from the main loop, because a blocked mount would delay the heartbeats.
+follow_pmxcfs() {
+    known=
+    while sleep "$beat"; do
+        current=$(pmxcfs_state)
+        [ "$current" = "$known" ] || echo pmxcfs
+        known=$current
+    done
+}
+
 send() {
     printf '%s\n' "$@" || end_all
 }
@@ -105,6 +115,7 @@ watch_ring() {
     exec 7<&-
     tick </dev/null >/proc/self/fd/8 8>&- 9>&- &
     read_log </dev/null >/proc/self/fd/8 8>&- 9>&- &
+    if is_proxmox; then follow_pmxcfs </dev/null >/proc/self/fd/8 2>/dev/null 8>&- 9>&- & fi
     running= votes= refused=0 beats=0 silence=0
     follow_daemon
     send ready
@@ -135,6 +146,7 @@ watch_ring() {
             follow_daemon
             send changed
             ;;
+        "pmxcfs ") send changed ;;
         "clock "*) send "clock $second" ;;
         "Token has") send "late ${rest_of_line##* }" ;;
         "host: "*)

@@ -11,6 +11,7 @@ from corotui.cluster.limits import MAX_LINES
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_LINKS, MAX_NODES
 from corotui.conf.document import running_nodes
+from corotui.facts.pmxcfs import parse_pmxcfs
 from corotui.ring import tools
 from corotui.ring.model import DeviceView, ErrorReason, LinkView, NodeView
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_of
@@ -172,6 +173,7 @@ def make_view(report: NodeReport, names: Mapping[int, str]) -> NodeView:
         rings_formed=counter(report, "operational_entered"),
         join_counts=tools.join_counts(report.cmap, ids),
         device=_device(report, quorum),
+        pmxcfs=parse_pmxcfs(text_of(report.sections, "pmxcfs")),
         settings=report.cmap if report.sections.get("cmap", MISSING_SECTION).is_complete else {},
         last_pause=tools.last_pause(report.stats),
         late_token=report.late_token,

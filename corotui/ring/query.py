@@ -5,9 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from corotui.cluster.events import Purpose
-from corotui.errors import CorotuiError
+from corotui.errors import CorotuiError, NodeUnreachableError
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring
@@ -42,6 +43,7 @@ section stats statistics
 [ -n "$links" ] || section cfgtool ask corosync-cfgtool -s
 section quorumtool ask corosync-quorumtool -s -i
 ! command -v pacemakerd >/dev/null || section pacemaker true
+! is_proxmox || section pmxcfs pmxcfs_state
 """,
     name="ring",
     reuse_shell=True,
@@ -97,7 +99,15 @@ def named_views(reports: Sequence[NodeReport | NodeView], names: Mapping[int, st
 
 def unreachable_view(name: str, error: CorotuiError) -> NodeView:
     """Return the view of a node that could not be reached."""
-    return NodeView(name, reachable=False, taken_at=time.time(), error=error.what, error_reason=ErrorReason.UNREACHABLE)
+    return as_unreachable(NodeView(name, reachable=False, taken_at=time.time()), error)
+
+
+def as_unreachable(view: NodeView, error: CorotuiError) -> NodeView:
+    """Return the view marked as unreachable because of the error."""
+    login_failed = isinstance(error, NodeUnreachableError) and error.stage == "authenticate"
+    return replace(
+        view, reachable=False, error=error.what, error_reason=ErrorReason.UNREACHABLE, login_failed=login_failed
+    )
 
 
 async def query_pacemaker(

@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import replace
 
 from corotui.cluster.events import Purpose
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
@@ -16,7 +15,7 @@ from corotui.ring.membership import merge_views
 from corotui.ring.model import ErrorReason, NodeView, Ring, RingEvent
 from corotui.ring.node_report import NodeReport
 from corotui.ring.pacemaker import Pacemaker
-from corotui.ring.query import fetch_report, named_views, query_pacemaker
+from corotui.ring.query import as_unreachable, fetch_report, named_views, query_pacemaker
 from corotui.ring.resources import with_pacemaker
 from corotui.ring.stream import pushed_reports
 from corotui.ssh.connections import Connections
@@ -141,14 +140,13 @@ class _WatchState:
 
     def views(self, names: Mapping[int, str]) -> list[NodeView]:
         """Return the views of all nodes. A node without a current report has an error. `names` maps IDs to names."""
-        placeholders = [_unreachable(NodeView(name, False, 0.0), "no response yet") for name in self._order]
+        placeholders = [
+            NodeView(name, False, 0.0, error="no response yet", error_reason=ErrorReason.UNREACHABLE)
+            for name in self._order
+        ]
         views = named_views([self._reports.get(view.name, view) for view in placeholders], {**self._ids, **names})
         errors = self._errors
-        return [_unreachable(view, errors[view.name].what) if view.name in errors else view for view in views]
-
-
-def _unreachable(view: NodeView, error: str) -> NodeView:
-    return replace(view, reachable=False, error=error, error_reason=ErrorReason.UNREACHABLE)
+        return [as_unreachable(view, errors[view.name]) if view.name in errors else view for view in views]
 
 
 async def _follow(connections: Connections, name: str, state: _WatchState, interval: float) -> None:

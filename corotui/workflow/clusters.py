@@ -56,9 +56,9 @@ class ClusterOverview:
             return Severity.ERROR
         if self.ring is None:
             return Severity.INFO
-        if not self.ring.quorate or self.ring.pacemaker_severity is Severity.ERROR:
+        if not self.ring.quorate or Severity.ERROR in (self.ring.pacemaker_severity, self.ring.pmxcfs_severity):
             return Severity.ERROR
-        return self.ring.pacemaker_severity if self.ring.healthy else Severity.WARNING
+        return self.ring.pacemaker_severity if self.ring.is_operational else Severity.WARNING
 
     @property
     def need(self) -> Need | None:
@@ -76,7 +76,7 @@ class ClusterOverview:
             return "no node could be reached"
         if not any(node.running for node in self.ring.nodes if node.reachable):
             return "corosync is not running"
-        if self.ring.healthy:
+        if self.ring.is_operational:
             state = "healthy"
         elif self.ring.quorate:
             state = "quorate, not healthy"

@@ -115,7 +115,7 @@ def _ring(state: WorkflowState) -> StateAndSummary:
     """Return the state of the Ring step. The summary is empty, because the console's header summarizes the cluster."""
     if state.ring is None:
         return StepState.TODO, ""
-    return StepState.DONE if state.ring.healthy else StepState.NEEDS_ATTENTION, ""
+    return StepState.DONE if state.ring.is_operational else StepState.NEEDS_ATTENTION, ""
 
 
 _STATUS_BY_STEP = {

@@ -21,6 +21,7 @@ from corotui.cli.output import Output
 from corotui.cli.session import open_workflow
 from corotui.cluster.text import outgoing_line
 from corotui.errors import WorkError
+from corotui.facts.pmxcfs import PmxcfsState
 from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.tools import ring_sequence
@@ -94,6 +95,8 @@ _METRICS: Final = {
     "link_latency_seconds": ("Average round-trip time to the peer on this link.", "node peer link"),
     "link_mtu_bytes": ("Discovered path MTU to the peer on this link.", "node peer link"),
     "link_downs": ("Times this link has gone down since corosync started on the node.", "node peer link"),
+    "pmxcfs_state": ("Whether Proxmox VE's /etc/pve is in this state on the node.", "node state"),
+    "pmxcfs_conf_differs": ("Whether the node's corosync.conf differs from the one in /etc/pve.", "node"),
     "pacemaker_maintenance_mode": ("Whether Pacemaker is in maintenance mode.", ""),
     "pacemaker_nodes": ("Pacemaker nodes, by type and status.", "node type status"),
     "pacemaker_resources": (
@@ -115,7 +118,7 @@ def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
     metrics = {}
     for name, (text, keys) in _METRICS.items():
         kind = CounterMetricFamily if name in _COUNTERS else GaugeMetricFamily
-        subsystem = "" if name.startswith("pacemaker_") else "corosync_"
+        subsystem = "" if name.startswith(("pacemaker_", "pmxcfs_")) else "corosync_"
         metrics[name] = kind(f"ha_cluster_{subsystem}{name}", text, labels=["cluster", *keys.split()])
     state = ring.pacemaker
     pacemaker = _pacemaker_samples(state) if state is not None and state.standing is PacemakerStatus.KNOWN else ()
@@ -126,7 +129,7 @@ def ring_metrics(cluster: str, ring: Ring, *, now: float) -> Iterable[Metric]:
 
 
 def _cluster_samples(ring: Ring) -> Iterator[Sample]:
-    yield "healthy", ring.healthy, ()
+    yield "healthy", ring.is_operational, ()
     yield "nodes", ring.expected_count, ("expected",)
     yield "nodes", len(ring.members), ("member",)
     for labels, count in Counter((finding.code, finding.severity) for finding in ring.findings).items():
@@ -145,9 +148,18 @@ def _node_samples(ring: Ring, now: float) -> Iterator[Sample]:
         if view.reachable:
             yield "node_running", is_responding, node
             yield "quorate", view.quorate, node
+            yield from _pmxcfs_samples(view)
         if view.reachable and is_responding:
             yield from _corosync_samples(view)
             yield from _link_samples(view, limit=_MAX_PATHS // len(ring.nodes))
+
+
+def _pmxcfs_samples(view: NodeView) -> Iterator[Sample]:
+    if view.pmxcfs is None:
+        return
+    for state in PmxcfsState:
+        yield "pmxcfs_state", view.pmxcfs.state is state, (view.name, state.value)
+    yield "pmxcfs_conf_differs", view.pmxcfs.conf_differs if view.pmxcfs.conf_sha256 else None, (view.name,)
 
 
 def _corosync_samples(view: NodeView) -> Iterator[Sample]:

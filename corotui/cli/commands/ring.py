@@ -88,7 +88,9 @@ def ring_exit_code(ring: Ring) -> int:
     """Return the exit code for a cluster state. An unreachable node takes precedence over all other problems."""
     if not all(node.reachable for node in ring.nodes):
         return exit_codes.UNREACHABLE
-    return exit_codes.DONE if ring.healthy and ring.pacemaker_severity is not Severity.ERROR else exit_codes.FAILED
+    return (
+        exit_codes.DONE if ring.is_operational and ring.pacemaker_severity is not Severity.ERROR else exit_codes.FAILED
+    )
 
 
 _MAX_TEXT = 300  # characters before the performance data; some alerts are sent by SMS
@@ -104,7 +106,7 @@ class CheckState(IntEnum):
 
 
 def check_state(ring: Ring) -> CheckState:
-    """Return the monitoring state of corosync and Pacemaker.
+    """Return the monitoring state of corosync, Pacemaker and pmxcfs.
 
     A loss of quorum or a second quorate partition is CRITICAL, because it endangers the services. The state is UNKNOWN
     while nodes that may have quorum are unreachable.
@@ -112,9 +114,9 @@ def check_state(ring: Ring) -> CheckState:
     if not ring.any_reachable or ring.unheard:
         return CheckState.UNKNOWN
     is_split = any(finding.code in (SEPARATE_RINGS, SPLIT_BRAIN) for finding in ring.findings)
-    if not ring.quorate or is_split or ring.pacemaker_severity is Severity.ERROR:
+    if not ring.quorate or is_split or Severity.ERROR in (ring.pacemaker_severity, ring.pmxcfs_severity):
         return CheckState.CRITICAL
-    return CheckState.OK if ring.healthy and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
+    return CheckState.OK if ring.is_operational and ring.pacemaker_severity is Severity.OK else CheckState.WARNING
 
 
 def check_line(cluster: str, ring: Ring) -> str:
@@ -214,7 +216,7 @@ async def _print_logs(workflow: Workflow, out: Output) -> None:
 def _significant_fields(ring: Ring) -> object:
     """Return the fields of the cluster state that `watch --json` compares to detect a change."""
     findings = [(finding.code, finding.node, finding.place) for finding in ring.findings]
-    return ring.healthy, ring.quorate, ring.members, findings
+    return ring.is_operational, ring.quorate, ring.members, findings
 
 
 async def watched_ring(
@@ -323,7 +325,7 @@ def print_ring(out: Output, cluster: str, ring: Ring, *, now: float) -> None:
     """Print a summary line, followed by the nodes, links and quorum device as the console shows them."""
     state = ""
     if ring.any_reachable:
-        state = "healthy, " if ring.healthy else "not healthy, "
+        state = "healthy, " if ring.is_operational else "not healthy, "
     context = out.context(now)
     page = render_ring(replace(ring, findings=()), (), {}, context)
     # Only the console shows the events below the horizontal rule.

@@ -82,7 +82,7 @@ def _render_membership(state: WorkflowState, context: RenderContext) -> StyledLi
 def _render_quorum(ring: Ring) -> StyledLine:
     members = f"{ring.member_count} members"
     if ring.quorate:
-        is_healthy = ring.healthy and ring.pacemaker_severity is Severity.OK
+        is_healthy = ring.is_operational and ring.pacemaker_severity is Severity.OK
         return StyledLine(mark("up" if is_healthy else "needs"), f"quorate, {members}")
     if not ring.any_reachable:
         return StyledLine(mark("old"), "no node is responding")

@@ -31,6 +31,7 @@ from corotui.console.render.table import Column, render_table
 from corotui.ring.event_kinds import EventKind, Wording
 from corotui.ring.model import LinkView, NodeView, Ring, RingEvent
 from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, Resource
+from corotui.ring.pmxcfs import pmxcfs_summary
 from corotui.ring.ready import ring_need
 
 _WIDE_CELL = 9
@@ -72,6 +73,7 @@ def render_ring(ring: Ring, history: Sequence[Row], latencies: Latencies, contex
                 *render_matrix(ring, context),
                 *_render_links(ring, latencies, context),
                 *_render_device(ring),
+                *_render_pmxcfs(ring, context),
                 *_render_pacemaker_summary(ring, context),
                 *_render_need(ring),
             ],
@@ -287,6 +289,14 @@ def _render_device(ring: Ring) -> list[Row]:
         state = faint(f"{format_count(max(counted), 'vote')} cast on all nodes")
     head = f"qdevice {devices[0].algorithm} on {devices[0].host or '?'}   "
     return [Row(StyledLine(head, state))]
+
+
+def _render_pmxcfs(ring: Ring, context: RenderContext) -> list[Row]:
+    summary = pmxcfs_summary(ring.nodes)
+    if not summary:
+        return []
+    style: StyleName = "" if ring.pmxcfs_severity is Severity.OK else "needs"
+    return list(context.text(summary, first="/etc/pve    ", style=style))
 
 
 # Pacemaker
