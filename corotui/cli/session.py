@@ -197,6 +197,10 @@ def print_outcome(out: Output, outcome: Outcome) -> None:
         out.important(f"  {node}: {problem}")
         for line in outcome.recent_logs.get(node, ()):
             out.important(f"      {line}")
+    for number, step in enumerate(outcome.manual_steps, 1):
+        out.important(f"{number}. {step.what}")
+        for manual in step.commands:
+            out.important(f"     {manual.node:10} $ {manual.command}")
     if outcome.next_step:
         out.important(outcome.next_step)
     if outcome.overrun:

@@ -37,7 +37,8 @@ def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str
 
     async def execute(approved: Approved[Plan]) -> None:
         outcome = await workflow.rollout.execute(approved)
-        if workflow.state.step is Step.ROLLOUT and outcome.healthy:  # the operator may have left the step meanwhile
+        is_complete = outcome.healthy and not outcome.manual_steps  # the Rollout step lists the manual steps
+        if workflow.state.step is Step.ROLLOUT and is_complete:  # the operator may have left the step meanwhile
             workflow.go_to(Step.RING)
 
     async def move_resources() -> None:

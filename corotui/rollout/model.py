@@ -16,6 +16,7 @@ from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
+from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
 from corotui.rollout.overrides import Refusal
 from corotui.ssh.file_scripts import FileOwner
 
@@ -176,6 +177,8 @@ class NodePlan:
     """True if a corosync process that was started outside the service manager has to be stopped first."""
     pacemaker: bool = False
     """True if Pacemaker is stopped before corosync and started after it."""
+    dlm: bool = False
+    """True if dlm.service is started after corosync and before Pacemaker."""
     packages: PackageSwap | None = None
     """The packages to replace while corosync is stopped, or None."""
 
@@ -327,6 +330,8 @@ class Plan:
     """The plan for each node, in the order of cluster.toml."""
     members: MemberChanges = NO_MEMBER_CHANGES
     """The nodes that are removed or skipped."""
+    additions: Additions = NO_ADDITIONS
+    """The set-up of new nodes besides corosync, and the steps that are left to the operator."""
     order: StartOrder = StartOrder.TOGETHER
     keeps_quorum: bool = False
     """True if the plan predicts that quorum is kept while nodes stop. A stop that would lose quorum is then refused."""
@@ -388,7 +393,12 @@ class Plan:
     def fingerprint(self) -> Fingerprint:
         """A summary of the plan's inputs and actions. Comparing two summaries shows whether the plan is out of date."""
         nodes = {f"the state of {node.name}": node for node in self.nodes}
-        return {**self.member_fingerprint, **nodes, "the impact": self.impact}
+        return {
+            **self.member_fingerprint,
+            **nodes,
+            "the set-up of new nodes": self.additions,
+            "the impact": self.impact,
+        }
 
     @property
     def member_fingerprint(self) -> Fingerprint:
@@ -481,6 +491,9 @@ class Plan:
             action = ServiceAction.START  # nothing was replaced, so a running daemon does not need a restart
         else:
             action = ServiceAction.RESTART
+        setup = self.additions.setup_of(node.name)
+        if setup.starts_pacemaker or setup.starts_dlm:
+            node = replace(node, pacemaker=setup.pacemaker_was_running, dlm=False)
         return replace(node, service_action=action, is_rollback=True, replaces_unmanaged=False)
 
     def created_paths(self, node: NodePlan) -> tuple[str, ...]:
@@ -499,6 +512,8 @@ class Plan:
             "warnings": list(self.warnings),
             "nodes": [node.to_json() for node in self.nodes],
             "members": self.members.to_json(),
+            "new_nodes": [setup.to_json() for setup in self.additions.setups],
+            "manual_steps": encode(self.additions.manual_steps),
             "order": self.order.value,
             "keeps_quorum": self.keeps_quorum,
             "service_change": encode(self.service_change),
@@ -553,6 +568,8 @@ class Outcome:
     """A sentence that reports how long quorum was lost, if the outage was longer than planned; otherwise ""."""
     revert: str = ""
     """A sentence with the command that reverts the completed change, or "" if there is none."""
+    manual_steps: tuple[ManualStep, ...] = ()
+    """The parts of the set-up of new nodes that the operator still has to do."""
 
     @property
     def healthy(self) -> bool:
@@ -570,5 +587,6 @@ class Outcome:
             "next": self.next_step,
             "price": self.overrun,
             "way_back": self.revert,
+            "manual_steps": encode(self.manual_steps),
             "ring": self.ring.to_json() if self.ring else None,
         }

@@ -35,7 +35,6 @@ from corotui.rollout.members import (
     is_same_host,
 )
 from corotui.rollout.model import Plan
-from corotui.rollout.qdevice.plan import device_host
 from corotui.workflow.earlier_files import read_files
 from corotui.workflow.edit import Edit
 from corotui.workflow.local_state import LocalState
@@ -147,12 +146,6 @@ class Members(Operations):
                 document = parse(edit.conf)
                 nodeid = free_nodeid(document, node, MemberRegistry(self.directory).records())
                 own = addresses or self._link_addresses(node.name)
-                if host := device_host(document.data):
-                    later = (
-                        f"After the node has joined, run `corotui qdevice add {host}` to set up the quorum device on "
-                        f"{node.name}."
-                    )
-                    edit = replace(edit, notes=(later,), next_step=later)
                 self._propose(edit, add_listed_node(document, node.name, nodeid, own, listed))
             except BaseException:
                 self.drop_proposal()

@@ -204,9 +204,6 @@ class Rollout(Operations):
             outcome = await self.track(edit.title if edit else title, self._roll_out(approved, shells, stop), plan)
             if outcome.status is RolloutStatus.DONE:
                 await self.members.record(plan, is_done=True)
-                if edit is not None and edit.next_step:
-                    outcome = replace(outcome, next_step=edit.next_step)
-                    self.store.update(outcome=outcome)
             if refresh:
                 await self.refresh_after(outcome)
             return outcome

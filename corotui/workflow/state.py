@@ -178,8 +178,6 @@ class MemberEdit:
     """Messages about other changes to corosync.conf that the membership change involves."""
     removed: tuple[MemberRecord, ...] = ()
     """The nodes to remove: members, on which corosync is stopped first, or permanently dead nodes."""
-    next_step: str = ""
-    """An instruction for the operator to follow after the rollout; empty if there is none."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from corotui.errors import PlanChangedError, UsageError
 from corotui.rollout.history.journal import Journal
 from corotui.rollout.members import MemberRegistry, MemberState
 from corotui.rollout.model import RolloutStatus
+from corotui.rollout.new_nodes import ManualStepKind
 from corotui.rollout.overrides import Override
 from corotui.ssh.fanout import Shells
 from corotui.workflow import earlier_files
@@ -207,7 +208,7 @@ async def test_readded_node_gets_its_previous_nodeid(ring: Workflow, directory: 
     assert states(directory)["node3"] is MemberState.MEMBER
 
 
-async def test_adding_node_to_cluster_with_quorum_device_suggests_qdevice_add_command(
+async def test_adding_node_suggests_qdevice_add_if_no_member_has_quorum_device_to_copy(
     ring: Workflow, directory: Directory
 ) -> None:
     ring.members.propose_removal("node3")
@@ -215,11 +216,11 @@ async def test_adding_node_to_cluster_with_quorum_device_suggests_qdevice_add_co
     directory.write_conf(with_device(directory.read_conf()))
     ring.load()
     await ring.members.propose_addition(Node("node3", "10.0.0.3"))
-    step = ring.state.member_edit.next_step
-    assert "`corotui qdevice add arbiter`" in step
-    assert step in ring.state.member_edit.notes
     outcome = await rolled_out(ring, Override.QUORUM)  # the device does not vote, so two of four votes are present
-    assert (outcome.status, outcome.next_step) == (RolloutStatus.DONE, step)
+    assert outcome.status is RolloutStatus.DONE
+    (step,) = outcome.manual_steps
+    assert (step.kind, step.node) == (ManualStepKind.QUORUM_DEVICE, "node3")
+    assert "`corotui qdevice add arbiter`" in step.what
 
 
 @pytest.mark.parametrize("dead", [False, True])

@@ -20,6 +20,7 @@ from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, 
 from corotui.console.render.progress import render_progress
 from corotui.rollout.history.journal import COMMIT, LEAVE, UNDO, RunState
 from corotui.rollout.model import ABSENT, KeyAction, NodePlan, Plan
+from corotui.rollout.new_nodes import ManualStep
 from corotui.rollout.plan.report import diffs_by_content
 from corotui.workflow.state import Progress, Step, WorkflowState
 
@@ -42,6 +43,7 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
     above = sections(
         _render_interrupted(state, context) if state.interrupted else [],
         [] if progress is None else _render_progress(progress, context),
+        _render_manual_steps(state.outcome.manual_steps if state.outcome else (), context),
         _render_members(state, context),
     )
     if plan is None:
@@ -61,6 +63,16 @@ def _render_interrupted(state: WorkflowState, context: RenderContext) -> list[Ro
         "state of each node."
     )
     return [*context.text(state.interrupted, first=mark("needs")), *context.note(text, first="  ")]
+
+
+def _render_manual_steps(steps: Sequence[ManualStep], context: RenderContext) -> list[Row]:
+    """Return the steps that the operator still has to do after adding a node."""
+    rows = context.text("Left to do:", style="needs") if steps else []
+    for number, step in enumerate(steps, 1):
+        rows += context.text(step.what, first=f"{number}. ", indent=3)
+        for manual in step.commands:
+            rows += context.note(f"{manual.node} $ {manual.command}", first="   ")
+    return rows
 
 
 def _render_members(state: WorkflowState, context: RenderContext) -> list[Row]:

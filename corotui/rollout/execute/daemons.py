@@ -21,7 +21,7 @@ from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem, forecast_stop
 from corotui.ring.model import NodeView, Ring
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
-from corotui.rollout.history.journal import LEAVE, RING, START, TEST, UNDO, JournalEntry
+from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
 from corotui.rollout.model import STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
@@ -508,7 +508,7 @@ def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
     """Return the nodes whose daemon was changed and has not been rolled back, according to the journal. Pure."""
     names: set[str] = set()
     for entry in entries:
-        if entry.step == START and entry.node and entry.state is not ProgressState.SKIPPED:
+        if entry.step in (SET_UP, START) and entry.node and entry.state is not ProgressState.SKIPPED:
             names.add(entry.node)
         elif entry.step == UNDO and entry.state is ProgressState.DONE:
             names.discard(entry.node)

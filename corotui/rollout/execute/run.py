@@ -16,6 +16,7 @@ from corotui.rollout.history.journal import (
     LEAVE,
     RESOURCES,
     RING,
+    SET_UP,
     STAGE,
     START,
     STEPS,
@@ -253,7 +254,11 @@ def finished_nodes(entries: Iterable[JournalEntry], step: str) -> frozenset[str]
 
 def steps_of(plan: Plan | None) -> tuple[str, ...]:
     """Return the steps of a rollout in order. `plan` is None if it is unknown."""
-    return (STAGE, TEST, COMMIT, LEAVE, START, RING) if plan is not None and plan.members.leaving else STEPS
+    if plan is None:
+        return STEPS
+    leave = (LEAVE,) if plan.members.leaving else ()
+    set_up = (SET_UP,) if plan.additions.setups else ()
+    return (STAGE, TEST, COMMIT, *leave, *set_up, START, RING)
 
 
 async def read_sum(shell: Shell, path: str) -> str:

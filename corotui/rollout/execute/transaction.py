@@ -42,6 +42,12 @@ from corotui.rollout.execute.files import (
     unapplied_reloads,
     unstage,
 )
+from corotui.rollout.execute.new_nodes import (
+    discard_backups,
+    install_missing_packages,
+    restore_new_nodes,
+    set_up_new_nodes,
+)
 from corotui.rollout.execute.resources import remove_from_pacemaker, start_maintenance, with_resources
 from corotui.rollout.execute.run import (
     Diagnose,
@@ -188,6 +194,7 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
     """Record the rollout as successful, delete the key backups, and delete removed nodes from Pacemaker."""
     count = len(run.plan.nodes)
     await remove_previous_keys(run)
+    await discard_backups(run)
     await remove_from_pacemaker(run)
     run.end(RunState.DONE)
     what = f"The cluster is quorate with {format_count(count, 'node')}."
@@ -223,6 +230,7 @@ async def _end_with_lost_nodes(run: RolloutRun, ring: Ring, lost: NodeResults[st
     is_done = (ring.healthy or is_complete_without_unreachable(ring, names)) and not unstarted
     if is_done:
         await remove_previous_keys(run)
+        await discard_backups(run)
     run.end(RunState.DONE if is_done else RunState.OPEN)
     what = f"The new files are on all nodes, but {', '.join(unreachable)} could not be queried."
     if reachable:
@@ -314,9 +322,10 @@ async def roll_back_commit(run: RolloutRun) -> NodeResults[str]:
     """
     run.report_step(UNDO, ProgressState.RUNNING)
     files = await restore_files(run)
-    daemons = await restore_daemons(run, without=files.errors)
+    new = await restore_new_nodes(run)
+    daemons = await restore_daemons(run, without={*files.errors, *new.errors})
     left = await restore_leaving_nodes(run)
-    remaining = NodeResults[str]({**left.errors, **daemons.errors, **files.errors})
+    remaining = NodeResults[str]({**left.errors, **daemons.errors, **new.errors, **files.errors})
     run.report_step(UNDO, ProgressState.FAILED if remaining.failed else ProgressState.DONE)
     if not remaining.failed:
         await delete_saved_packages(run, run.plan.names)
@@ -514,7 +523,14 @@ async def run_transaction(run: RolloutRun) -> Outcome:
 
     A failure that leaves the nodes unchanged is raised. Every other result is returned as an Outcome.
     """
-    for step in (stage, run_config_test, prepare_packages, check_unchanged, start_maintenance):
+    for step in (
+        install_missing_packages,
+        stage,
+        run_config_test,
+        prepare_packages,
+        check_unchanged,
+        start_maintenance,
+    ):
         results = await step(run)
         if results.failed or run.stop.requested:
             await roll_back_staging(run, results)
@@ -532,6 +548,8 @@ async def run_from_commit(run: RolloutRun) -> Outcome:
     results = await commit(run)
     if not results.failed:
         results = await remove_leaving_nodes(run)
+    if not results.failed:
+        results = await set_up_new_nodes(run)
     if results.failed:
         await _end_failed_commit(run, results)
     results = await start_daemons(run)

@@ -78,7 +78,7 @@ class JournalEntry:
 
     id: int
     step: str
-    """The step name: one of STEPS, LEAVE, RESOURCES or UNDO."""
+    """The step name: one of STEPS, LEAVE, SET_UP, RESOURCES or UNDO."""
     node: str
     """The name of the node, or "" if the entry applies to the step as a whole."""
     state: ProgressState
@@ -255,6 +255,8 @@ STAGE, TEST, COMMIT, START, RING = STEPS = ("stage", "test", "commit", "start", 
 """The steps of a rollout, in order. The names are stored in the journal and appear in events."""
 LEAVE = "leave"
 """The name of the step that stops removed nodes. It runs between the commit and start steps."""
+SET_UP = "set-up"
+"""The name of the step that gives new nodes the members' files and units. It runs right before the start step."""
 RESOURCES = "resources"
 """The name of the step that lasts as long as Pacemaker is in maintenance mode."""
 UNDO = "undo"

@@ -11,9 +11,11 @@ from dataclasses import asdict, fields
 from typing import Any, TypeVar
 
 from corotui.cluster.commands import ServiceManager
+from corotui.cluster.dataclass_json import decode, encode
 from corotui.errors import RefusedError
 from corotui.rollout.members import MemberChanges, changes_from_json
 from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, ServiceAction, ServiceChange, StartOrder
+from corotui.rollout.new_nodes import Additions
 from corotui.source.upgrade import PackageSwap
 
 K = TypeVar("K", Plan, NodePlan)
@@ -42,6 +44,7 @@ _NOT_STORED = (
 )
 """The plan fields that the journal omits, because they are needed only for approval or are stored elsewhere."""
 _PARSERS: Mapping[str, Callable[[Any], object]] = {
+    "additions": lambda additions: decode(Additions, additions),
     "conf_action": ConfAction,
     "key_action": KeyAction,
     "kept_resources": tuple,
@@ -69,6 +72,8 @@ def _encode(value: Any) -> Any:  # Any: JSON
             return {_KEYS.get(name, name): _encode(getattr(value, name)) for name in stored}
         case MemberChanges() | PackageSwap():
             return value.to_json()
+        case Additions():
+            return encode(value)
         case ServiceChange():
             return asdict(value)
         case tuple():

@@ -198,6 +198,8 @@ async def change(node: NodePlan, shell: Shell) -> str:
         raise WorkError(f"corosync did not start (`{line}` returned {result.exit_code})", node=shell.node, changed="")
     if manager is ServiceManager.SYSTEMD:
         await shell.run(START_DEVICE, privileged=True, timeout=60)
+    if node.dlm:
+        (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
     if node.pacemaker:
         await start_pacemaker(manager, shell)
     return "started corosync"

@@ -24,6 +24,7 @@ from corotui.prerequisites.corosync import conf_environment
 from corotui.ring import tools
 from corotui.ring.model import Ring
 from corotui.rollout.model import DEFAULT_OPTIONS, ConfAction, KeyAction, PlanOptions, ServiceAction, StartOrder
+from corotui.rollout.new_nodes import NO_ADDITIONS, Additions
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.source.releases import release_for
@@ -113,6 +114,8 @@ class PlanInputs:
     """True if all nodes get a new authkey, regardless of their current authkeys."""
     given_sha256: str = ""
     """The sha256 of corosync.conf before corotui increased config_version, or "" if there was no increase."""
+    additions: Additions = NO_ADDITIONS
+    """The set-up that new nodes need besides corosync."""
 
     @cached_property
     def names(self) -> tuple[str, ...]:

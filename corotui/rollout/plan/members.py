@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.conf import summary
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import ConfNode, conf_nodes, config_version, parse
@@ -402,7 +402,7 @@ def describe_pending_changes(pending: Sequence[PendingChange]) -> str:
 
 
 def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
-    """Return the outcome of a successful rollout, extended with the nodes that were removed or skipped."""
+    """Return the outcome of a successful rollout, extended with removed and skipped nodes and the manual steps."""
     if outcome.status is not RolloutStatus.DONE:
         return outcome
     members = plan.members
@@ -415,4 +415,8 @@ def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
             f"The change is pending for {format_list(members.absent)}. Run `corotui apply` when all nodes are "
             "reachable."
         )
-    return replace(outcome, what=" ".join(parts))
+    manual_steps = plan.additions.manual_steps
+    if manual_steps:
+        names = format_list(list(dict.fromkeys(step.node for step in manual_steps)))
+        parts.append(f"The set-up of {names} needs {format_count(len(manual_steps), 'manual step')}.")
+    return replace(outcome, what=" ".join(parts), manual_steps=manual_steps)

@@ -42,6 +42,7 @@ from corotui.rollout.plan.inputs import (
 from corotui.rollout.plan.key_refusals import find_key_refusals
 from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
 from corotui.rollout.plan.members import MemberPlanner
+from corotui.rollout.plan.new_nodes import query_additions
 from corotui.rollout.plan.proxmox_refusals import choose_publisher
 from corotui.rollout.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.rollout.plan.report import (
@@ -80,6 +81,7 @@ async def plan_rollout(
     former = await on_nodes(former_shells, lambda shell: take_snapshot(shell, key_path=target.key_path))
 
     inputs = PlanInputs(cluster, conf, facts, snapshots, known_digests, options)
+    inputs = replace(inputs, additions=await query_additions(shells, inputs))
     if MemberPlanner(inputs, members, former).changes.leaving:
         # In maintenance mode, a removed node would keep its resources.
         inputs = replace(inputs, options=replace(options, move_resources=True))
@@ -126,7 +128,7 @@ def make_plan(given: PlanInputs) -> Plan:
         changes=tuple(change.to_json() for change in actions.changes),
         report=PlanReport(find_drift(inputs), describe_needs(actions), steps, revert),
         warnings=tuple(_warnings(inputs, plan.nodes)),
-        failed_checks=(*find_refusals(inputs, plan), *find_key_refusals(inputs)),
+        failed_checks=(*find_refusals(inputs, plan), *find_key_refusals(inputs), *inputs.additions.refusals),
     )
 
 
@@ -154,6 +156,7 @@ def build_plan(
         conf=inputs.conf,
         conf_sha256=inputs.conf_sha256,
         nodes=nodes,
+        additions=inputs.additions,
         kept_resources=kept_resources(inputs, nodes),
         order=actions.order,
         key_source=inputs.key_source[0] if writes_key else "",
@@ -181,7 +184,8 @@ def _plan_node(
         key_action = KeyAction.NONE
     was_in_ring = name in (inputs.main_ring if writes_conf else inputs.in_ring)
     joins = action is ServiceAction.START or (action is ServiceAction.RESTART and not was_in_ring)
-    wants_pacemaker = snapshot.pacemaker.follows or inputs.cluster.install.pacemaker
+    setup = inputs.additions.setup_of(name)
+    wants_pacemaker = snapshot.pacemaker.follows or inputs.cluster.install.pacemaker or setup.starts_pacemaker
     present_mode = snapshot.conf_owner.mode if snapshot.conf_owner else None
     return NodePlan(
         name=name,
@@ -202,6 +206,7 @@ def _plan_node(
         was_in_ring=was_in_ring,
         replaces_unmanaged=is_unmanaged(inputs, name),
         pacemaker=snapshot.pacemaker.running or (joins and wants_pacemaker),
+        dlm=setup.starts_dlm,
     )
 
 
@@ -215,6 +220,8 @@ def _warnings(inputs: PlanInputs, nodes: tuple[NodePlan, ...]) -> Iterator[str]:
                 f"{node.name} has an inactive configuration for cluster {present.cluster_name}. It will be saved as "
                 "corosync.conf.corotui-previous."
             )
+    for step in inputs.additions.manual_steps:
+        yield f"Left to do afterwards: {step.sentence}"
     refused = any(find_absent_addresses(inputs, nodes))
     for diagnostic in inputs.diagnostics:
         if refused and diagnostic.code == ELSEWHERE:

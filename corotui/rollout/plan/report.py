@@ -32,6 +32,7 @@ from corotui.rollout.model import (
 from corotui.rollout.node.service import RELOAD
 from corotui.rollout.plan.forecast import stop_groups
 from corotui.rollout.plan.inputs import PlanInputs, ServiceActions, running_diff
+from corotui.rollout.plan.new_node_steps import installation_steps, setup_steps, start_steps
 from corotui.rollout.plan.proxmox_refusals import PVE_CONF
 from corotui.rollout.plan.refusals import format_nodes_by_value
 
@@ -54,6 +55,7 @@ def plan_steps(plan: Plan) -> tuple[PlanStep, ...]:
     else:
         steps += _file_steps(plan)
         steps += _service_steps(plan)
+        steps += start_steps(plan)
     return tuple(step for step in steps if step.nodes)
 
 
@@ -82,6 +84,7 @@ def _preparation_steps(plan: Plan) -> Iterator[PlanStep]:
         yield PlanStep("Increase config_version", (DIRECTORY,), command, _NO_RISK, "restore the previous file")
     missing = tuple(node.name for node in plan.nodes if node.needs_install)
     yield PlanStep("Install corosync", missing, "the package manager", _NO_RISK, "none; the packages stay installed")
+    yield from installation_steps(plan)
     yield PlanStep(
         "Create a new authkey",
         _nodes_with(plan, KeyAction.CREATE),
@@ -123,6 +126,7 @@ def _file_steps(plan: Plan) -> Iterator[PlanStep]:
     else:
         written = _nodes_with(plan, ConfAction.WRITE)
         yield PlanStep("Write corosync.conf", written, f"write {CONF_PATH}", _NO_RISK, "restore the previous file")
+    yield from setup_steps(plan)
     yield _reload_step(plan, "Reload corosync on all members")
 
 
