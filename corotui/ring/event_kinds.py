@@ -45,6 +45,8 @@ class EventKind(StrEnum):
     RESOURCE_STARTED = "resource-started"
     RESOURCE_STOPPED = "resource-stopped"
     RESOURCE_MOVED = "resource-moved"
+    RESOURCE_PROMOTED = "resource-promoted"
+    RESOURCE_DEMOTED = "resource-demoted"
     STANDBY_STARTED = "standby-started"
     STANDBY_ENDED = "standby-ended"
     MAINTENANCE_STARTED = "maintenance-started"

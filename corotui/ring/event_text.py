@@ -45,6 +45,8 @@ _TEXTS: Mapping[EventKind, str] = {
     EventKind.RESOURCE_STARTED: "{resource} started on {node}",
     EventKind.RESOURCE_STOPPED: "{resource} stopped",
     EventKind.RESOURCE_MOVED: "{resource} moved to {node}",
+    EventKind.RESOURCE_PROMOTED: "{resource} was promoted on {node}",
+    EventKind.RESOURCE_DEMOTED: "{resource} is no longer promoted on {node}",
     EventKind.STANDBY_STARTED: "{node} entered standby",
     EventKind.STANDBY_ENDED: "standby ended on {node}",
     EventKind.MAINTENANCE_STARTED: "maintenance mode started on {node}",
@@ -109,6 +111,8 @@ def _detail(kind: EventKind, fields: EventFields) -> str:
             return f"from {_names(fields.peers)}"
         case EventKind.LINK_UP | EventKind.RESOURCE_STARTED | EventKind.RESOURCE_MOVED if fields.seconds is not None:
             return f"down for {format_duration(fields.seconds)}"
+        case EventKind.RESOURCE_PROMOTED if fields.seconds is not None:
+            return f"no primary for {format_duration(fields.seconds)}"
         case EventKind.NOT_MONITORED:
             return f"until {format_datetime(fields.until) if fields.until else 'now'}"
     if fields.value is not None:

@@ -17,7 +17,7 @@ from corotui.ring.event_kinds import EventFields, EventKind
 from corotui.ring.links import LinkTracker, MetricTracker, RingTimers, ring_timers
 from corotui.ring.member_events import SETTLING, MemberTracker
 from corotui.ring.model import NodeView, Ring, RingEvent, responding_views
-from corotui.ring.resources import ResourceTracker
+from corotui.ring.resource_events import ResourceTracker
 
 _SSH_GRACE_PERIOD = 30.0
 """Seconds to wait for SSH after a node rejoins.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -20,6 +20,25 @@ class PacemakerStatus(StrEnum):
     STARTING = "starting"  # there is no DC, so node and resource states are unknown
     STOPPED = "stopped"  # resources are configured, but Pacemaker is not running on the queried node
     UNUSED = "unused"  # Pacemaker is installed but has no resources
+    UNKNOWN = "unknown"  # the query failed; `Pacemaker.query_problem` has the reason
+
+
+class QueryProblem(StrEnum):
+    """Why the state of Pacemaker could not be read."""
+
+    NO_ACCESS = "no-access"  # Pacemaker is running, but the user may not query it
+    NO_RESPONSE = "no-response"  # Pacemaker is running, but is starting, stopping or hung
+    CONFIGURATION_UNREADABLE = "configuration-unreadable"  # no daemon is visible, and the user may not read the CIB
+
+
+class Transition(StrEnum):
+    """An action in progress on a resource. crm_mon prints it in place of the role."""
+
+    STARTING = "starting"
+    STOPPING = "stopping"
+    MIGRATING = "migrating"
+    PROMOTING = "promoting"
+    DEMOTING = "demoting"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +74,10 @@ class PacemakerNode:
     """Whether the node's resources are unmanaged."""
     is_remote: bool = False
     """Whether this is a Pacemaker Remote node, which is not a corosync member."""
+    host_resource: str = ""
+    """For a guest node, the virtual machine or container resource that it runs in."""
+    shutting_down: bool = False
+    """Whether Pacemaker is stopping on the node."""
 
     @property
     def state(self) -> str:
@@ -77,7 +100,7 @@ class Resource:
     agent: str = ""
     """The resource agent, such as "systemd:postgresql"."""
     nodes: tuple[str, ...] = ()
-    """The nodes on which the resource is running."""
+    """The nodes on which the resource is active, including those on which it is starting or stopping."""
     promoted: tuple[str, ...] = ()
     """The nodes on which the resource is promoted, such as the primary of a database."""
     is_off: bool = False
@@ -93,9 +116,27 @@ class Resource:
     is_clone: bool = False
     """Whether the resource can run on several nodes."""
     changes: Mapping[str, float] = field(default_factory=dict, compare=False)
-    """The time of the last start or stop on each node, in Unix seconds by this machine's clock."""
+    """The time of the last start, stop, promotion or demotion on each node, in Unix seconds by the local clock."""
     seconds: float = field(default=0.0, compare=False)
     """The combined duration in seconds of the resource's last stop and start, as recorded by Pacemaker."""
+    parents: tuple[str, ...] = ()
+    """The IDs of the group, clone or bundle that contain the resource."""
+    transitions: Mapping[str, Transition] = field(default_factory=dict)
+    """The action in progress, by node."""
+    failed_on: tuple[str, ...] = ()
+    """The nodes on which an active instance has failed."""
+    stopped_instances: int = 0
+    """The number of instances that are not active."""
+    needs_promotion: bool = False
+    """Whether the resource is promotable, and its target role allows promotion."""
+    is_probed: bool = True
+    """False if the resource may be active on a node that Pacemaker has not probed yet."""
+    is_stranded: bool = False
+    """Whether the resource was last seen only on nodes that are no longer online."""
+    disabled_by: str = ""
+    """The disabled resource that this resource cannot run without."""
+    awaited_tickets: tuple[str, ...] = ()
+    """The tickets that this site lacks to start or promote the resource."""
 
     @property
     def is_fence_device(self) -> bool:
@@ -109,14 +150,52 @@ class Resource:
             return "blocked"
         if self.failed:
             return "failed"
+        if self.is_unknown:
+            return "unknown"
+        if self.transitions and self.transitions.keys() >= set(self.nodes):
+            return next(iter(self.transitions.values())).value
         if self.nodes:
             return "running"
-        return "off" if self.is_off else "stopped"
+        return "off" if self.is_off or self.disabled_by else "stopped"
+
+    @property
+    def is_unknown(self) -> bool:
+        """True if Pacemaker does not know whether the resource is running."""
+        return self.is_stranded or (self._is_wanted and not self.nodes and not self.is_probed)
 
     @property
     def is_missing(self) -> bool:
-        """True if the resource is enabled but stopped."""
-        return not self.nodes and not self.is_off and not self.orphaned
+        """True if the resource is known to be stopped, although it should be running at this site."""
+        return self.state in ("stopped", "failed", "blocked") and not self.nodes and self._is_wanted
+
+    @property
+    def lacks_promotion(self) -> bool:
+        """True if the resource is running and should have a promoted instance, but has none."""
+        is_settled = self.is_probed and not self.is_stranded and Transition.PROMOTING not in self.transitions.values()
+        is_unpromoted = not self.promoted and Transition.DEMOTING not in self.transitions.values()
+        is_up = bool(set(self.nodes) - self.transitions.keys())
+        return self.needs_promotion and self._is_wanted and is_up and is_settled and is_unpromoted
+
+    @property
+    def _is_wanted(self) -> bool:
+        return not (self.is_off or self.orphaned or self.disabled_by or self.awaited_tickets)
+
+
+@dataclass(frozen=True, slots=True)
+class Ticket:
+    """A ticket, which allows one site of a multi-site cluster to run the resources that depend on it."""
+
+    name: str
+    """The ticket ID."""
+    granted: bool = False
+    """Whether this site holds the ticket."""
+    standby: bool = False
+    """Whether the ticket is in standby, which stops its resources even if the ticket is granted."""
+
+    @property
+    def is_active(self) -> bool:
+        """True if the resources that depend on the ticket may run at this site."""
+        return self.granted and not self.standby
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,17 +243,42 @@ class Pacemaker:
     fence_failures: tuple[Failure, ...] = ()
     """Failed fence actions."""
     bans: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Nodes on which a resource may not run, by resource."""
+    """Nodes on which a resource may not run, by the ID of a resource, group, clone or bundle."""
     origins: Mapping[str, Origin] = field(default_factory=dict)
     """Who enabled each maintenance or standby setting, and when.
 
     The keys are "maintenance-mode", "standby NODE" and "maintenance NODE".
     """
+    tickets: tuple[Ticket, ...] = ()
+    """The tickets of a multi-site cluster."""
+    unprobed: tuple[str, ...] = ()
+    """The online nodes on which Pacemaker has not finished probing the resources."""
+    pending_fencing: tuple[str, ...] = ()
+    """The nodes that are being fenced."""
+    watchdog_fencing: bool | None = None
+    """Whether Pacemaker relies on a lost node's watchdog to reset it (SBD). None if the CIB was not read."""
+    query_problem: QueryProblem | None = None
+    """Why the state is unknown."""
 
     @property
     def services(self) -> tuple[Resource, ...]:
         """All resources except fence devices."""
         return tuple(resource for resource in self.resources if not resource.is_fence_device)
+
+    @property
+    def fence_devices(self) -> tuple[Resource, ...]:
+        """The resources that are fence devices."""
+        return tuple(resource for resource in self.resources if resource.is_fence_device)
+
+    @property
+    def may_use_watchdog(self) -> bool:
+        """True if the CIB enables watchdog fencing or, without the CIB, if the resource states suggest it.
+
+        With fencing enabled, Pacemaker starts resources only if it has a fence device or watchdog fencing.
+        """
+        if self.watchdog_fencing is not None:
+            return self.watchdog_fencing
+        return self.fences and not self.fence_devices and any(resource.nodes for resource in self.services)
 
     @property
     def members(self) -> tuple[PacemakerNode, ...]:
@@ -187,6 +291,13 @@ class Pacemaker:
         return self.standing is PacemakerStatus.KNOWN and self.quorate and all(node.online for node in self.members)
 
     @property
+    def in_transition(self) -> bool:
+        """True while a resource action, a probe or fencing is in progress, or a node is joining or leaving."""
+        resources_change = any(resource.transitions for resource in self.resources)
+        nodes_change = any(node.pending or node.shutting_down for node in self.nodes)
+        return resources_change or nodes_change or bool(self.unprobed or self.pending_fencing)
+
+    @property
     def can_detach(self) -> bool:
         """True if the resources can keep running unmanaged, in maintenance mode, while corosync restarts.
 
@@ -195,16 +306,50 @@ class Pacemaker:
         """
         has_remote_nodes = any(node.is_remote for node in self.nodes)
         has_dlm = any("controld" in resource.agent for resource in self.services)
-        return self.is_healthy and not self.maintenance and not has_remote_nodes and not has_dlm
+        is_stable = self.is_healthy and not self.in_transition
+        return is_stable and not self.maintenance and not has_remote_nodes and not has_dlm
 
     @property
     def missing(self) -> tuple[Resource, ...]:
         """The resources that are enabled but stopped."""
         return () if self.stops_all else tuple(resource for resource in self.services if resource.is_missing)
 
+    def banned_nodes(self, resource: Resource) -> tuple[str, ...]:
+        """Return the nodes from which the resource, or its group, clone or bundle, is banned."""
+        return tuple(sorted({node for name in (resource.name, *resource.parents) for node in self.bans.get(name, ())}))
+
+    @property
+    def problems(self) -> dict[str, list[str]]:
+        """The names of the resources that are not providing their service, by condition, most severe first."""
+        problems = {
+            "blocked": [resource.name for resource in self.services if resource.state == "blocked"],
+            "failed": [resource.name for resource in self.services if resource.state == "failed"],
+            "stopped": [resource.name for resource in self.missing if resource.state == "stopped"],
+            "not promoted": [
+                resource.name for resource in self.services if resource.lacks_promotion and resource.state == "running"
+            ],
+        }
+        return {condition: names for condition, names in problems.items() if names}
+
+    @property
+    def unsettled(self) -> dict[str, list[str]]:
+        """The names of the resources that are in transition or in an unknown state, by state."""
+        names: dict[str, list[str]] = {}
+        for resource in self.services:
+            if resource.state in ("unknown", *Transition):
+                names.setdefault(resource.state, []).append(resource.name)
+        return names
+
+    @property
+    def running(self) -> list[str]:
+        """The names of the resources that are running and have no problem."""
+        return [
+            resource.name for resource in self.services if resource.state == "running" and not resource.lacks_promotion
+        ]
+
     @property
     def summary(self) -> str:
-        """A short summary, such as "3 of 3 online, 3 resources running"."""
+        """A short summary, such as "3 of 3 online, 3 resources running". Problems come before running resources."""
         match self.standing:
             case PacemakerStatus.UNUSED:
                 return "installed, no resources"
@@ -212,19 +357,22 @@ class Pacemaker:
                 return "stopped"
             case PacemakerStatus.STARTING:
                 return "no DC elected yet, resource states unknown"
+            case PacemakerStatus.UNKNOWN if self.query_problem is QueryProblem.NO_RESPONSE:
+                return "not responding, resource states unknown"
+            case PacemakerStatus.UNKNOWN:
+                return "resource states unknown (no permission)"
         online = sum(node.online for node in self.members)
         words = [f"{online} of {len(self.members)} online"]
         if self.maintenance:
             words.insert(0, "maintenance mode")
-        words += [f"{node.name} in {node.state}" for node in self.members if node.state in ("standby", "maintenance")]
-        words += [f"{node.name} unclean" for node in self.members if node.unclean]
-        ready = {node.name for node in self.nodes if node.online}
-        running = [resource.name for resource in self.services if ready & set(resource.nodes)]
-        if running:
-            few = format_list(running) if len(running) < 3 else format_count(len(running), "resource")
-            words.append(f"{few} running")
-        if self.missing:
-            words.append(f"{format_list([resource.name for resource in self.missing], most=3)} stopped")
+        words += [f"{node.name} unclean" for node in self.nodes if node.unclean]
+        words += [f"{node.name} in {node.state}" for node in self.nodes if node.state in ("standby", "maintenance")]
+        conditions = self.problems | self.unsettled
+        words += [f"{format_list(names, most=3)} {condition}" for condition, names in conditions.items()]
+        if self.running:
+            words.append(f"{_names_or_count(self.running)} running")
+        if waiting := [resource.name for resource in self.services if resource.awaited_tickets]:
+            words.append(f"{_names_or_count(waiting)} waiting for a ticket")
         return ", ".join(words)
 
     def to_json(self) -> dict[str, object]:
@@ -248,4 +396,11 @@ class Pacemaker:
                 }
                 for resource in self.resources
             ],
+            "tickets": [
+                {"name": ticket.name, "granted": ticket.granted, "standby": ticket.standby} for ticket in self.tickets
+            ],
         }
+
+
+def _names_or_count(names: Sequence[str]) -> str:
+    return format_list(names) if len(names) < 3 else format_count(len(names), "resource")

@@ -1,16 +1,18 @@
-"""Queries one node for the state of Pacemaker. One `crm_mon` call costs 21 ms of CPU."""
+"""Queries one node for the state of Pacemaker."""
 
 from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
+from corotui.cluster.commands import quote
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
-from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus
+from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus, QueryProblem
+from corotui.ring.pacemaker_cib import XPATH, is_true
 from corotui.ring.pacemaker_xml import parse_status
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_of
 from corotui.ssh.shell import Shell
@@ -22,10 +24,13 @@ STATUS = "pacemaker_status() { limit 10 crm_mon --output-as=xml || limit 10 crm_
 # daemon. A node keeps Pacemaker's last 100 configurations, each with its time and author.
 SCRIPT = FramedScript(
     STATUS
+    + f"excerpt() {{ limit 10 cibadmin --query --no-children --xpath {quote(XPATH)} 2>/dev/null; }}\n"
     + r"""
 tools() {
     for tool in crm_mon pcs crm; do ! command -v "$tool" >/dev/null 2>&1 || echo "$tool"; done
     ! grep -qs '<primitive ' /var/lib/pacemaker/cib/cib.xml || echo resources
+    [ -O / ] || id -nG | grep -qw haclient || echo unprivileged
+    [ -z "$pacemaker_pids" ] || echo running
 }
 earlier() {
     cd /var/lib/pacemaker/cib || return
@@ -33,10 +38,12 @@ earlier() {
     stat -c '%n:%Y' "$@"
     grep -HE '<(cib|node) |<nvpair .*name="(standby|maintenance|maintenance-mode)"' "$@"
 }
+pacemaker_pids=$(daemon_pids pacemakerd)
 section tools tools
-if [ -n "$(daemon_pids pacemakerd)" ]; then
+if [ -n "$pacemaker_pids" ]; then
     status=$(pacemaker_status 2>/dev/null)
     section status printf '%s\n' "$status"
+    case $status in *"<current_dc present=\"true"*) section cib excerpt ;; esac
     case $status in *standby=\"true\"* | *maintenance*=\"true\"*) section earlier earlier ;; esac
 fi
 """,
@@ -45,7 +52,6 @@ fi
 
 _EARLIER_LINE = re.compile(r"(cib\.xml|cib-\d+\.raw):(.*)")
 _ATTRIBUTE = re.compile(r'([\w-]+)="([^"]*)"')
-_ON = frozenset({"true", "on", "yes", "y", "1"})
 
 
 async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pacemaker | None:
@@ -58,18 +64,29 @@ async def fetch_pacemaker(shell: Shell, purpose: Purpose = Purpose.WORK) -> Pace
 
 
 def parse_pacemaker(sections: Mapping[str, OutputSection], now: float) -> Pacemaker | None:
-    """Parse the output of the Pacemaker query. Never raises; if parsing fails, Pacemaker counts as stopped."""
+    """Parse the output of the Pacemaker query. Return None if Pacemaker is not installed. Never raises."""
     tools = lines_of(text_of(sections, "tools"))
     if "crm_mon" not in tools:
         return None
     tool = next((name for name in ("pcs", "crm") if name in tools), "")
-    status = parse_status(text_of(sections, "status"), now)
+    status = parse_status(text_of(sections, "status"), now, text_of(sections, "cib"))
     if status is None:
-        return Pacemaker(
-            PacemakerStatus.STOPPED if "resources" in tools else PacemakerStatus.UNUSED, taken_at=now, tool=tool
-        )
+        problem = _query_problem(tools)
+        if problem is not None:
+            return Pacemaker(PacemakerStatus.UNKNOWN, taken_at=now, tool=tool, query_problem=problem)
+        standing = PacemakerStatus.STOPPED if "resources" in tools else PacemakerStatus.UNUSED
+        return Pacemaker(standing, taken_at=now, tool=tool)
     origins = dict(_origins(text_of(sections, "earlier")))
     return replace(status, tool=tool, origins=origins)
+
+
+def _query_problem(tools: Collection[str]) -> QueryProblem | None:
+    """Return the reason for a missing status; None if Pacemaker is known not to be running."""
+    if "running" in tools:
+        return QueryProblem.NO_ACCESS if "unprivileged" in tools else QueryProblem.NO_RESPONSE
+    if "unprivileged" in tools and "resources" not in tools:
+        return QueryProblem.CONFIGURATION_UNREADABLE
+    return None
 
 
 def _origins(text: str) -> Iterator[tuple[str, Origin]]:
@@ -98,7 +115,7 @@ def _origins(text: str) -> Iterator[tuple[str, Origin]]:
             authors[name] = " ".join(filter(None, (user, tool, origin and f"on {origin}")))
         elif "<node " in rest:
             node = values.get("uname", "")
-        elif name in settings and values.get("value", "").lower() in _ON:
+        elif name in settings and is_true(values.get("value", "")):
             setting = values["name"]
             settings[name].add(setting if setting == "maintenance-mode" else f"{setting} {node}")
     for setting in settings.get("cib.xml", ()):

@@ -1,41 +1,21 @@
-"""Findings and events for Pacemaker and its resources. No I/O."""
+"""Findings for Pacemaker and its nodes. No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
-from corotui.ring.event_kinds import EventCause, EventFields, EventKind
-from corotui.ring.model import Ring, RingEvent
-from corotui.ring.pacemaker import MAINTENANCE_OFF, Failure, Origin, Pacemaker, PacemakerNode, PacemakerStatus, Resource
+from corotui.ring.model import Ring
+from corotui.ring.pacemaker import Pacemaker, PacemakerNode, PacemakerStatus, QueryProblem
+from corotui.ring.pacemaker_commands import command_remedy
+from corotui.ring.resource_findings import failure_evidence, failures_of, resource_findings
 
 STOPPED = "pacemaker-stopped"
 """Finding code for a node on which corosync is running but Pacemaker is not."""
-
-_COMMANDS: Mapping[str, Mapping[str, str]] = {
-    "end maintenance": {
-        "pcs": "pcs property set maintenance-mode=false",
-        "crm": "crm maintenance off",
-        "": MAINTENANCE_OFF,
-    },
-    "end node maintenance": {
-        "pcs": "pcs node unmaintenance",
-        "crm": "crm node ready",
-        "": "crm_attribute -n maintenance -D -N",
-    },
-    "end standby": {"pcs": "pcs node unstandby", "crm": "crm node online", "": "crm_standby -D -N"},
-    "clean up": {"pcs": "pcs resource cleanup", "crm": "crm resource cleanup", "": "crm_resource -C -r"},
-    "enable all resources": {
-        "pcs": "pcs property set stop-all-resources=false",
-        "crm": "crm configure property stop-all-resources=false",
-        "": "crm_attribute -n stop-all-resources -D",
-    },
-}
-"""The command for each purpose, by management tool: pcs, crm, or "" for Pacemaker's own tools."""
 
 
 def with_pacemaker(ring: Ring, state: Pacemaker | None) -> Ring:
@@ -52,6 +32,8 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
     """Return the findings for Pacemaker; empty until Pacemaker has elected a designated controller (DC)."""
     if state.standing is PacemakerStatus.STARTING:
         return ()
+    if state.standing is PacemakerStatus.UNKNOWN:
+        return (_unknown(state),)
     if state.standing is PacemakerStatus.UNUSED:
         what = "Pacemaker is installed but has no resources."
         return (Finding(Severity.INFO, "pacemaker-unused", what, why="No action is needed."),)
@@ -60,16 +42,28 @@ def pacemaker_findings(state: Pacemaker, ring: Ring) -> tuple[Finding, ...]:
         if not nodes:  # corosync has stopped too since Pacemaker was queried, and that has its own finding
             return ()
         return (_stopped(Severity.ERROR, nodes, "Resources are not being started, moved or monitored."),)
-    findings = [*_cluster(state), *_nodes(state, ring), *_resources(state)]
+    findings = [*_cluster(state), *_nodes(state, ring), *resource_findings(state)]
     return by_severity(findings)
 
 
-def _command_remedy(title: str, kind: str, state: Pacemaker, *names: str) -> Remedy:
-    """Return a remedy that runs the cluster's own management tool on the queried node."""
-    line = _COMMANDS[kind][state.tool]
-    if names:
-        line = f"{line} {command(*names)}"
-    return Remedy(title, state.asked, (line,))
+def _unknown(state: Pacemaker) -> Finding:
+    if state.query_problem is QueryProblem.NO_RESPONSE:
+        return Finding(
+            Severity.WARNING,
+            "pacemaker-unknown",
+            f"Pacemaker is not responding on {state.asked}, so the resource states are unknown.",
+            node=state.asked,
+            why="Pacemaker may be starting or stopping.",
+            remedies=(Remedy("check Pacemaker", manual=f"Run `systemctl status pacemaker` on {state.asked}."),),
+        )
+    manual = "Set `sudo = true` in cluster.toml, or add the SSH user to the group haclient on the nodes."
+    return Finding(
+        Severity.WARNING if state.query_problem is QueryProblem.NO_ACCESS else Severity.INFO,
+        "pacemaker-unknown",
+        "The SSH user has no permission to query Pacemaker, so the resource states are unknown.",
+        why="Only root and the members of the group haclient can query Pacemaker.",
+        remedies=(Remedy("allow the user to query Pacemaker", manual=manual),),
+    )
 
 
 def _origin(state: Pacemaker, setting: str) -> tuple[Evidence, ...]:
@@ -111,7 +105,7 @@ def _renamed(stopped: Finding, name: str) -> Finding:
 
 def _cluster(state: Pacemaker) -> Iterator[Finding]:
     if state.maintenance:
-        remedy = _command_remedy("end maintenance mode", "end maintenance", state)
+        remedy = command_remedy("end maintenance mode", "end maintenance", state)
         if missing := [node.name for node in state.members if not node.online]:
             names = format_list(missing, most=3)
             manual = f"Bring {names} back online first. A node that is offline when maintenance mode ends is fenced."
@@ -134,7 +128,7 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
             "resources-off",
             "All resources are disabled.",
             why="`stop-all-resources` is set.",
-            remedies=(_command_remedy("enable the resources", "enable all resources", state),),
+            remedies=(command_remedy("enable the resources", "enable all resources", state),),
         )
     if len(state.members) == 2 and not state.fences:
         yield Finding(
@@ -155,7 +149,10 @@ def _cluster(state: Pacemaker) -> Iterator[Finding]:
 def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
     by_id = {view.node_id: view for view in ring.nodes}
     by_name = {view.name: view for view in ring.nodes}
-    for node in state.members[:MAX_LISTED]:
+    notable = [
+        node for node in state.nodes if node.state != "online" and not (node.is_remote and node.state == "offline")
+    ]
+    for node in notable[:MAX_LISTED]:
         view = by_id.get(node.node_id) or by_name.get(node.name)
         if node.unclean:
             yield _unclean(state, node)
@@ -185,7 +182,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 node=node.name,
                 why="Resources cannot run on this node, so fewer nodes are available for failover.",
                 evidence=_origin(state, f"standby {node.name}"),
-                remedies=(_command_remedy(f"take {node.name} out of standby", "end standby", state, node.name),),
+                remedies=(command_remedy(f"take {node.name} out of standby", "end standby", state, node.name),),
             )
         elif node.maintenance:
             yield Finding(
@@ -196,7 +193,7 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
                 why="Failed resources on this node are not restarted or moved.",
                 evidence=_origin(state, f"maintenance {node.name}"),
                 remedies=(
-                    _command_remedy(f"end maintenance mode on {node.name}", "end node maintenance", state, node.name),
+                    command_remedy(f"end maintenance mode on {node.name}", "end node maintenance", state, node.name),
                 ),
             )
 
@@ -204,155 +201,39 @@ def _nodes(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
 def _unclean(state: Pacemaker, node: PacemakerNode) -> Finding:
     held = [resource.name for resource in state.services if node.name in resource.nodes]
     attempts = [failure for failure in state.fence_failures if failure.resource == node.name]
-    if not any(resource.is_fence_device for resource in state.resources):
-        why = "No fence device is configured."
+    manual = (
+        f"Make sure that {node.name} is powered off, then run "
+        f"`{command('stonith_admin', '--confirm', node.name)}` on {state.asked}."
+    )
+    remedies: tuple[Remedy, ...] = (Remedy(f"confirm that {node.name} is powered off", manual=manual),)
+    if node.host_resource:
+        why = f"Pacemaker fences this guest node by restarting {node.host_resource}."
+        remedies = ()
     elif attempts:
         reason = f": {attempts[0].reason}" if attempts[0].reason else ""
         why = f"Fencing failed {format_count(len(attempts), 'time')}{reason}."
-    else:
+    elif not state.quorate and state.no_quorum_policy != "ignore":
+        why = "Pacemaker does not fence the node while the cluster has no quorum."
+    elif state.fence_devices:
         why = "Fencing has not completed yet."
+    elif state.may_use_watchdog:
+        uses = "uses" if state.watchdog_fencing else "appears to use"
+        why = (
+            f"The cluster {uses} diskless SBD, so the node's watchdog resets it. Pacemaker continues automatically "
+            "after `stonith-watchdog-timeout`."
+        )
+        remedies = ()
+    else:
+        why = "No fence device is configured."
     if held:
         why = f"Recovery of {format_list(held, most=3)} is waiting for fencing. {why}"
+    connection_failures = failures_of(state, node.name) if node.is_remote else []
     return Finding(
         Severity.ERROR,
         "node-unclean",
         f"{node.name} was lost without a clean shutdown. Its resources cannot move until it is fenced.",
         node=node.name,
         why=why,
-        evidence=tuple(_failure_evidence(failure) for failure in attempts[:1]),
-        remedies=(
-            Remedy(
-                f"confirm that {node.name} is powered off",
-                manual=f"Make sure that {node.name} is powered off, then run "
-                f"`{command('stonith_admin', '--confirm', node.name)}` on {state.asked}.",
-            ),
-        ),
+        evidence=failure_evidence([*attempts[:1], *connection_failures]),
+        remedies=remedies,
     )
-
-
-def _resources(state: Pacemaker) -> Iterator[Finding]:
-    enabled = [resource for resource in state.services if not resource.is_off and not resource.orphaned]
-    all_stopped = bool(enabled) and len(state.missing) == len(enabled)
-    for resource in state.services[:MAX_LISTED]:
-        failures = [failure for failure in state.failures if failure.resource == resource.name]
-        if resource in state.missing or resource.failed or resource.blocked:
-            yield _resource_fault(state, resource, failures, Severity.ERROR if all_stopped else Severity.WARNING)
-        elif len(resource.nodes) > 1 and not resource.is_clone:
-            what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
-            yield Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
-        elif failures:
-            where = format_list([*dict.fromkeys(failure.node for failure in failures)])
-            yield Finding(
-                Severity.INFO,
-                "resource-failed-once",
-                f"{resource.name} failed on {where} but is running again.",
-                evidence=tuple(_failure_evidence(failure) for failure in failures[:3]),
-                remedies=(_command_remedy("clear the failure", "clean up", state, resource.name),),
-            )
-
-
-def _resource_fault(state: Pacemaker, resource: Resource, failures: list[Failure], severity: Severity) -> Finding:
-    banned = state.bans.get(resource.name, ())
-    if resource.blocked:
-        what = f"{resource.name} is blocked."
-        why = "Pacemaker takes no action on the resource until it is cleaned up."
-    elif resource.nodes:
-        what = f"{resource.name} has failed on {format_list(resource.nodes)}."
-        why = "Pacemaker is trying to recover the resource."
-    elif not state.quorate and state.no_quorum_policy != "ignore":
-        what = f"{resource.name} is stopped."
-        why = "Pacemaker does not start resources while the cluster has no quorum."
-    elif len(banned) >= sum(node.state == "online" for node in state.nodes) > 0:
-        what = f"{resource.name} is stopped."
-        why = f"The resource is banned from {format_list(banned)}."
-    elif state.fences and not failures and not any(other.is_fence_device for other in state.resources):
-        what = f"{resource.name} is stopped."
-        why = "Fencing is enabled, so Pacemaker does not start resources until a fence device is configured."
-    else:
-        what = f"{resource.name} is stopped."
-        why = failures[0].reason if failures else ""
-    return Finding(
-        severity,
-        "resource-failed" if failures or resource.failed or resource.blocked else "resource-stopped",
-        what,
-        why=why,
-        evidence=tuple(_failure_evidence(failure) for failure in failures[:3]),
-        remedies=(_retry_remedy(state, resource, failures),) if failures else (),
-    )
-
-
-def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Remedy:
-    """Return a remedy that retries the resource, or a manual fix if it failed on every node and would fail again."""
-    retry = _command_remedy(f"retry {resource.name}", "clean up", state, resource.name)
-    if {node.name for node in state.nodes if node.state == "online"} - {failure.node for failure in failures}:
-        return retry
-    manual = (
-        f"The resource failed on every node. Fix the cause, then run `{'; '.join(retry.commands)}` on {state.asked}."
-    )
-    return Remedy(f"fix {resource.name}", manual=manual)
-
-
-def _failure_evidence(failure: Failure) -> Evidence:
-    return Evidence(f"{failure.task} failed: {failure.reason or 'no reason given'}", failure.node, "crm_mon")
-
-
-class ResourceTracker:
-    """Compares each Pacemaker state with the previous state, and reports the changes."""
-
-    def __init__(self) -> None:
-        self._before: Pacemaker | None = None
-
-    def update(self, state: Pacemaker | None, lost_at: float | None) -> list[RingEvent]:
-        """Return the events since the previous state. `lost_at` is when the cluster last lost a member."""
-        if state is None or state.standing is not PacemakerStatus.KNOWN or state == self._before:
-            return []
-        before = self._before
-        self._before = state
-        if before is None:
-            return []
-        # In maintenance mode, a resource keeps running but is not reported while Pacemaker restarts on its node.
-        old = {resource.name: resource for resource in before.services if resource.managed}
-        events = [
-            event
-            for resource in state.services
-            if resource.managed and resource.name in old and set(resource.nodes) != set(old[resource.name].nodes)
-            if (event := _moved(old[resource.name], resource, state.taken_at, lost_at)) is not None
-        ]
-        changed = sorted(state.origins.keys() ^ before.origins.keys())
-        events += [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
-        return sorted(events, key=lambda event: event.at)
-
-
-def _mode_event(setting: str, origin: Origin | None, at: float) -> RingEvent:
-    """Return the event for a change of maintenance or standby mode.
-
-    `setting` is a key of `Pacemaker.origins`. `origin` is None if the setting was removed.
-    """
-    attribute, _, node = setting.partition(" ")
-    is_standby = attribute == "standby"
-    if origin is None:
-        kind = EventKind.STANDBY_ENDED if is_standby else EventKind.MAINTENANCE_ENDED
-        return RingEvent(at, kind, Severity.INFO, node or None)
-    kind = EventKind.STANDBY_STARTED if is_standby else EventKind.MAINTENANCE_STARTED
-    return RingEvent(at, kind, Severity.WARNING, node or None, EventFields(operator=origin.by))
-
-
-def _moved(old: Resource, new: Resource, at: float, lost_at: float | None) -> RingEvent | None:
-    if new.is_clone:
-        return None
-    fields = EventFields(resource=new.name)
-    target = next((name for name in new.nodes if name not in old.nodes), None)
-    if target is None:
-        ended = max((new.changes.get(name, at) for name in old.nodes if name not in new.nodes), default=at)
-        if new.is_off:
-            return RingEvent(ended, EventKind.RESOURCE_STOPPED, fields=replace(fields, cause=EventCause.DISABLED))
-        return RingEvent(ended, EventKind.RESOURCE_STOPPED, Severity.ERROR, fields=fields)
-    started = new.changes.get(target, at)
-    stops = [when for name, when in new.changes.items() if name not in new.nodes]
-    if lost_at is not None:
-        stops.append(lost_at)
-    if ended := max((when for when in stops if when <= started), default=0.0):
-        fields = replace(fields, seconds=started - ended)
-    if old.nodes:
-        return RingEvent(started, EventKind.RESOURCE_MOVED, Severity.WARNING, target, fields)
-    return RingEvent(started, EventKind.RESOURCE_STARTED, Severity.INFO, target, fields)

@@ -13,6 +13,7 @@ from corotui.ring.event_kinds import HISTORY_ONLY, EventFields, EventKind, Event
 from corotui.ring.history.legacy import legacy_event
 from corotui.ring.hooks import Hook, message
 from corotui.ring.model import RingEvent
+from corotui.ring.released_text import RELEASED_TEXTS
 from tests.support.event_scenarios import released_form, scenarios
 
 RECORDED = json.loads((Path(__file__).parents[1] / "fixtures/ring/events-fe718a0b.json").read_text())
@@ -74,7 +75,7 @@ def test_hook_with_kinds_and_patterns_requires_both_to_match() -> None:
 
 def test_legacy_event_text_is_parsed_into_kind_and_fields() -> None:
     identifying = ("nodes", "member_count", "quorate", "quorum", "cause", "link", "scope", "resource")
-    for event in all_events():
+    for event in (event for event in all_events() if event.kind in RELEASED_TEXTS):
         for source in EventSource:
             released = replace(event, source=source).released
             read = legacy_event(event.at, released.text, event.severity, event.node, released.detail)

@@ -14,7 +14,8 @@ from corotui.ring.model import NodeView, Ring
 from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.ring.pacemaker_query import parse_pacemaker
 from corotui.ring.pacemaker_xml import parse_status
-from corotui.ring.resources import ResourceTracker, with_pacemaker
+from corotui.ring.resource_events import ResourceTracker
+from corotui.ring.resources import with_pacemaker
 from corotui.ssh.remote_script import OutputSection
 from tests.support.changing_rings import GONE, between, healthy_ring, without_node3
 
@@ -64,8 +65,14 @@ def findings(state: Pacemaker, members: tuple[str, ...] = NAMES) -> tuple[Findin
             "maintenance mode, 3 of 3 online, 3 resources running",
         ),
         ("failed-resource", NAMES, "ok", ["resource-failed-once"], "3 of 3 online, db and web running"),
-        ("unclean", NAMES[::2], "error", ["node-unclean"], "2 of 3 online, node2 unclean"),
-        ("fencing-fails-3.0", NAMES[::2], "error", ["node-unclean"], "2 of 3 online, node2 unclean, db running"),
+        ("unclean", NAMES[::2], "error", ["node-unclean"], "2 of 3 online, node2 unclean, db and web unknown"),
+        (
+            "fencing-fails-3.0",
+            NAMES[::2],
+            "error",
+            ["node-unclean"],
+            "2 of 3 online, node2 unclean, vip unknown, db running",
+        ),
         ("no-quorum", NAMES[:1], "error", ["resource-stopped"] * 2, "1 of 3 online, db and web stopped"),
         ("no-dc", NAMES, "ok", [], "no DC elected yet, resource states unknown"),
         ("pacemaker-stopped", NAMES, "error", ["pacemaker-stopped"], "stopped"),

@@ -128,6 +128,8 @@ def _pacemaker() -> Iterator[Scenario]:
     yield "moved", between(running("node1"), running("node2", changes={"node1": 8.0, "node2": 30.0}), running("node3"))
     yield "resource failed", between(running("node1"), running(), running("node1"))
     yield "resource disabled", between(running("node1"), running(is_off=True))
+    primaries = (running("node1", "node2", is_clone=True, promoted=(node,)) for node in ("node1", "node2"))
+    yield "promoted", between(*primaries)
     for setting in ("standby node2", "maintenance node2", "maintenance-mode"):
         yield setting, between(running("node1"), running("node1", origins=(setting,)), running("node1"))
 

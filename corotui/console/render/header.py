@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_age, format_count, format_list
 from corotui.console.render.layout import STALE_AFTER, RenderContext, StyledLine, faint, mark, spread
 from corotui.console.render.ring import as_planned
 from corotui.ring.model import Ring
-from corotui.ring.pacemaker import Resource
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus
 from corotui.workflow.state import ProgressKind, WorkflowState
 
 _MAX_NAMES = 3
@@ -33,28 +33,38 @@ def _status_variants(state: WorkflowState, context: RenderContext) -> list[list[
     nodes = StyledLine(format_count(len(state.cluster.nodes), "node"))
     membership = _render_membership(state, context)
     lacks_quorum = ring is not None and not ring.quorate and ring.any_reachable
-    services = ring.pacemaker.services if ring and ring.pacemaker else ()
-    down = [resource for resource in services if resource.failed or resource.blocked or resource.is_missing]
-    if down:
-        problems = [StyledLine(mark("failed"), (text, "broken")) for text in _describe_problems(down)]
+    pacemaker = ring.pacemaker if ring else None
+    if pacemaker and (problems := _render_problems(pacemaker)):
         return [[membership, problem] if lacks_quorum else [problem, membership] for problem in problems]
     basic = [membership, nodes] if lacks_quorum else [nodes, membership]
-    running = [resource.name for resource in services if resource.nodes]
-    if not running:
+    if pacemaker is None or not pacemaker.running:
         return [basic]
-    named = StyledLine(f"{format_list(running, most=_MAX_NAMES)} running")
-    counted = StyledLine(f"{format_count(len(running), 'resource')} running")
+    named, counted = (StyledLine(text) for text in _describe({"running": pacemaker.running}))
     return [[*basic, named], [membership, named], [membership, counted], basic]
 
 
-def _describe_problems(resources: Sequence[Resource]) -> tuple[str, str]:
-    """Return a long and a short description of resources that are stopped, failed or blocked."""
-    names_by_state: dict[str, list[str]] = {}
-    for resource in resources:
-        names_by_state.setdefault(resource.state, []).append(resource.name)
-    groups = names_by_state.items()
-    named = ", ".join(f"{format_list(names, most=_MAX_NAMES)} {state}" for state, names in groups)
-    counted = ", ".join(f"{format_count(len(names), 'resource')} {state}" for state, names in groups)
+def _render_problems(pacemaker: Pacemaker) -> list[StyledLine]:
+    """Return the alternative texts for Pacemaker's worst news, longest first; empty if there is none."""
+    if pacemaker.standing is PacemakerStatus.STOPPED:
+        return [StyledLine(mark("failed"), ("Pacemaker stopped", "broken"))]
+    if pacemaker.standing in (PacemakerStatus.STARTING, PacemakerStatus.UNKNOWN):
+        return [StyledLine(mark("old"), "resources unknown")]
+    texts: Sequence[str] = _describe(pacemaker.problems) if pacemaker.problems else ()
+    if unclean := [node.name for node in pacemaker.nodes if node.unclean]:
+        named, counted = _describe({"unclean": unclean}, "node")
+        texts = [*(f"{named}, {text}" for text in texts), named, counted]
+    if texts:
+        return [StyledLine(mark("failed"), (text, "broken")) for text in texts]
+    unmanaged = [resource.name for resource in pacemaker.services if resource.nodes and not resource.managed]
+    conditions = pacemaker.unsettled or ({"unmanaged": unmanaged} if unmanaged else {})
+    return [StyledLine(mark("needs"), text) for text in _describe(conditions)] if conditions else []
+
+
+def _describe(names_by_condition: Mapping[str, Sequence[str]], noun: str = "resource") -> tuple[str, str]:
+    """Return a long description with names, and a short description with counts."""
+    groups = names_by_condition.items()
+    named = ", ".join(f"{format_list(names, most=_MAX_NAMES)} {condition}" for condition, names in groups)
+    counted = ", ".join(f"{format_count(len(names), noun)} {condition}" for condition, names in groups)
     return named, counted
 
 

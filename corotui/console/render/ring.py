@@ -333,7 +333,11 @@ def render_pacemaker(state: Pacemaker, context: RenderContext) -> list[Row]:
 
 
 def _state_of(resource: Resource) -> str:
-    state = f"promoted on {joined(resource.promoted)}" if resource.promoted else resource.state
+    state = resource.state
+    if resource.lacks_promotion:
+        state = f"{state}, not promoted"
+    elif resource.promoted and state == "running":
+        state = f"promoted on {joined(resource.promoted)}"
     return state if resource.managed else f"{state}, unmanaged"
 
 

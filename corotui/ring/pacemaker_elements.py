@@ -1,0 +1,177 @@
+"""Reads the resources and their operation history from the XML output of `crm_mon`. No I/O."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from xml.etree import ElementTree as ET
+
+from corotui.cluster.limits import MAX_NAME
+from corotui.cluster.text import one_line
+from corotui.ring.pacemaker import Resource, Transition
+from corotui.ring.pacemaker_cib import is_true
+
+_MAX_RESOURCES = 2_000
+_PROMOTED = ("promoted", "master")  # the second name of each role was used before Pacemaker 2.1
+_UNPROMOTED = ("unpromoted", "slave")
+_ACTIVE = ("started", *_PROMOTED, *_UNPROMOTED, *Transition)
+_COLLECTIONS = ("group", "clone", "bundle")
+_PENDING = "193"  # PCMK_OCF_UNKNOWN, the result of an operation that has not finished
+
+
+@dataclass(frozen=True, slots=True)
+class Operation:
+    """An entry of the operation history. crm_mon omits probes that found the resource stopped."""
+
+    node: str
+    task: str
+    """The action, such as start or probe."""
+    is_pending: bool
+    succeeded: bool
+    at: float | None
+    """When the operation ran, in Unix seconds by the local clock."""
+    seconds: float
+    """The duration of the operation."""
+
+
+History = dict[str, list[Operation]]
+"""The operations by resource. The operations of each node are in the order in which they ran."""
+
+
+def attribute_of(element: ET.Element, name: str) -> str:
+    """Return an attribute as one line of bounded length; empty if it is missing."""
+    return one_line(element.get(name, ""), limit=MAX_NAME)
+
+
+def flag_of(element: ET.Element, name: str) -> bool:
+    """Return a boolean attribute; False if it is missing."""
+    return is_true(element.get(name, ""))
+
+
+def resource_id(instance: str) -> str:
+    """Return the resource ID of an instance. The instances of a globally unique clone are named "ID:NUMBER"."""
+    return instance.partition(":")[0]
+
+
+def read_history(root: ET.Element, now: float) -> History:
+    """Return the operation history of the XML that `crm_mon` printed at `now`."""
+    last_update = root.find("summary/last_update")
+    node_time = None if last_update is None else _time(last_update.get("time", ""))
+    history: History = {}
+    for node in root.iterfind("node_history/node"):
+        for resource in node.iterfind("resource_history"):
+            operations = history.setdefault(resource_id(attribute_of(resource, "id")), [])
+            for element in resource.iterfind("operation_history"):
+                at = _time(element.get("last-rc-change", ""))
+                duration = re.fullmatch(r"(\d{1,9})ms", element.get("exec-time", ""), re.ASCII)
+                operation = Operation(
+                    attribute_of(node, "name"),
+                    attribute_of(element, "task"),
+                    is_pending=element.get("rc") == _PENDING and element.get("call") == "-1",
+                    succeeded=element.get("rc") == "0",
+                    at=now - (node_time - at) if node_time and at else None,
+                    seconds=int(duration[1]) / 1000 if duration else 0.0,
+                )
+                operations.append(operation)
+    return history
+
+
+def _time(text: str) -> float | None:
+    """Parse a Pacemaker timestamp from a node: "Tue Dec 22 01:21:26 2026", or "2026-12-22 01:21:26Z" since 3.0."""
+    for form in ("%a %b %d %H:%M:%S %Y", "%Y-%m-%d %H:%M:%SZ"):
+        with suppress(ValueError, OverflowError):
+            return time.mktime(time.strptime(text, form))
+    return None
+
+
+def read_resources(root: ET.Element, history: History) -> Iterator[Resource]:
+    """Yield each resource once, with all instances of a clone combined."""
+    instances: dict[str, list[ET.Element]] = {}
+    for element in root.iterfind("resources//resource"):
+        instances.setdefault(resource_id(attribute_of(element, "id")), []).append(element)
+    parent_of = {child: parent for parent in root.iter() for child in parent}
+    for name, elements in list(instances.items())[:_MAX_RESOURCES]:
+        parents = [parent for parent in _ancestors(elements[0], parent_of) if parent.tag in _COLLECTIONS]
+        yield _resource(name, elements, parents, history.get(name, []))
+
+
+def _ancestors(element: ET.Element, parent_of: dict[ET.Element, ET.Element]) -> Iterator[ET.Element]:
+    for _ in range(4):  # Pacemaker nests a resource at most two levels deep
+        if element not in parent_of:
+            return
+        element = parent_of[element]
+        yield element
+
+
+def _resource(
+    name: str, instances: Sequence[ET.Element], parents: Sequence[ET.Element], operations: Sequence[Operation]
+) -> Resource:
+    def any_has(*flags: str) -> bool:
+        return any(flag_of(instance, flag) for instance in instances for flag in flags)
+
+    target_role = instances[0].get("target_role", "").lower()
+    failed = [item for item in instances if flag_of(item, "failed") and not flag_of(item, "failure_ignored")]
+    nodes = _nodes_with_role(instances, _ACTIVE)
+    is_clone = any(parent.tag != "group" for parent in parents)
+    transitions = {node: role for role in Transition for node in _nodes_with_role(instances, (role,))}
+    if not is_clone and not failed and _is_between_migration_steps(nodes, operations):
+        transitions = dict.fromkeys(nodes, Transition.MIGRATING)
+    # A promotable bundle has no multi_state attribute.
+    is_promotable = any(flag_of(parent, "multi_state") for parent in parents) or any(
+        _role(instance) in (*_PROMOTED, *_UNPROMOTED) for instance in instances
+    )
+    return Resource(
+        name,
+        attribute_of(instances[0], "resource_agent"),
+        nodes,
+        _nodes_with_role(instances, _PROMOTED),
+        is_off=target_role == "stopped" or (not nodes and any(_is_disabled(parent) for parent in parents)),
+        failed=bool(failed),
+        blocked=any_has("blocked"),
+        managed=any_has("managed"),
+        orphaned=all(flag_of(instance, "orphaned") or flag_of(instance, "removed") for instance in instances),
+        is_clone=is_clone,
+        changes=_changes(operations),
+        seconds=_slowest(operations, "stop") + _slowest(operations, "start"),
+        parents=tuple(resource_id(attribute_of(parent, "id")) for parent in parents),
+        transitions=transitions,
+        failed_on=_nodes_with_role(failed, _ACTIVE),
+        stopped_instances=sum(_role(instance) not in _ACTIVE for instance in instances),
+        needs_promotion=is_promotable and target_role not in _UNPROMOTED,
+    )
+
+
+def _role(instance: ET.Element) -> str:
+    return instance.get("role", "").lower()
+
+
+def _is_disabled(parent: ET.Element) -> bool:
+    """crm_mon also marks a promotable clone as disabled if its target role is Unpromoted."""
+    return flag_of(parent, "disabled") and parent.get("target_role", "stopped").lower() == "stopped"
+
+
+def _nodes_with_role(instances: Sequence[ET.Element], roles: Collection[str]) -> tuple[str, ...]:
+    nodes = (node for instance in instances if _role(instance) in roles for node in instance.iter("node"))
+    return tuple(dict.fromkeys(attribute_of(node, "name") for node in nodes))
+
+
+def _is_between_migration_steps(nodes: Sequence[str], operations: Sequence[Operation]) -> bool:
+    """After migrate_to, crm_mon shows a resource as started on both nodes until migrate_from has finished."""
+    last = {operation.node: operation for operation in operations if operation.task != "monitor"}
+    has_left = [last[node].task == "migrate_to" and last[node].succeeded for node in nodes if node in last]
+    return len(nodes) == 2 and any(has_left)
+
+
+def _changes(operations: Sequence[Operation]) -> dict[str, float]:
+    changes: dict[str, float] = {}
+    for operation in operations:
+        if operation.at is not None and operation.task in ("start", "stop", "promote", "demote"):
+            changes[operation.node] = max(changes.get(operation.node, 0.0), operation.at)
+    return changes
+
+
+def _slowest(operations: Sequence[Operation], task: str) -> float:
+    return max((operation.seconds for operation in operations if operation.task == task), default=0.0)

@@ -1,0 +1,119 @@
+"""Events for changes of Pacemaker's resources and modes. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from corotui.cluster.finding import Severity
+from corotui.ring.event_kinds import EventCause, EventFields, EventKind
+from corotui.ring.model import RingEvent
+from corotui.ring.pacemaker import Origin, Pacemaker, PacemakerStatus, Resource
+
+_CLOCK_RESOLUTION = 1.0  # crm_mon prints whole seconds
+
+
+class ResourceTracker:
+    """Compares each resource with its last settled state, and reports the changes."""
+
+    def __init__(self) -> None:
+        self._before: Pacemaker | None = None
+        self._settled: dict[str, Resource] = {}
+        self._demoted_at: dict[str, float] = {}  # when a resource lost its last promoted instance
+
+    def update(self, state: Pacemaker | None, lost_at: float | None) -> list[RingEvent]:
+        """Return the events since the previous state. `lost_at` is when the cluster last lost a member."""
+        if state is None or state.standing is not PacemakerStatus.KNOWN or state == self._before:
+            return []
+        before = self._before or state
+        self._before = state
+        events: list[RingEvent] = []
+        settled: dict[str, Resource] = {}
+        for resource in state.services:
+            old = self._settled.get(resource.name)
+            if _is_settled(resource):
+                settled[resource.name] = resource
+                events += self._changes(old or resource, resource, state.taken_at, lost_at)
+            elif old is not None:
+                settled[resource.name] = old
+        self._settled = settled
+        changed = sorted(state.origins.keys() ^ before.origins.keys())
+        events += [_mode_event(setting, state.origins.get(setting), state.taken_at) for setting in changed]
+        return sorted(events, key=lambda event: event.at)
+
+    def _changes(self, old: Resource, new: Resource, at: float, lost_at: float | None) -> Iterator[RingEvent]:
+        """Yield the events of one resource. A clone counts as running while any of its instances is running."""
+        has_changed = bool(old.nodes) != bool(new.nodes) if new.is_clone else set(old.nodes) != set(new.nodes)
+        if has_changed and (event := _placement_event(old, new, at, lost_at)):
+            yield event
+        demoted = [node for node in old.promoted if node not in new.promoted]
+        promotions = {node: new.changes.get(node, at) for node in new.promoted if node not in old.promoted}
+        fields = EventFields(resource=new.name)
+        for node in demoted:
+            ended = _demotion_time(old, new, node, min(promotions.values(), default=at), lost_at)
+            if ended is not None and not set(old.promoted) & set(new.promoted):
+                self._demoted_at[new.name] = ended
+            severity = Severity.ERROR if new.lacks_promotion else Severity.INFO
+            when = min([at, *promotions.values()]) if ended is None else ended
+            yield RingEvent(when, EventKind.RESOURCE_DEMOTED, severity, node, fields)
+        for node, began in promotions.items():
+            ended = self._demoted_at.pop(new.name, None)
+            seconds = None if ended is None else max(0.0, began - ended)
+            severity = Severity.WARNING if demoted else Severity.INFO
+            yield RingEvent(began, EventKind.RESOURCE_PROMOTED, severity, node, replace(fields, seconds=seconds))
+
+
+def _is_settled(resource: Resource) -> bool:
+    """False if the reported state may be wrong or is about to change.
+
+    An unmanaged resource keeps running but is not reported while Pacemaker restarts on its node. The slow start of one
+    clone instance must not delay the report of a promotion.
+    """
+    if not resource.managed or resource.is_unknown:
+        return False
+    if resource.promoted:
+        return True
+    return not resource.transitions and (resource.is_probed or not resource.needs_promotion)
+
+
+def _demotion_time(old: Resource, new: Resource, node: str, before: float, lost_at: float | None) -> float | None:
+    """Return when the node stopped being promoted; None if a later action has replaced that entry of the history."""
+    if node not in new.changes:
+        return lost_at if lost_at is not None and lost_at <= before else None
+    is_recent = new.changes[node] > old.changes.get(node, 0.0) + _CLOCK_RESOLUTION
+    return new.changes[node] if is_recent and new.changes[node] <= before else None
+
+
+def _mode_event(setting: str, origin: Origin | None, at: float) -> RingEvent:
+    """Return the event for a change of maintenance or standby mode.
+
+    `setting` is a key of `Pacemaker.origins`. `origin` is None if the setting was removed.
+    """
+    attribute, _, node = setting.partition(" ")
+    is_standby = attribute == "standby"
+    if origin is None:
+        kind = EventKind.STANDBY_ENDED if is_standby else EventKind.MAINTENANCE_ENDED
+        return RingEvent(at, kind, Severity.INFO, node or None)
+    kind = EventKind.STANDBY_STARTED if is_standby else EventKind.MAINTENANCE_STARTED
+    return RingEvent(at, kind, Severity.WARNING, node or None, EventFields(operator=origin.by))
+
+
+def _placement_event(old: Resource, new: Resource, at: float, lost_at: float | None) -> RingEvent | None:
+    fields = EventFields(resource=new.name)
+    target = next((name for name in new.nodes if name not in old.nodes), None)
+    if target is None and new.nodes:  # one of two instances of a resource that was active twice has stopped
+        return None
+    if target is None:
+        ended = max((new.changes.get(name, at) for name in old.nodes if name not in new.nodes), default=at)
+        if new.state == "off":
+            return RingEvent(ended, EventKind.RESOURCE_STOPPED, fields=replace(fields, cause=EventCause.DISABLED))
+        return RingEvent(ended, EventKind.RESOURCE_STOPPED, Severity.ERROR, fields=fields)
+    started = new.changes.get(target, at)
+    stops = [when for name, when in new.changes.items() if name not in new.nodes]
+    if lost_at is not None:
+        stops.append(lost_at)
+    if ended := max((when for when in stops if when <= started), default=0.0):
+        fields = replace(fields, seconds=started - ended)
+    if old.nodes:
+        return RingEvent(started, EventKind.RESOURCE_MOVED, Severity.WARNING, target, fields)
+    return RingEvent(started, EventKind.RESOURCE_STARTED, Severity.INFO, target, fields)

@@ -1,0 +1,232 @@
+"""Findings for Pacemaker's resources and fence devices. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from corotui.cluster.commands import command
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.limits import MAX_LISTED
+from corotui.cluster.phrasing import format_list
+from corotui.ring.pacemaker import Failure, Pacemaker, Resource, Transition
+from corotui.ring.pacemaker_commands import command_remedy
+
+_UNMANAGED = "The resource is unmanaged, so Pacemaker takes no action on it."
+
+
+def resource_findings(state: Pacemaker) -> Iterator[Finding]:
+    """Yield the findings for all resources. The failed connection to an unclean remote node is part of that node's."""
+    enabled = [resource for resource in state.services if resource.state != "off" and not resource.orphaned]
+    severity = Severity.ERROR if len(state.missing) == len(enabled) else Severity.WARNING
+    unclean = {node.name for node in state.nodes if node.unclean and node.is_remote}
+    findings = (_finding(state, resource, severity) for resource in state.services if resource.name not in unclean)
+    yield from [finding for finding in findings if finding is not None][:MAX_LISTED]
+    yield from _unmanaged(state)
+    yield from _tickets(state)
+    yield from _fence_devices(state)
+
+
+def failure_evidence(failures: Sequence[Failure]) -> tuple[Evidence, ...]:
+    """Return the first failures as evidence."""
+    return tuple(
+        Evidence(f"{failure.task} failed: {failure.reason or 'no reason given'}", failure.node, "crm_mon")
+        for failure in failures[:3]
+    )
+
+
+def failures_of(state: Pacemaker, name: str) -> list[Failure]:
+    """Return the failed actions of a resource."""
+    return [failure for failure in state.failures if failure.resource == name]
+
+
+def _failed_nodes(failures: Sequence[Failure]) -> list[str]:
+    return list(dict.fromkeys(failure.node for failure in failures))
+
+
+def _finding(state: Pacemaker, resource: Resource, severity: Severity) -> Finding | None:
+    failures = failures_of(state, resource.name)
+    if resource in state.missing or resource.failed or resource.blocked:
+        return _fault(state, resource, failures, severity)
+    if len(resource.nodes) > 1 and not resource.is_clone and Transition.MIGRATING not in resource.transitions.values():
+        what = f"{resource.name} is running on {format_list(resource.nodes)} simultaneously."
+        return Finding(Severity.ERROR, "resource-twice", what, why="The instances may write to the same data.")
+    if resource.lacks_promotion:
+        return _not_promoted(state, resource, failures)
+    if not failures:
+        return None
+    online = {node.name for node in state.nodes if node.state == "online"}
+    stopped_on = [node for node in _failed_nodes(failures) if node in online and node not in resource.nodes]
+    if resource.nodes and resource.stopped_instances and resource.is_probed and stopped_on:
+        return Finding(
+            Severity.WARNING,
+            "resource-failed",
+            f"{resource.name} has failed on {format_list(stopped_on)}, and is stopped there.",
+            why=f"The resource is still running on {format_list(resource.nodes, most=3)}.",
+            evidence=failure_evidence(failures),
+            remedies=(_retry_remedy(state, resource, failures),),
+        )
+    outcome = "but is running again" if resource.state == "running" else "earlier"
+    return Finding(
+        Severity.INFO,
+        "resource-failed-once",
+        f"{resource.name} failed on {format_list(_failed_nodes(failures))} {outcome}.",
+        evidence=failure_evidence(failures),
+        remedies=(command_remedy("clear the failure", "clean up", state, resource.name),),
+    )
+
+
+def _fault(state: Pacemaker, resource: Resource, failures: list[Failure], severity: Severity) -> Finding:
+    if resource.blocked:
+        what = f"{resource.name} is blocked."
+        why = "Pacemaker takes no action on the resource until it is cleaned up."
+    elif resource.nodes:
+        where = resource.failed_on or _failed_nodes(failures) or resource.nodes
+        what = f"{resource.name} has failed on {format_list(where)}."
+        why = "Pacemaker is trying to recover the resource." if resource.managed else _UNMANAGED
+    else:
+        what = f"{resource.name} is stopped."
+        why = _why_stopped(state, resource, failures)
+    return Finding(
+        severity,
+        "resource-failed" if failures or resource.failed or resource.blocked else "resource-stopped",
+        what,
+        why=why,
+        evidence=failure_evidence(failures),
+        remedies=(_retry_remedy(state, resource, failures),) if failures else (),
+    )
+
+
+def _why_stopped(state: Pacemaker, resource: Resource, failures: list[Failure]) -> str:
+    available = {node.name for node in state.nodes if node.state == "online"}
+    banned = state.banned_nodes(resource)
+    if not state.quorate and state.no_quorum_policy != "ignore":
+        return "Pacemaker does not start resources while the cluster has no quorum."
+    if not resource.managed:
+        return _UNMANAGED
+    if not available:
+        return "No node is available to run the resource."
+    if available.issubset(banned):
+        return f"The resource is banned from {format_list(banned)}."
+    if failures:
+        return failures[0].reason
+    if state.fences and not state.fence_devices and not state.may_use_watchdog:
+        return "Fencing is enabled, so Pacemaker does not start resources until a fence device is configured."
+    if earlier := _stopped_group_member(state, resource):
+        return f"The resource needs {earlier}, which is earlier in its group and is not running."
+    return f"The resource is banned from {format_list(banned)}." if banned else ""
+
+
+def _stopped_group_member(state: Pacemaker, resource: Resource) -> str:
+    """Return the first member of the resource's group that is not running; empty if that is the resource itself."""
+    members = (other for other in state.services if resource.parents and other.parents == resource.parents)
+    first = next((other.name for other in members if not other.nodes), resource.name)
+    return "" if first == resource.name else first
+
+
+def _not_promoted(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Finding:
+    if not state.quorate and state.no_quorum_policy != "ignore":
+        why = "Pacemaker does not promote resources while the cluster has no quorum."
+    elif not resource.managed:
+        why = _UNMANAGED
+    else:
+        why = "No instance has a promotion score, or a constraint or a failure prevents the promotion."
+    return Finding(
+        Severity.WARNING,
+        "resource-not-promoted",
+        f"{resource.name} has no promoted instance, so there is no primary.",
+        why=why,
+        evidence=failure_evidence(failures),
+        remedies=(
+            Remedy(
+                "check the promotion scores",
+                manual=f"Run `crm_simulate --live-check --show-scores` on {state.asked}, and read the log of the "
+                "resource agent.",
+            ),
+        ),
+    )
+
+
+def _retry_remedy(state: Pacemaker, resource: Resource, failures: list[Failure]) -> Remedy:
+    """Return a remedy that retries the resource, or a manual fix if it failed on every node and would fail again."""
+    retry = command_remedy(f"retry {resource.name}", "clean up", state, resource.name)
+    if {node.name for node in state.nodes if node.state == "online"} - {failure.node for failure in failures}:
+        return retry
+    manual = (
+        f"The resource failed on every node. Fix the cause, then run `{'; '.join(retry.commands)}` on {state.asked}."
+    )
+    return Remedy(f"fix {resource.name}", manual=manual)
+
+
+def _unmanaged(state: Pacemaker) -> Iterator[Finding]:
+    """Yield a finding for the unmanaged resources that the maintenance mode of the cluster or a node does not cover."""
+    if state.maintenance:
+        return
+    in_maintenance = {node.name for node in state.nodes if node.maintenance}
+    names = [
+        resource.name
+        for resource in state.services
+        if resource.nodes and not in_maintenance.issuperset(resource.nodes)
+        if not (resource.managed or resource.blocked or resource.orphaned)
+    ]
+    if not names:
+        return
+    show = command("crm_resource", "--query-xml", "--resource", names[0])
+    manual = (
+        f"Run `{show}` on {state.asked}. When the maintenance is finished, remove the meta attribute "
+        "`maintenance=true` or `is-managed=false` from the resource, or from its group or clone."
+    )
+    yield Finding(
+        Severity.WARNING,
+        "resource-unmanaged",
+        f"{format_list(names, most=3)} {'is' if len(names) == 1 else 'are'} unmanaged.",
+        why="Pacemaker does not restart or move an unmanaged resource, and may not notice if it stops.",
+        remedies=(Remedy("manage the resource again", manual=manual),),
+    )
+
+
+def _tickets(state: Pacemaker) -> Iterator[Finding]:
+    for ticket in state.tickets[:MAX_LISTED]:
+        if waiting := [resource.name for resource in state.services if ticket.name in resource.awaited_tickets]:
+            condition = "is in standby" if ticket.granted else "is not granted to this site"
+            yield Finding(
+                Severity.INFO,
+                "ticket-not-granted",
+                f"The ticket {ticket.name} {condition}.",
+                why=f"Without the ticket, Pacemaker does not start or promote {format_list(waiting, most=3)}. This is "
+                "normal at a standby site.",
+            )
+
+
+def _fence_devices(state: Pacemaker) -> Iterator[Finding]:
+    if not state.fences:
+        return
+    devices = state.fence_devices
+    for device in devices[:MAX_LISTED]:
+        failures = failures_of(state, device.name)
+        if device.failed or device.blocked or (failures and device.is_missing):
+            where = format_list(_failed_nodes(failures) or device.nodes, most=3)
+            yield Finding(
+                Severity.WARNING,
+                "fence-device-down",
+                f"The fence device {device.name} has failed{f' on {where}' if where else ''}.",
+                why=_fencing_risk(state, device),
+                evidence=failure_evidence(failures),
+                remedies=(_retry_remedy(state, device, failures),),
+            )
+    if devices and all(device.is_off for device in devices):
+        names = format_list([device.name for device in devices], most=3)
+        yield Finding(
+            Severity.WARNING,
+            "fence-device-down",
+            f"Fencing is enabled, but every fence device is disabled ({names}).",
+            why=_fencing_risk(state, devices[0]),
+            remedies=(Remedy("enable a fence device", manual="Remove `target-role=Stopped` from the fence device."),),
+        )
+
+
+def _fencing_risk(state: Pacemaker, device: Resource) -> str:
+    if state.watchdog_fencing:
+        return "If a node is lost, Pacemaker may have to wait for the node's watchdog (SBD)."
+    if any(other.state == "running" for other in state.fence_devices if other is not device):
+        return "If a node that needs this device is lost, fencing may fail and its resources will not be recovered."
+    return "No other fence device is running. If a node is lost, fencing may fail and its resources will not move."

@@ -1,0 +1,185 @@
+"""Resource states, findings and events for the CIBs in tests/support/recorders/resource_states.py."""
+
+from __future__ import annotations
+
+import json
+import lzma
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from corotui.cluster.finding import Finding, Severity
+from corotui.ring.event_kinds import EventKind
+from corotui.ring.model import Ring, RingEvent
+from corotui.ring.pacemaker import Pacemaker, PacemakerStatus, QueryProblem, Ticket
+from corotui.ring.pacemaker_query import parse_pacemaker
+from corotui.ring.pacemaker_xml import parse_status
+from corotui.ring.resource_events import ResourceTracker
+from corotui.ring.resources import pacemaker_findings
+from corotui.ssh.remote_script import OutputSection
+from tests.support.recorders.resource_states import CIBS, NODES, RECORDINGS
+
+NOW = 1_800_000_000.0
+OUTPUTS = {
+    version: json.loads(lzma.decompress((RECORDINGS / f"states-{version}.json.xz").read_bytes()))
+    for version in ("2.1.5", "3.0.0")
+}
+Load = Callable[..., Pacemaker]
+
+
+@pytest.fixture(params=OUTPUTS)
+def load(request: pytest.FixtureRequest) -> Load:
+    def parse(name: str, *, with_cib: bool = True) -> Pacemaker:
+        output = OUTPUTS[request.param][name]
+        state = parse_status(output["status"], NOW, output["cib"] if with_cib else "")
+        assert state is not None
+        return state
+
+    return parse
+
+
+def findings(state: Pacemaker) -> tuple[Finding, ...]:
+    return pacemaker_findings(state, Ring(True, True, 3, NODES, ()))
+
+
+def events(*states: Pacemaker) -> list[RingEvent]:
+    tracker = ResourceTracker()
+    return [event for state in states for event in tracker.update(state, None)]
+
+
+def test_recordings_cover_every_cib_and_contain_no_resource_parameter() -> None:
+    for outputs in OUTPUTS.values():
+        assert outputs.keys() == CIBS.keys()
+        assert "s3cret" not in json.dumps(outputs)
+
+
+@pytest.mark.parametrize("with_cib", [True, False])
+@pytest.mark.parametrize(
+    ("name", "states", "codes"),
+    [
+        ("running", "running", ""),
+        ("stopped", "stopped", "resource-stopped"),
+        ("starting", "starting", ""),
+        ("stopping", "stopping", ""),
+        ("migrating", "migrating", ""),
+        ("half-migrated", "migrating", ""),
+        ("migration-failed", "running", "resource-failed-once"),
+        ("probing", "unknown unknown", ""),
+        ("unprobed", "unknown", "pacemaker-maintenance"),
+        ("restarting", "unknown", "pacemaker-maintenance pacemaker-remembers"),
+        ("never-probed", "stopped", "resource-stopped"),
+        ("primary", "running", ""),
+        ("promoting", "running", ""),
+        ("demoting", "running", ""),
+        ("no-primary", "running", "resource-not-promoted"),
+        ("no-primary-wanted", "running", ""),
+        ("replica-failed", "failed", "resource-failed"),
+        ("replica-down", "running", "resource-failed"),
+        ("disabled", "off", ""),
+        ("group-disabled", "off off", ""),
+        ("member-disabled", "off off", ""),
+        ("unmanaged", "running", "resource-unmanaged"),
+        ("ticket-revoked", "stopped stopped", "ticket-not-granted"),
+        ("ticket-standby", "running", "ticket-not-granted"),
+        ("fence-device-failed", "running", "fence-device-down"),
+        ("fence-device-disabled", "running", "fence-device-down"),
+        ("remote-unclean", "failed unknown", "node-unclean"),
+        ("watchdog-unclean", "unknown", "node-unclean"),
+    ],
+)
+def test_resource_states_and_findings(load: Load, name: str, states: str, codes: str, with_cib: bool) -> None:
+    state = load(name, with_cib=with_cib)
+    assert [resource.state for resource in state.services] == states.split()
+    assert [finding.code for finding in findings(state)] == codes.split()
+
+
+@pytest.mark.parametrize(
+    ("name", "codes"),
+    [
+        ("dependency-disabled", []),
+        ("no-primary-allowed", []),
+        ("ticket-unrelated", ["resource-stopped", "ticket-not-granted"]),
+    ],
+)
+def test_cib_determines_whether_an_idle_resource_is_a_problem(load: Load, name: str, codes: list[str]) -> None:
+    assert [finding.code for finding in findings(load(name))] == codes
+
+
+@pytest.mark.parametrize("with_cib", [True, False])
+@pytest.mark.parametrize("name", ["starting", "stopping", "migrating", "promoting", "demoting", "probing"])
+def test_maintenance_mode_is_not_used_during_a_transition(load: Load, name: str, with_cib: bool) -> None:
+    assert load("primary", with_cib=with_cib).can_detach
+    assert not load(name, with_cib=with_cib).can_detach
+
+
+def test_resource_in_transition_counts_as_active_on_its_node(load: Load) -> None:
+    assert load("migrating").services[0].nodes == ("node1",)
+    assert load("starting").services[0].nodes == ("node2",)
+
+
+@pytest.mark.parametrize("name", ["replica-failed", "replica-down"])
+def test_clone_failure_is_reported_only_for_the_failed_node(load: Load, name: str) -> None:
+    (finding,) = findings(load(name))
+    assert [node for node in NODES if node in finding.what] == ["node3"]
+
+
+def test_ban_of_a_clone_applies_to_its_members_unless_it_is_limited_to_promotion(load: Load) -> None:
+    state = load("clone-banned")
+    assert state.banned_nodes(state.services[0]) == NODES
+    assert load("promotion-banned").bans == {}
+
+
+def test_tickets_are_parsed(load: Load) -> None:
+    assert load("ticket-revoked").tickets == (Ticket("site-a"),)
+    assert load("ticket-standby").tickets == (Ticket("site-a", granted=True, standby=True),)
+
+
+def test_unclean_node_needs_no_confirmation_with_watchdog_fencing(load: Load) -> None:
+    assert load("watchdog-unclean").watchdog_fencing
+    assert not findings(load("watchdog-unclean"))[0].remedies
+    assert not findings(load("watchdog-unclean", with_cib=False))[0].remedies
+    assert findings(load("unfenceable"))[0].remedies
+
+
+def test_unclean_remote_node_is_an_error(load: Load) -> None:
+    (finding,) = findings(load("remote-unclean"))
+    assert (finding.severity, finding.node) == (Severity.ERROR, "edge")
+
+
+def test_restart_in_maintenance_mode_emits_no_resource_event(load: Load) -> None:
+    assert events(*map(load, ("running", "restarting", "unprobed", "probing", "running"))) == []
+
+
+def test_move_during_a_restart_is_reported_once_the_state_is_known(load: Load) -> None:
+    (event,) = events(*map(load, ("running", "restarting", "probing", "stopping", "starting", "moved")))
+    assert (event.kind, event.node) == (EventKind.RESOURCE_MOVED, "node2")
+    assert event.fields.seconds == 4
+
+
+def test_change_of_primary_emits_demotion_and_promotion_with_downtime(load: Load) -> None:
+    demoted, promoted = events(*map(load, ("primary", "demoting", "promoting", "new-primary")))
+    assert (demoted.kind, demoted.node) == (EventKind.RESOURCE_DEMOTED, "node1")
+    assert (promoted.kind, promoted.node) == (EventKind.RESOURCE_PROMOTED, "node2")
+    assert promoted.fields.seconds == 36
+
+
+def test_loss_of_the_only_primary_is_an_error_event(load: Load) -> None:
+    (event,) = events(load("primary"), load("no-primary"))
+    assert (event.kind, event.severity) == (EventKind.RESOURCE_DEMOTED, Severity.ERROR)
+
+
+@pytest.mark.parametrize(
+    ("tools", "problem", "severity"),
+    [
+        ("running unprivileged", QueryProblem.NO_ACCESS, Severity.WARNING),
+        ("running resources", QueryProblem.NO_RESPONSE, Severity.WARNING),
+        ("unprivileged", QueryProblem.CONFIGURATION_UNREADABLE, Severity.INFO),
+    ],
+)
+def test_failed_query_is_reported_as_unknown(tools: str, problem: QueryProblem, severity: Severity) -> None:
+    state = parse_pacemaker({"tools": OutputSection("\n".join(["crm_mon", *tools.split()]), 0)}, NOW)
+    assert state is not None
+    assert (state.standing, state.query_problem) == (PacemakerStatus.UNKNOWN, problem)
+    (finding,) = findings(replace(state, asked="node1"))
+    assert (finding.code, finding.severity) == ("pacemaker-unknown", severity)
