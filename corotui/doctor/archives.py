@@ -1,25 +1,25 @@
-"""Read the corosync data in an archive from `sos report` or `crm report`. Nothing is unpacked to disk.
+"""Read the corosync data in an archive from `sos report`, `crm report` or crm_report. Nothing is unpacked to disk.
 
-The archive layouts come from sos/report/plugins/corosync.py (4.x) and crmsh/report/collect.py (5.x).
+The archive layouts come from sos/report/plugins/corosync.py (4.x), crmsh/report/collect.py (5.x) and
+Pacemaker's tools/report.collector.in.
 """
 
 from __future__ import annotations
 
-import lzma
 import re
-import tarfile
-import zlib
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from io import BufferedReader
-from typing import IO
+from pathlib import PurePosixPath
 
 from corotui.cluster.limits import bounded_conf
 from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
-from corotui.doctor.bounded_tar import ArchiveLimitError, regular_files
 from corotui.errors import FileError
+from corotui.logs.limits import InputLimitError
+from corotui.logs.text_input import read_chunks, text_blocks
+from corotui.logs.unpack import DAMAGE, FileWalk, OpenFile, Place, UnreadableFile, describe_damage
 from corotui.ssh.remote_script import OutputSection
 
 _MAX_FILE = 4 << 20
@@ -31,8 +31,6 @@ _MAX_LINES = 20_000
 """Number of lines kept from the end of a log."""
 _MAX_LINE = 600
 """Maximum length of a log line, in characters."""
-_MAX_LINE_BYTES = 4 * _MAX_LINE
-"""Maximum length of a log line in bytes. UTF-8 uses up to four bytes per character."""
 MAX_KEPT = 96 << 20
 """Maximum bytes kept from all files of an archive together. The full logs of 16 nodes need a third of this."""
 _CONF = "conf"
@@ -66,7 +64,14 @@ _CRM_FILES = {
     "journal_corosync.log": _LOG,
     "corosync.log": _LOG,
     "ha-log.txt": _JOURNAL,
+    "journal.log": _JOURNAL,
+    "cluster-log.txt": _JOURNAL,
+    "corosync.log.extract.txt": _LOG,
+    "messages.extract.txt": _JOURNAL,
+    "syslog.extract.txt": _JOURNAL,
     "sysinfo.txt": _PACKAGES,
+    "corosync.dump": "cmap",
+    "corosync.quorum": "quorumtool",
     "corosync_status.txt": "cmap",
 }
 """Maps each relevant path in a node's directory of a `crm report` archive to the kind of data in the file."""
@@ -89,66 +94,57 @@ class ArchivedNode:
     """The output of corosync's tools, keyed by the section names that `NodeReport` uses."""
 
 
-def is_archive(data: bytes) -> bool:
-    """True if the data is the start of a tar archive or of a compressed file."""
-    return data.startswith((b"\x1f\x8b", b"BZh", b"\xfd7zXZ\0")) or data[257:262] == b"ustar"
-
-
 def read_archive(file: BufferedReader, path: str) -> tuple[ArchivedNode, ...]:
     """Return the nodes in an archive. `path` is used in error messages.
 
     Raises FileError if the archive cannot be read, exceeds a limit or contains no corosync data.
     """
     try:
-        nodes = _read_nodes(file)
-    except ArchiveLimitError as error:
+        nodes = _read_nodes(file, path)
+    except InputLimitError as error:
         advice = "create an archive with fewer nodes or a shorter period"
         raise FileError(path, f"the archive exceeds the limit of {error.limit}; {advice}") from error
-    except (tarfile.TarError, EOFError, OSError, ValueError, RecursionError, zlib.error, lzma.LZMAError) as error:
-        raise FileError(path, f"the archive cannot be read ({error})") from error
+    except DAMAGE as error:
+        raise FileError(path, f"the archive cannot be read: {describe_damage(error)}") from error
     found = tuple(node for node in nodes if node.conf is not None or node.log or node.outputs)
     if not found:
         raise FileError(path, "the archive contains no corosync data; use one from `sos report` or `crm report`")
     return found
 
 
-def _read_nodes(file: BufferedReader) -> list[ArchivedNode]:
+def _read_nodes(file: BufferedReader, path: str) -> list[ArchivedNode]:
     nodes: dict[str, ArchivedNode] = {}
     kept = 0
-    for name, content in regular_files(file):
-        folder, kind = _classify_path(name)
-        if not kind:
+    walk = FileWalk(lambda member: bool(_classify_path(str(member))[1]))
+    for item in walk.stream(file, Place(path, PurePosixPath(), 0.0)):
+        if isinstance(item, UnreadableFile):
+            raise FileError(path, f"the archive cannot be read: {item.reason}") from item.error
+        folder, kind = _classify_path(str(item.place.path))
+        if not kind or not isinstance(item, OpenFile):
             continue
         node = nodes.setdefault(folder, ArchivedNode(folder.rpartition("/")[2]))
         if kind in (_LOG, _JOURNAL):
-            log = _read_log(content, "" if kind == _LOG else "corosync")
+            log = _read_log(item, "" if kind == _LOG else "corosync")
             node.log = max(node.log, log, key=len)
             kept += sum(map(len, log))
         else:
-            data = content.read(_MAX_FILE)
+            data = item.read(_MAX_FILE)
             _add_file(node, kind, data)
             kept += len(data)
         if len(nodes) > MAX_NODES:
-            raise ArchiveLimitError(f"{MAX_NODES} nodes")
+            raise InputLimitError(f"{MAX_NODES} nodes")
         if kept > MAX_KEPT:
-            raise ArchiveLimitError(f"{MAX_KEPT >> 20} MiB of corosync data")
+            raise InputLimitError(f"{MAX_KEPT >> 20} MiB of corosync data")
     return list(nodes.values())
 
 
-def _read_log(log: IO[bytes], wanted: str) -> tuple[str, ...]:
+def _read_log(log: OpenFile, wanted: str) -> tuple[str, ...]:
     """Return the last lines of a log that contain `wanted`."""
     word = wanted.encode()
-    lines = deque((line for line in _truncated_lines(log) if word in line and line.strip()), maxlen=_MAX_LINES)
+    lines: deque[bytes] = deque(maxlen=_MAX_LINES)
+    for block in text_blocks(read_chunks(log.read)):
+        lines.extend(line[: 4 * _MAX_LINE] for line in block.data.split(b"\n") if word in line and line.strip())
     return tuple(one_line(line, limit=_MAX_LINE).strip() for line in lines)
-
-
-def _truncated_lines(log: IO[bytes]) -> Iterator[bytes]:
-    """Yield the start of each line, without holding a long line in memory."""
-    is_line_start = True
-    while part := log.readline(_MAX_LINE_BYTES):
-        if is_line_start:
-            yield part
-        is_line_start = part.endswith(b"\n")
 
 
 def _classify_path(name: str) -> tuple[str, str]:

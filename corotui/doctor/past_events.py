@@ -16,8 +16,8 @@ from corotui.conf.version import Version, version_or_none
 from corotui.doctor.archives import ArchivedNode
 from corotui.doctor.context import choose_reference, differences, logged_at
 from corotui.doctor.diagnose import group_by_cause
+from corotui.logs.summary import LoggedMessage, summarize_log
 from corotui.messages import explain_line
-from corotui.messages.explain import LoggedMessage, summarize_log
 from corotui.prerequisites.corosync import conf_diagnostics
 from corotui.ring.event_kinds import EventKind, EventSource
 from corotui.ring.expected import ExpectedRing, names_from_conf

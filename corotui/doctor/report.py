@@ -24,7 +24,7 @@ from corotui.doctor.diagnose import diagnose
 from corotui.doctor.evidence import NodeEvidence
 from corotui.errors import FileError
 from corotui.facts.model import PortUse
-from corotui.messages.explain import summarize_log
+from corotui.logs.summary import summarize_log
 from corotui.ring.history.legacy import with_error_reason
 from corotui.ring.node_report import parse_report
 from corotui.ssh.remote_script import OutputSection

@@ -42,19 +42,22 @@ def raw_log(name: str, scanner: LogScanner, *, modified: float, node: str = "", 
 
 def scan_text(name: str, data: bytes, phrases: Iterable[str], *, node: str, clock: Clock) -> RawLog:
     """Return the lines with a key phrase in a log that is already in memory, such as one that a node sent."""
-    scanner = LogScanner(key_phrase_search(phrases))
+    scanner = LogScanner(key_phrase_search(tuple(phrases)))
     for block in text_blocks([data]):
         scanner.feed(block)
     return raw_log(name, scanner, modified=clock.reference or 0.0, node=node, clock=clock)
 
 
-def assemble(logs: Sequence[RawLog], zone: tzinfo | None = None) -> list[NodeLines]:
-    """Return the lines of each host in the logs. `zone`, if given, is the zone of every timestamp that has none."""
+def assemble(logs: Sequence[RawLog], zone: tzinfo | None = None, *, names: Sequence[str] = ()) -> list[NodeLines]:
+    """Return the lines of each host in the logs.
+
+    `zone`, if given, is the zone of every timestamp that has none. `names` are the preferred spellings of host names.
+    """
     logs = [log for log in logs if log.lines]
-    names = _node_names(logs)
+    spellings = _node_names(logs, names)
     nodes: dict[str, _Node] = defaultdict(_Node)
     for dated in date_logs(logs, zone):
-        for name, own in _lines_by_node(dated, names).items():
+        for name, own in _lines_by_node(dated, spellings).items():
             nodes[name].add(dated, own)
         dated.log.lines.clear()  # halves the peak memory
     return [node.finish(name) for name, node in sorted(nodes.items())]
@@ -108,16 +111,18 @@ def _runs(pairs: Sequence[_Pair]) -> Iterator[list[_Pair]]:
     yield from current.values()
 
 
-def _node_names(logs: Sequence[RawLog]) -> dict[str, str]:
+def _node_names(logs: Sequence[RawLog], preferred: Sequence[str]) -> dict[str, str]:
     """Map each host name to one spelling. Pacemaker logs `uname -n`, and syslog daemons drop the domain."""
     hosts = sorted({line.host for log in logs for line in log.lines})
     spellings = defaultdict(list)
     for host in hosts:
         spellings[short_name(host).lower()].append(host)
     names: dict[str, str] = {}
-    for same in spellings.values():
+    by_short_name = {short_name(name).lower(): name for name in preferred}
+    for short, same in spellings.items():
         is_one_machine = len({host.lower() for host in same if host != short_name(host)}) <= 1
-        names |= {host: max(same, key=len) if is_one_machine else host for host in same}
+        name = by_short_name.get(short) or max(same, key=len)
+        names |= {host: name if is_one_machine else host for host in same}
     return names
 
 

@@ -26,6 +26,8 @@ _MAX_DISORDER = 90 * DAY
 _SAME_HOST_DELAY = 10
 _OTHER_HOST_SKEW = 120
 _MEMBERSHIP = re.compile(r"A new membership \(([^)]+)\) was formed")
+CLUE_PHRASES = ("Setting last-failure-", "was recorded for")
+"""Phrases of the messages that contain a complete time."""
 _FAILURE_TIME = re.compile(r"Setting last-failure-.* -> ([0-9]{10})\b")
 _FAILURE_DATE = re.compile(r" was recorded for .* at (\w{3} +[0-9]+ [0-9:]{8}) ([0-9]{4})\b")
 

@@ -88,12 +88,12 @@ _JOURNAL_HEADER = re.compile(r"[\s>|]*-- (?:Logs begin|Journal begins) at .*, en
 def parse_line(line: str) -> ParsedLine | None:
     """Return the parts of a log line, or None if it has no timestamp or an unknown format."""
     line = line[:MAX_LINE].rstrip()
-    for prefix in _PREFIXES:
-        if (skipped := prefix.match(line)) and (found := parse_stamp(line, skipped.end())):
-            return _after_stamp(line, *found)
     if (agent := _AGENT_FIRST.match(line)) and (found := parse_stamp(line, agent.end())):
         text = line[found[1] :].strip()
         return ParsedLine(found[0], "", agent["program"], int(agent["pid"]), text, LineFormat.DAEMON_FILE)
+    for prefix in _PREFIXES:
+        if (skipped := prefix.match(line)) and (found := parse_stamp(line, skipped.end())):
+            return _after_stamp(line, *found)
     if (bracket := _DMESG.match(line)) and (found := parse_stamp(line, bracket.end())):
         stamp, end = found
         if line.startswith("] ", end):

@@ -7,11 +7,13 @@ show which period the log covers, and when a node went silent.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
+from functools import cache
 from itertools import islice
 
 from corotui.logs import limits
 from corotui.logs.boots import BOOT_BURST, KERNEL_START, is_kernel_start
+from corotui.logs.dating import CLUE_PHRASES
 from corotui.logs.formats import MAX_LINE, ParsedLine, boot_marker, parse_journal_header, parse_line
 from corotui.logs.phrase_search import PhraseSearch
 from corotui.logs.text_input import TextBlock, decode_line
@@ -25,9 +27,10 @@ _MAX_BURST_LINES = 3000
 _MAX_HOSTS = 64
 
 
-def key_phrase_search(phrases: Iterable[str]) -> PhraseSearch:
+@cache
+def key_phrase_search(phrases: tuple[str, ...]) -> PhraseSearch:
     """Return the search that `LogScanner` needs to keep the lines with these phrases."""
-    return PhraseSearch((*phrases, *_STRUCTURE))
+    return PhraseSearch((*phrases, *_STRUCTURE, *CLUE_PHRASES))
 
 
 class LogScanner:

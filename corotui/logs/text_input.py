@@ -30,7 +30,10 @@ _TYPOGRAPHY = tuple(
 _NUL_RUN = re.compile(rb"\0+")
 _MAX_NUL_RUNS = 100
 _WRAP_WIDTHS = range(60, 133)
-_QUOTING = re.compile(rb"[>\s]*")
+_MAX_WRAPS = 30
+_QUOTING = b"> \t"
+_NO_CONTINUATION = re.compile(rb"$|-- |\[[A-Z]{2,6} *\]|\S+\[[0-9]+\]: |\S*@\S+(?: \S+)?[#$] |#")
+"""An empty line, a boot marker, a log line without a timestamp, or a shell prompt."""
 
 
 class TextBlock(NamedTuple):
@@ -129,23 +132,24 @@ def _unwrapped(data: bytes) -> bytes:
     width = max(map(len, lines))
     if width not in _WRAP_WIDTHS:
         return data
-    start = None  # of the log line that may continue
-    previous = b""
+    continuations = dict(_continuations(lines, width))
+    # A terminal cuts at its width, and a mail program at a space.
+    is_cut_anywhere = len(continuations) > 1 and all(len(lines[number - 1]) == width for number in continuations)
+    for number, start in continuations.items():
+        lines[start] += lines[number] if is_cut_anywhere else b" " + lines[number].lstrip(_QUOTING)
+        lines[number] = b""
+    return b"\n".join(lines)
+
+
+def _continuations(lines: list[bytes], width: int) -> Iterator[tuple[int, int]]:
+    """Yield the index of each line that did not fit on the line before, with the index of its log line."""
+    start = None
     for number, line in enumerate(lines):
-        quoting = _QUOTING.match(line)
-        rest = line[quoting.end() if quoting else 0 :]
-        first_word = rest.partition(b" ")[0]
+        rest = line.lstrip(_QUOTING)
+        is_overflow = len(lines[number - 1]) + len(rest.partition(b" ")[0]) >= width - 1
         if parse_line(decode_line(line)) is not None:
             start = number
-        elif (
-            start is not None and rest and not rest.startswith(b"-- ") and len(previous) + len(first_word) >= width - 1
-        ):
-            is_cut_in_word = len(previous) == width and sum(len(other) == width for other in lines[:200]) * 3 > min(
-                len(lines), 200
-            )
-            lines[start] += line if is_cut_in_word else b" " + rest
-            lines[number] = b""
+        elif start is not None and number - start < _MAX_WRAPS and is_overflow and not _NO_CONTINUATION.match(rest):
+            yield number, start
         else:
             start = None
-        previous = line
-    return b"\n".join(lines)

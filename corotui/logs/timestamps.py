@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 import time
-from datetime import date
+from datetime import date, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 DAY = 86_400
 _EPOCH = date(1970, 1, 1).toordinal()
@@ -103,6 +104,19 @@ def parse_stamp(line: str, position: int = 0) -> tuple[Stamp, int] | None:
     if match := _UNIX.match(line, position):
         return stamp_of(float(match[0])), match.end()
     return None
+
+
+def parse_zone(text: str) -> tzinfo | None:
+    """Return the time zone for a name such as "Europe/Berlin" or "UTC", or an offset such as "+05:30"; else None."""
+    name = text.strip()
+    offset = re.fullmatch(rf"(?:UTC|GMT)?({_OFFSET})", re.sub(r"([+-])([0-9](?::|$))", r"\g<1>0\2", name))
+    seconds = _offset(offset[1]) if offset else _ZONES.get(name.upper())
+    if seconds is not None:
+        return timezone(timedelta(seconds=seconds))
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        return None
 
 
 def stamp_of(timestamp: float) -> Stamp:

@@ -1,4 +1,4 @@
-"""A dictionary of log messages and codes from corosync, knet, libqb, the quorum device and systemd.
+"""A dictionary of log messages and codes from corosync, the layers above it, systemd and the kernel.
 
 `explain` looks up a log line or a code. `start_reasons` uses the same entries to find out why corosync fails to start,
 keep running, form a membership or apply a reload.

@@ -65,7 +65,7 @@ MessageRole = Literal["", "end", "consequence"]
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A dictionary entry for a message from corosync, knet, libqb, a quorum device or systemd."""
+    """A dictionary entry for a message from the cluster stack, systemd or the kernel."""
 
     key: str
     """The unique key of the entry, such as "token-late". For a numeric code, its kind and number, such as "exit 8"."""
@@ -96,6 +96,10 @@ class Message:
     """
     is_general: bool = False
     """True if the message wraps another message. The more specific entry for the wrapped message takes precedence."""
+    is_incident: bool = False
+    """True if the message belongs to an incident that `corotui why` can reconstruct."""
+    file: str = ""
+    """The name of the TOML file that has the entry, without its extension."""
 
     @property
     def is_significant(self) -> bool:
@@ -165,6 +169,12 @@ SOURCES = {
     "qdevice": "qdevice",
     "systemd": "systemd",
     "codes": "corosync",
+    "pacemaker": "pacemaker",
+    "sbd": "sbd",
+    "dlm": "dlm_controld",
+    "proxmox": "pmxcfs",
+    "kernel": "kernel",
+    "status": "pacemaker",
 }
 """The default `source` of the entries in each TOML file."""
 
@@ -173,7 +183,7 @@ SOURCES = {
 def load_messages() -> tuple[Message, ...]:
     """Return all entries of the message dictionary, in file order."""
     return tuple(
-        _message(key, {"source": source, **entry})
+        _message(key, {"source": source, "file": name, **entry})
         for name, source in SOURCES.items()
         for key, entry in tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text("utf-8")).items()
     )

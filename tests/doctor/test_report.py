@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import string
-import tarfile
 import tracemalloc
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -19,15 +18,18 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.redaction import REDACTED
 from corotui.doctor import archives as archive_reader
-from corotui.doctor import bounded_tar, examine, past_events
-from corotui.doctor.archives import ArchivedNode, is_archive
+from corotui.doctor import examine, past_events
+from corotui.doctor.archives import ArchivedNode
 from corotui.doctor.past_events import diagnose_archive, diagnose_past
 from corotui.doctor.report import Bundle, PastChange, read_document, render_page, write_document
 from corotui.errors import FileError, NodeUnreachableError
+from corotui.logs import limits
+from corotui.logs.unpack import is_archive
 from corotui.messages import find_message
 from corotui.ring.event_kinds import EventKind
 from corotui.ring.history.legacy import legacy_event
 from corotui.ssh.fanout import Shells
+from tests.support.archives import archive
 from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.hostile_text import HOSTILE
 from tests.support.recorded_evidence import CLUSTER, RecordedNode, conf_of, cut_off, no_sleep, recorded_nodes
@@ -153,17 +155,6 @@ def test_invalid_report_raises_file_error(text: str) -> None:
 START = "Nov 22 06:38:09 node1 corosync[12]:   [MAIN  ] Corosync Cluster Engine 3.1.7 starting up\n"
 
 
-def archive(files: Mapping[str, str | bytes], mode: str = "w:xz") -> bytes:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode=mode) as tar:
-        for path, content in files.items():
-            data = content.encode() if isinstance(content, str) else content
-            member = tarfile.TarInfo(path)
-            member.size = len(data)
-            tar.addfile(member, io.BytesIO(data))
-    return buffer.getvalue()
-
-
 def read_archive(data: bytes, path: str) -> tuple[ArchivedNode, ...]:
     return archive_reader.read_archive(io.BufferedReader(io.BytesIO(data)), path)
 
@@ -235,6 +226,16 @@ def test_crm_report_archive_yields_all_nodes(nodes: Nodes) -> None:
     assert nodes_in(finding.what)[-2:] == ["node2", "node3"]
 
 
+def test_pacemaker_crm_report_yields_log_and_quorum_status(nodes: Nodes) -> None:
+    cut_off(nodes)
+    files = {
+        "pcmk-x/node3/corosync.conf": conf_of(nodes["node3"]),
+        "pcmk-x/node3/corosync.quorum": nodes["node3"].ring["quorumtool"][1],
+        "pcmk-x/node3/journal.log": START + "corosync[1]: [TOTEM ] Token has not been received in 2737 ms\n",
+    }
+    assert severities(archive(files, "w:bz2")).keys() >= {"majority-lost", "token-late"}
+
+
 def test_authkey_in_archive_is_not_read(nodes: Nodes) -> None:
     (node,) = read_archive(sos(nodes["node1"]), "x")
     assert bytes(range(256)).decode("latin-1") not in repr(node)
@@ -283,8 +284,8 @@ def test_log_without_line_breaks_is_read_in_bounded_memory() -> None:
 @pytest.mark.parametrize(
     ("module", "limit", "value"),
     [
-        (bounded_tar, "MAX_MEMBERS", 2),
-        (bounded_tar, "MAX_UNPACKED", 100_000),
+        (limits, "MAX_MEMBERS", 2),
+        (limits, "MAX_UNPACKED", 100_000),
         (archive_reader, "MAX_NODES", 2),
         (archive_reader, "MAX_KEPT", 100_000),
     ],
@@ -297,13 +298,13 @@ def test_archive_over_a_limit_is_refused(monkeypatch, module, limit, value) -> N
     monkeypatch.setattr(module, limit, value)
     with pytest.raises(FileError) as raised:
         read_archive(data, "x")
-    assert isinstance(raised.value.__cause__, bounded_tar.ArchiveLimitError)
+    assert isinstance(raised.value.__cause__, limits.InputLimitError)
 
 
 def test_archive_with_oversized_header_is_refused() -> None:
     with pytest.raises(FileError) as raised:
         read_archive(archive({"x" * (9 << 20): "x"}, "w:gz"), "x")
-    assert isinstance(raised.value.__cause__, bounded_tar.ArchiveLimitError)
+    assert isinstance(raised.value.__cause__, limits.InputLimitError)
 
 
 def test_corosync_conf_is_not_mistaken_for_an_archive() -> None:

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from corotui.logs.summary import summarize_log
 from corotui.messages import explain, explain_line, explain_with_codes, last_line, start_reasons
 from corotui.messages.dictionary import Template, load_messages
-from corotui.messages.explain import summarize_log
 from tests.support.recorded_evidence import recorded_nodes
 
 # From exec/util.h of 3.1.10. 1 is a usage error, and 14 exists only in 1.4.
@@ -183,9 +183,7 @@ def test_message_template_matches_its_first_occurrence_in_a_line(before: str, be
 def test_new_membership_that_never_completes_service_synchronization_is_reported() -> None:
     formed = "[TOTEM ] A new membership (1.841) was formed. Members joined: 1 3"
     ready = "[MAIN  ] Completed service synchronization, ready to provide service."
-    (explained,) = summarize_log(
-        [formed, ready, formed, "pmxcfs: cpg_send_message retry 10"], is_complete=True
-    ).problems
-    assert explained.explanation.message.key == "ring unsynchronised"
+    summary = summarize_log([formed, ready, formed, "pmxcfs: cpg_send_message retry 10"], is_complete=True)
+    assert [logged.explanation.message.key for logged in summary.problems] == ["ring unsynchronised", "pve-cpg-retry"]
     assert summarize_log([formed, ready], is_complete=True).problems == ()
     assert summarize_log([formed], is_complete=True).problems == ()

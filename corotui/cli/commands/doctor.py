@@ -20,11 +20,12 @@ from corotui.cluster.phrasing import format_count, format_datetime, parse_past
 from corotui.directory import Directory
 from corotui.directory.files import write_private
 from corotui.doctor import CAUSE_COUNT
-from corotui.doctor.archives import is_archive, read_archive
+from corotui.doctor.archives import read_archive
 from corotui.doctor.past_events import diagnose_archive
 from corotui.doctor.remedies import with_related_fixes
 from corotui.doctor.report import MAX_BYTES, read_document, render_page, write_document
 from corotui.errors import CorotuiError, FileError, RefusedError, UsageError, is_known_error, known_errors
+from corotui.logs.unpack import is_archive
 from corotui.rollout.model import Outcome
 from corotui.workflow.doctor import make_bundle
 from corotui.workflow.fix_plan import FixPlan, runnable_remedies

@@ -5,8 +5,10 @@ from __future__ import annotations
 import argparse
 import re
 import sys
-from collections.abc import Iterable, Iterator
-from typing import BinaryIO
+from collections.abc import Iterable, Iterator, Sequence
+from io import BufferedReader
+from itertools import chain
+from typing import cast
 
 from corotui import messages
 from corotui.cli import exit_codes
@@ -16,40 +18,39 @@ from corotui.conf import options
 from corotui.conf.check import CODES, REASONS
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.version import Version
+from corotui.doctor.pasted_status import explain_status
 from corotui.errors import CorotuiError, FileError
+from corotui.logs.journal_records import as_log_lines
+from corotui.logs.limits import InputLimitError
+from corotui.logs.sequence import as_outage
+from corotui.logs.summary import LoggedMessage, explain_log_line, summarize_blocks
+from corotui.logs.text_input import BLOCK_SIZE, text_blocks
 from corotui.messages import ExplainedMessage
-from corotui.messages.explain import summarize_log
 from corotui.messages.glossary import find_word
 from corotui.source.releases import read_manifest
 
-_MAX_LINE = 1 << 13  # bytes; the rest of a longer line is skipped
-_CHUNK = 1 << 16
-_MAX_WITHOUT_LINE_END = 256 << 20  # bytes; a log can hold megabytes of NUL bytes after a crash
+_MAX_PASTED = 256 << 10
+"""The output of status commands is looked for in this many bytes at the start of the input."""
+_INCIDENT_HINT = "This log contains an incident. For its cause, run `corotui why --from FILE...` on all nodes' logs."
 
 
 async def explain(args: argparse.Namespace, out: Output) -> int:
     """Explain the log message, code, option or term given as arguments or on stdin. Return the exit code."""
     text = " ".join(args.text)
     if text == "-":
-        return _explain_log(_log_lines(sys.stdin.buffer), args.all, out)
-    lines = re.split(r"[\r\n]+", text.strip())
-    return _explain_log(lines, args.all, out) if len(lines) > 1 else _explain_one(text, out)
+        try:
+            return _explain_log(_stdin_chunks(), args.all, out)
+        except InputLimitError as error:
+            raise FileError("-", f"is not a log: it exceeds the limit of {error.limit}") from error
+    if re.search(r"[\r\n]", text.strip()):
+        return _explain_log([text.encode("utf-8", "replace")], args.all, out)
+    return _explain_one(text, out)
 
 
-def _log_lines(log: BinaryIO) -> Iterator[str]:
-    """Yield the non-empty lines of a log of any size, each cut to _MAX_LINE bytes. LF, CR and CRLF end a line."""
-    pending = b""
-    unterminated = 0
-    while chunk := log.readline(_CHUNK):
-        *lines, pending = (pending + chunk).replace(b"\r", b"\n").split(b"\n")
-        pending = pending[:_MAX_LINE]
-        unterminated = 0 if lines else unterminated + len(chunk)
-        if unterminated > _MAX_WITHOUT_LINE_END:
-            raise FileError("-", f"is not a log: it has a line of more than {_MAX_WITHOUT_LINE_END >> 20} MiB")
-        for line in filter(None, lines):
-            yield line[:_MAX_LINE].decode("utf-8", "replace")
-    if pending:
-        yield pending.decode("utf-8", "replace")
+def _stdin_chunks() -> Iterator[bytes]:
+    buffer = bytearray(BLOCK_SIZE)
+    while size := cast("BufferedReader", sys.stdin.buffer).readinto(buffer):
+        yield bytes(buffer[:size])
 
 
 def _explain_one(text: str, out: Output) -> int:
@@ -57,7 +58,7 @@ def _explain_one(text: str, out: Output) -> int:
         out.document({"word": word[0], "means": word[1]})
         out.data(f"{word[0]}: {word[1]}")
         return exit_codes.DONE
-    found = messages.explain(text)
+    found = _explanations(text)
     if not found:
         # The code of a corosync.conf finding is the diagnostic's code with the prefix "conf-".
         name = _option_of_line(text) or text.strip().removeprefix("conf-")
@@ -70,6 +71,17 @@ def _explain_one(text: str, out: Output) -> int:
     out.document({"explanations": [_document(explanation) for explanation in found]})
     out.lines(*(_lines(explanation, out) for explanation in found))
     return exit_codes.DONE
+
+
+def _explanations(text: str) -> tuple[ExplainedMessage, ...]:
+    """Return the entries for a code or key, or for a log line and the codes in it."""
+    found = messages.explain(text)
+    if not found or not found[0].sentence:
+        return found
+    logged = explain_log_line(text)
+    if logged is None:
+        return ()
+    return (as_outage(logged), *found[1:]) if logged.message is found[0].message else (logged,)
 
 
 def _vulnerability(text: str) -> tuple[str, str] | None:
@@ -91,32 +103,52 @@ def _option_of_line(text: str) -> str:
     return name if takes_words or is_one_word else ""
 
 
-def _explain_log(lines: Iterable[str], everything: bool, out: Output) -> int:
-    summary = summarize_log(lines, is_complete=True)
-    shown = summary.messages if everything else summary.problems
-    explanations = [{"line": logged.line, "count": logged.count, **_document(logged.explanation)} for logged in shown]
-    counts = {"lines": summary.line_count, "unknown_lines": summary.unknown_count, "unknown": summary.unknown}
-    out.document({"explanations": explanations, **counts})
-    unknown = ["Unrecognized lines:", *(f"    {line}" for line in summary.unknown)]
-    explained = (_lines(logged.explanation, out, count=logged.count) for logged in shown)
-    out.lines(*explained, unknown if summary.unknown else [])
-    totals = f"{format_count(len(shown), 'message')} in {format_count(summary.line_count, 'line')}"
-    left_out = len(summary.messages) - len(shown)
+def _explain_log(chunks: Iterable[bytes], everything: bool, out: Output) -> int:
+    blocks = (block.data for block in as_log_lines(text_blocks(chunks)))
+    first = next(blocks, b"")
+    end = first.rfind(b"\n", 0, _MAX_PASTED) + 1
+    status = explain_status(first[:end])
+    summary = summarize_blocks(chain([status.rest, first[end:]], blocks), is_complete=True)
+    logged = summary.messages if everything else summary.problems
+    shown = (*(LoggedMessage(found, found.sentence, 1) for found in status.conclusions), *logged)
+    line_count = summary.line_count + status.line_count
+    has_incident = any(message.explanation.message.is_incident for message in logged)
+    out.document(
+        {
+            "explanations": list(map(_logged_document, shown)),
+            "lines": line_count,
+            "unknown_lines": summary.unknown_count,
+            "unknown": summary.unknown,
+            "incident": has_incident,
+        }
+    )
+    out.lines(
+        *(_lines(message.explanation, out, count=message.count, variants=message.variants) for message in shown),
+        [_INCIDENT_HINT] if has_incident else [],
+        ["Unrecognized lines:", *(f"    {line}" for line in summary.unknown)] if summary.unknown else [],
+    )
+    totals = f"{format_count(len(shown), 'message')} in {format_count(line_count, 'line')}"
+    left_out = len(summary.messages) - len(logged)
     if left_out:
         totals += f"; {format_count(left_out, 'routine message')} hidden (use --all to show)"
     out.info(f"{totals}; {summary.unknown_count:,} unrecognized.")
-    return exit_codes.DONE if summary.messages else exit_codes.FAILED
+    return exit_codes.DONE if summary.messages or status.conclusions else exit_codes.FAILED
+
+
+def _logged_document(logged: LoggedMessage) -> dict[str, object]:
+    return {"line": logged.line, "count": logged.count, **_document(logged.explanation), "also": logged.variants}
 
 
 def _document(explained: ExplainedMessage) -> dict[str, object]:
     return {**explained.message.to_json(), "sentence": explained.sentence, "values": dict(explained.values)}
 
 
-def _lines(explanation: ExplainedMessage, out: Output, *, count: int = 1) -> list[str]:
+def _lines(explanation: ExplainedMessage, out: Output, *, count: int = 1, variants: Sequence[str] = ()) -> list[str]:
     message = explanation.message
     times = f"  ({count} times)" if count > 1 else ""
     head = f"{out.mark(message.severity)} {message.source_and_releases}: {explanation.title}{times}"
-    return [head, *(f"    {line}" for line in message.describe())]
+    others = (f"also: {sentence}" for sentence in variants)
+    return [head, *(f"    {line}" for line in (*others, *message.describe()))]
 
 
 def explain_name(name: str, release: Version, out: Output) -> bool:

@@ -80,9 +80,12 @@ def report(parser: Parser) -> None:
 @GROUP.command(
     module="explain",
     summary="Explain a log message, error code or term",
-    description="""Explains log messages, exit codes, service results and tool errors from corosync, knet, libqb, the
-quorum device and systemd, and suggests what to check next. It also explains corotui's finding codes such as
-host-firewall, corosync.conf options, and terms such as quorum.
+    description="""Explains log messages, exit codes, service results and tool errors from corosync, knet, the quorum
+device, Pacemaker, SBD, DLM, Proxmox VE and systemd, and suggests what to check next. It also explains corotui's finding
+codes such as host-firewall, corosync.conf options, and terms such as quorum.
+
+The output of `pvecm status`, `corosync-quorumtool`, `corosync-cfgtool`, `pcs status`, `crm status` and `crm_mon` is
+explained as a whole.
 
 Input with several lines is treated as a log. Each distinct message is explained once, and messages that also occur in a
 healthy cluster are omitted.""",
@@ -91,6 +94,7 @@ healthy cluster are omitted.""",
         "corotui explain exit 8": "Explain an exit code of corosync",
         "corotui explain split brain": "Explain a term",
         "journalctl -u corosync --since -1h | corotui explain -": "Explain the log of the last hour",
+        "pvecm status | corotui explain -": "Explain the output of a status command",
     },
 )
 def explain(parser: Parser) -> None:

@@ -1,0 +1,115 @@
+"""Render incidents as one HTML page. The page runs no scripts and loads nothing, and text from logs stays text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from corotui.cluster.phrasing import format_datetime
+from corotui.incidents import text
+from corotui.incidents.drawing import draw_timeline, html_text
+from corotui.incidents.model import EntryRole, Incident, IncidentReport, TimelineEntry
+from corotui.incidents.presentation import ROLE_LABELS, period_text, quoted_lines, timeline_nodes
+
+_MAX_COLUMNS = 5
+_POLICY = "default-src 'none'; style-src 'unsafe-inline'"
+_STYLE = """
+:root { color-scheme: light dark; --page: #fff; --text: #1c2128; --dim: #626b75; --rule: #d5dae0; --red: #c2261f;
+  --accent: #1f63c2; }
+@media screen and (prefers-color-scheme: dark) {
+  :root { --page: #14181d; --text: #e2e6ea; --dim: #99a2ac; --rule: #39414a; --red: #ff7b72; --accent: #6cb0ff; } }
+body { font: 15px/1.5 system-ui, sans-serif; max-width: 72em; margin: 2em auto; padding: 0 1em; color: var(--text);
+  background: var(--page); overflow-wrap: anywhere; }
+h1 { font-size: 1.5em; } h2 { font-size: 1.25em; margin: 2em 0 0; } a { color: var(--accent); }
+h2 + p { margin-top: 0; } .context, th { color: var(--dim); }
+dl { display: grid; grid-template-columns: 6em 1fr; gap: .3em 1em; } dt { font-weight: 600; grid-column: 1; }
+dd { margin: 0; grid-column: 2; }
+.wide { overflow-x: auto; } .wide > * { min-width: 46em; }
+table { border-collapse: collapse; width: 100%; } .timeline { table-layout: fixed; font-size: 14px; }
+td, th { text-align: left; vertical-align: top; padding: .2em .6em; border-bottom: 1px solid var(--rule); }
+.timeline td + td { border-left: 1px solid var(--rule); } .time { width: 6em; font-variant-numeric: tabular-nums; }
+.node { width: 10em; } tr:target { outline: 2px solid var(--accent); } tr.trigger { font-weight: 600; }
+summary { cursor: pointer; } .role { color: var(--accent); font-weight: 400; } .trigger .role { color: var(--red); }
+pre { white-space: pre-wrap; font-size: 12px; font-weight: 400; margin: .3em 0; }
+svg { width: 100%; font-size: 13px; } text { fill: var(--text); } text.context { fill: var(--dim); }
+.name, .strong { font-weight: 600; } .grid { stroke: var(--rule); stroke-dasharray: 2 4; }
+.lane { stroke: var(--rule); stroke-width: 3; } .fence { stroke: var(--red); stroke-width: 2; }
+circle { fill: var(--dim); stroke: var(--page); } circle.trigger, .broken { fill: var(--red); }
+circle.recovery { fill: var(--page); stroke: var(--accent); stroke-width: 2; } .down { fill: var(--red); opacity: .25; }
+"""
+_LEGEND = (
+    "A large dot is the cause, a square a fencing, and a ring a step of the recovery. "
+    "Select an event below to see its log lines."
+)
+
+
+def render_html(report: IncidentReport, incidents: Sequence[Incident]) -> str:
+    """Return a page that explains `incidents`, lists the report's other incidents, and names the logs."""
+    title = text.headline(incidents[0]) if len(incidents) == 1 else "Incident report"
+    parts = [
+        "<!DOCTYPE html>",
+        '<html lang="en"><head><meta charset="utf-8">',
+        f'<meta http-equiv="Content-Security-Policy" content="{_POLICY}">',
+        '<meta name="viewport" content="width=device-width">',
+        _element("title", title),
+        f"<style>{_STYLE}</style></head><body>",
+        _element("h1", "Incident report"),
+    ]
+    if not report.incidents:
+        parts.append(_element("p", "No incident was found in the logs that are listed below."))
+    elif len(report.incidents) > 1 or not incidents:
+        parts.append(_listing(report, incidents))
+    for number, incident in enumerate(incidents, 1):
+        parts += _incident(incident, report.node_names, f"incident-{number}")
+    logs = "".join(_element("li", sentence) for sentence in text.coverage_text(report))
+    return "\n".join([*parts, _element("h2", "Logs read"), f"<ul>{logs}</ul>", "</body></html>\n"])
+
+
+def _listing(report: IncidentReport, explained: Sequence[Incident]) -> str:
+    numbers = {id(incident): number for number, incident in enumerate(explained, 1)}
+    rows = []
+    for incident in report.incidents:
+        headline = html_text(text.headline(incident))
+        if number := numbers.get(id(incident)):
+            headline = f'<a href="#incident-{number}">{headline}</a>'
+        cause = _element("td", text.short_cause(incident.trigger))
+        rows.append(f"<tr>{_element('td', format_datetime(incident.start))}<td>{headline}</td>{cause}</tr>")
+    return f"<table><tr>{_heads(('Time', 'Incident', 'Cause'))}</tr>{''.join(rows)}</table>"
+
+
+def _incident(incident: Incident, names: Mapping[int, str], anchor: str) -> Iterator[str]:
+    yield f'<h2 id="{anchor}">{html_text(text.headline(incident))}</h2>'
+    yield _element("p", period_text(incident), "context")
+    yield "<dl>"
+    for label, sentences in text.summary(incident):
+        yield _element("dt", label) + "".join(_element("dd", sentence) for sentence in sentences)
+    yield "</dl>"
+    yield f'<div class="wide">{draw_timeline(incident, names, anchor)}</div>'
+    yield _element("p", _LEGEND, "context")
+    nodes = timeline_nodes(incident)
+    has_columns = len(nodes) <= _MAX_COLUMNS
+    heads = _heads(nodes) if has_columns else _element("th", "Node", "node") + _element("th", "Event")
+    yield f'<div class="wide"><table class="timeline"><tr>{_element("th", "Time", "time")}{heads}</tr>'
+    for number, entry in enumerate(incident.timeline, 1):
+        event = f"<td>{_event(entry, names)}</td>"
+        cells = [event if node == entry.event.node else "<td></td>" for node in nodes]
+        row = "".join(cells) if has_columns else _element("td", entry.event.node) + event
+        style = ' class="trigger"' if entry.role is EntryRole.TRIGGER else ""
+        yield f'<tr id="{anchor}-{number}"{style}>{_element("td", text.format_tenths(entry.at), "time")}{row}</tr>'
+    yield "</table></div>"
+
+
+def _event(entry: TimelineEntry, names: Mapping[int, str]) -> str:
+    role = f"{_element('span', ROLE_LABELS[entry.role], 'role')} " if entry.role in ROLE_LABELS else ""
+    lines = "".join(
+        _element("pre", location, "context") + _element("pre", quoted) for location, quoted in quoted_lines(entry)
+    )
+    return f"<details><summary>{role}{html_text(text.entry_text(entry, names))}</summary>{lines}</details>"
+
+
+def _heads(names: Iterable[str]) -> str:
+    return "".join(_element("th", name) for name in names)
+
+
+def _element(tag: str, content: str, style: str = "") -> str:
+    attribute = f' class="{style}"' if style else ""
+    return f"<{tag}{attribute}>{html_text(content)}</{tag}>"

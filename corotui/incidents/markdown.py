@@ -1,0 +1,78 @@
+"""Render incidents as Markdown for a ticket. Text from logs cannot become markup."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from corotui.cluster.phrasing import format_datetime
+from corotui.cluster.text import outgoing_line
+from corotui.incidents import text
+from corotui.incidents.model import Incident, IncidentReport
+from corotui.incidents.presentation import ROLE_LABELS, period_text, quoted_lines
+
+# An underscore inside a word is not markup. Ticket systems turn "://", "www." and "@" into links.
+_MARKUP = re.compile(r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)]")
+
+
+def render_markdown(report: IncidentReport, incidents: Sequence[Incident]) -> str:
+    """Return a document that explains `incidents`, lists the report's other incidents, and names the logs."""
+    blocks = ["# Incident report"]
+    if not report.incidents:
+        blocks.append("No incident was found in the logs that are listed below.")
+    elif len(report.incidents) > 1 or not incidents:
+        rows = (
+            (format_datetime(item.start), text.headline(item), text.short_cause(item.trigger))
+            for item in report.incidents
+        )
+        blocks.append(_table(("Time", "Incident", "Cause"), rows))
+    for incident in incidents:
+        blocks += _incident(incident, report)
+    blocks += ["## Logs read", _bullets(text.coverage_text(report))]
+    return "\n\n".join(blocks) + "\n"
+
+
+def _incident(incident: Incident, report: IncidentReport) -> Iterator[str]:
+    yield f"## {_escaped(text.headline(incident))}"
+    yield _escaped(period_text(incident))
+    for label, sentences in text.summary(incident):
+        yield f"### {label}"
+        yield _bullets(sentences) if len(sentences) > 1 else _escaped(sentences[0])
+    yield "### Timeline"
+    rows = (
+        (
+            str(number),
+            text.format_tenths(entry.at),
+            entry.event.node,
+            text.entry_text(entry, report.node_names),
+            ROLE_LABELS.get(entry.role, ""),
+        )
+        for number, entry in enumerate(incident.timeline, 1)
+    )
+    yield _table(("No.", "Time", "Node", "Event", "Role"), rows)
+    yield "### Log lines"
+    yield _code_block(
+        line
+        for number, entry in enumerate(incident.timeline, 1)
+        for location, quoted in quoted_lines(entry)
+        for line in (f"[{number}] {location}", f"    {quoted}")
+    )
+
+
+def _escaped(sentence: str) -> str:
+    return _MARKUP.sub(r"\\\g<0>", outgoing_line(sentence).strip())
+
+
+def _bullets(sentences: Iterable[str]) -> str:
+    return "\n".join(f"- {_escaped(sentence)}" for sentence in sentences)
+
+
+def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    lines = [head, ["---"] * len(head), *(list(map(_escaped, row)) for row in rows)]
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in lines)
+
+
+def _code_block(lines: Iterable[str]) -> str:
+    content = "\n".join(map(outgoing_line, lines))
+    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", content)), default=0))
+    return f"{fence}text\n{content}\n{fence}"

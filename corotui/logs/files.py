@@ -1,0 +1,215 @@
+"""Read the logs in files, directories, archives and standard input, with no cluster in reach."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import tzinfo
+from itertools import chain, islice
+from pathlib import PurePosixPath
+
+from corotui.cluster.limits import bounded_conf
+from corotui.conf.document import numbered_nodes, parse
+from corotui.errors import FileError
+from corotui.logs import limits
+from corotui.logs.assemble import assemble, raw_log
+from corotui.logs.copies import short_name
+from corotui.logs.journal_records import as_log_lines
+from corotui.logs.layouts import FileRole, date_file_length, is_wanted, node_of, role_of
+from corotui.logs.limits import InputLimitError
+from corotui.logs.model import GapKind, LogGap, LogSet, NodeLogs
+from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
+from corotui.logs.report_dates import ReportDates
+from corotui.logs.scan import LogScanner, key_phrase_search
+from corotui.logs.text_input import BLOCK_SIZE, TextBlock, decode_line, read_chunks, text_blocks
+from corotui.logs.unpack import (
+    DAMAGE,
+    FileWalk,
+    OpenFile,
+    Place,
+    SymbolicLink,
+    UnreadableFile,
+    WalkItem,
+    describe_damage,
+)
+
+STDIN_NAME = "stdin"
+_MAX_GAPS = 50
+_MAX_REPORT_BLOCKS = 256  # as `doctor --from`, which reads reports of up to 256 MiB
+_LOCALTIME = "etc/localtime"
+_CONF_SECTION = re.compile(
+    rb"(?ms)^# (?:cat )?/etc/(?:corosync|pve)/corosync\.conf[^\n]*\n(.*?)(?:^#==\[|^# [a-z]+ [-/a-z]|^==== |\Z)"
+)
+_PVEREPORT = b"==== general system info ===="
+_REPORT_START = re.compile(rb'\s*(?:<!DOCTYPE html>|\{\s*"corotui_report")')
+_REPORT_DATA = re.compile(rb'(?s)<script type="application/json" id="corotui-report">(.*?)</script>')
+_EXPORT_HINT = "On each node, run `journalctl -o short-iso-precise --since -7d > $(hostname).log`, and pass those files"
+
+
+def read_logs(paths: Sequence[str], zone: tzinfo | None = None) -> LogSet:
+    """Return the events in the given files, directories and archives. The path "-" is standard input.
+
+    `zone`, if given, is the time zone of every timestamp that has none. Raises FileError if a path cannot be opened, if
+    the input exceeds a limit, or if it contains no readable log.
+    """
+    reader = _Reader()
+    walk = FileWalk(is_wanted)
+    for path in dict.fromkeys(paths):
+        try:
+            for item in walk_path(walk, path):
+                reader.add(item)
+        except OSError as error:
+            raise FileError(path, f"cannot be read: {error.strerror}") from error
+        except InputLimitError as error:
+            raise FileError(path, f"exceeds the limit of {error.limit}; pass only the logs of the incident") from error
+    if not reader.logs:
+        reasons = "".join(f"{gap.detail}. " for gap in reader.gaps[:3])
+        raise FileError(", ".join(paths[:5]), f"no readable log was found. {reasons}{_EXPORT_HINT}")
+    return reader.log_set(zone)
+
+
+def walk_path(walk: FileWalk, path: str) -> Iterator[WalkItem]:
+    """Walk through a path from the command line. The path "-" is standard input."""
+    if path == "-":
+        return walk.stream(sys.stdin.buffer, Place(STDIN_NAME, PurePosixPath(), time.time(), is_named=True))
+    return walk.path(path)
+
+
+@dataclass(frozen=True, slots=True)
+class _ScannedFile:
+    place: Place
+    scanner: LogScanner
+    node: str
+
+
+@dataclass(slots=True)
+class _Reader:
+    logs: list[_ScannedFile] = field(default_factory=list)
+    gaps: list[LogGap] = field(default_factory=list)
+    node_names: dict[int, str] = field(default_factory=dict)
+    dates: ReportDates = field(default_factory=ReportDates)
+
+    def add(self, item: WalkItem) -> None:
+        place = item.place
+        role = role_of(place.path)
+        if isinstance(item, SymbolicLink):
+            self._add_link(item, role)
+        elif isinstance(item, UnreadableFile):
+            self._add_gap(place, item.reason)
+        elif role is FileRole.SECRET:
+            self._add_gap(place, "it may be a secret key, and was not read")
+        else:
+            try:
+                self._add_file(item, role)
+            except DAMAGE as error:
+                self._add_gap(place, describe_damage(error))
+
+    def log_set(self, zone: tzinfo | None) -> LogSet:
+        logs = []
+        while self.logs:
+            log = self.logs.pop(0)
+            clock = self.dates.clock(log.place.name)
+            logs.append(raw_log(log.place.name, log.scanner, modified=log.place.modified, node=log.node, clock=clock))
+            log.scanner.lines.clear()
+        nodes = assemble(logs, zone, names=tuple(self.node_names.values()))
+        events = tuple(event for node in nodes for event in parse_events(node.lines))
+        found = [node.logs for node in nodes]
+        return LogSet(events, (*found, *_nodes_without_log(found, self.node_names)), self.node_names, tuple(self.gaps))
+
+    def _add_link(self, link: SymbolicLink, role: FileRole) -> None:
+        name = link.place.name
+        if name.endswith(_LOCALTIME):
+            self.dates.add_zone(name.removesuffix(_LOCALTIME), link.target)
+        elif role is FileRole.LOG and link.target.startswith("/"):
+            self._add_gap(link.place, "it is a link to another place, and was not followed")
+
+    def _add_gap(self, place: Place, reason: str) -> None:
+        gap = LogGap(GapKind.UNREADABLE, f"{place.name}: {reason}")
+        if len(self.gaps) < _MAX_GAPS and gap not in self.gaps:
+            self.gaps.append(gap)
+
+    def _add_file(self, file: OpenFile, role: FileRole) -> None:
+        place = file.place
+        if role is FileRole.CONF:
+            self._add_conf(file.read(BLOCK_SIZE))
+        elif role is FileRole.DATE and not place.is_named:
+            root = place.name[: -(date_file_length(place.path) or 0)]
+            self.dates.add_file(root, place.path.name, decode_line(file.read(1 << 16)))
+        else:
+            chunks = read_chunks(file.read)
+            first = next(chunks, b"")
+            if _REPORT_START.match(first):
+                self._add_report(place, b"".join(islice(chain([first], chunks), _MAX_REPORT_BLOCKS)))
+            else:
+                self._add_log(place, role, as_log_lines(text_blocks(chain([first], chunks))), node_of(place.path))
+
+    def _add_log(self, place: Place, role: FileRole, blocks: Iterable[TextBlock], node: str) -> None:
+        scanner = LogScanner(key_phrase_search(KEY_PHRASES))
+        is_expected = role is FileRole.LOG or place.is_named
+        is_pvereport = False
+        try:
+            for block in blocks:
+                is_pvereport = is_pvereport or (block.number == 1 and _PVEREPORT in block.data[:2000])
+                if (is_pvereport or place.path.name == "ha.txt") and (conf := _CONF_SECTION.search(block.data)):
+                    self._add_conf(conf[1])
+                scanner.feed(block)
+                if not scanner.lines and not is_expected and len(block.data) > BLOCK_SIZE // 2:
+                    break
+        finally:  # the lines before a damaged spot are still useful
+            is_log = any(role is FileRole.LOG or line.program in PROGRAMS for line in scanner.lines)
+            if is_log and not is_pvereport:
+                self._keep(_ScannedFile(place, scanner, node))
+        if is_pvereport:
+            self._add_gap(place, "it is the output of pvereport, which contains no logs")
+        elif place.is_named and not is_log:
+            self._add_gap(place, "it has no line of the system or cluster log with a date and time")
+
+    def _add_report(self, place: Place, data: bytes) -> None:
+        """Read the logs in a file from `corotui report`."""
+        page = _REPORT_DATA.search(data)
+        count = len(self.logs)
+        with suppress(ValueError, KeyError, TypeError, AttributeError, RecursionError):
+            report = json.loads(page[1] if page else data)
+            self._add_conf((report["conf"] or "").encode("latin-1", "replace"))
+            for node in report["nodes"]:
+                for log in ("journal", "log"):
+                    text = "\n".join(node.get(log, ())).encode("utf-8", "replace")
+                    inner = Place(f"{place.name}:{node['name']}/{log}", place.path, place.modified)
+                    self._add_log(inner, FileRole.LOG, text_blocks([text]), str(node["name"]))
+        if len(self.logs) > count:
+            self._add_gap(place, "a corotui report has only the last lines of corosync's log; the rest is missing")
+        elif place.is_named:
+            self._add_gap(place, "it is not a corotui report with logs")
+
+    def _add_conf(self, data: bytes) -> None:
+        nodes = numbered_nodes(parse(bounded_conf(data)[0]))
+        self.node_names |= {number: node.name for number, node in nodes.items() if node.name}
+
+    def _keep(self, log: _ScannedFile) -> None:
+        """Add a log. If all logs together are too large, the largest lose their oldest lines."""
+        self.logs.append(log)
+        if len(self.logs) > limits.MAX_LOGS:
+            raise InputLimitError(f"{limits.MAX_LOGS:,} logs")
+        scanners = [log.scanner for log in self.logs]
+        while (
+            sum(len(scanner.lines) for scanner in scanners) > limits.MAX_KEPT_LINES
+            or sum(scanner.characters for scanner in scanners) > limits.MAX_KEPT_TEXT
+        ):
+            largest = max(scanners, key=lambda scanner: scanner.characters + len(scanner.lines))
+            for _ in range(len(largest.lines) // 10 + 1):
+                largest.drop_oldest()
+
+
+def _nodes_without_log(found: Sequence[NodeLogs], node_names: Mapping[int, str]) -> list[NodeLogs]:
+    """Return the nodes of corosync.conf that have no log, unless the file uses other names than the logs."""
+    logged = {short_name(node.node).lower() for node in found}
+    configured = {short_name(name).lower(): name for name in node_names.values()}
+    missing = [name for short, name in configured.items() if short not in logged]
+    if len(logged - configured.keys()) >= len(missing):
+        return []
+    return [NodeLogs(name, gaps=(LogGap(GapKind.NO_LOG),)) for name in missing]

@@ -1,0 +1,140 @@
+"""Judge the messages whose meaning depends on the lines around them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from corotui.logs.formats import parse_line
+from corotui.messages.dictionary import ExplainedMessage, Message
+from corotui.messages.explain import message_for
+
+_NO_LINKS = "no-active-links"
+_ENDED_BY = {"pmxcfs-alone": "starting-up", "quorum-lost": "quorum-kept"}
+"""Errors that are normal while a node starts, with the message that must soon follow."""
+_STARTUP_SECONDS = 60
+_MAX_WAITING = 200
+_MAX_HOSTS = 1000
+SEQUENCE_KEYS = frozenset(
+    (*_ENDED_BY, *_ENDED_BY.values(), _NO_LINKS, "link-down", "link-configuring", "link-configured", "reload-requested")
+) | {"membership", "synchronised", "leave-unheard", "members-list"}
+"""The dictionary keys of the messages that `SequenceJudge` must see in order."""
+_HOST = re.compile(r"(\S+) +(?:corosync|pmxcfs)\b")
+_LOST_NODES = re.compile(r"failed:((?: [0-9]+){2,})")
+
+
+class Occurrence(NamedTuple):
+    """A line with its explanation."""
+
+    position: int
+    """The index of the line in the log."""
+    line: str
+    explanation: ExplainedMessage
+
+
+@dataclass(slots=True)
+class _Host:
+    is_configuring: bool = False
+    """True from a start or reload until a link fails. knet then reports every node that has not answered yet."""
+    is_starting: bool = False
+    lost: str = ""
+    """The nodes that the last membership lost, if there were several."""
+    formed: Occurrence | None = None
+    """The last membership, unless synchronization has completed since."""
+    waiting: dict[str, list[Occurrence]] = field(default_factory=dict)
+    """Errors that may yet turn out to be part of a start, by the key of the message that would show this."""
+
+
+def as_outage(explanation: ExplainedMessage) -> ExplainedMessage:
+    """Raise the severity of a message that is routine only at startup. Return any other message unchanged."""
+    if explanation.message.key != _NO_LINKS:
+        return explanation
+    return replace(explanation, message=replace(explanation.message, severity="warning"))
+
+
+class SequenceJudge:
+    """Follows the state of each host through a log without gaps."""
+
+    def __init__(self) -> None:
+        self._hosts: dict[str, _Host] = {}
+
+    def add(self, occurrence: Occurrence) -> Iterator[Occurrence]:
+        """Take the next line with one of SEQUENCE_KEYS. Yield the lines that can be judged now, and any conclusions."""
+        name = _HOST.search(occurrence.line)
+        host = self._host(name[1] if name else "")
+        key = occurrence.explanation.message.key
+        if key in _ENDED_BY and (host.is_starting or key == "pmxcfs-alone"):
+            waiting = host.waiting.setdefault(_ENDED_BY[key], [])
+            if len(waiting) < _MAX_WAITING:
+                waiting.append(occurrence)
+                return
+        if waiting := host.waiting.pop(key, []):
+            is_soon = (_seconds_between(waiting[0].line, occurrence.line) or 0) <= _STARTUP_SECONDS
+            yield from map(_as_routine, waiting) if is_soon else waiting
+        if key == _NO_LINKS and not host.is_configuring:
+            occurrence = occurrence._replace(explanation=as_outage(occurrence.explanation))
+        if key == "members-list" and host.lost and occurrence.explanation.sentence.startswith("Members[1]"):
+            title = f"{name[1] if name else 'This node'} lost the nodes with the IDs {host.lost}, and was left alone."
+            yield occurrence._replace(explanation=ExplainedMessage(message_for("log node-isolated"), title))
+        _update(host, key, occurrence)
+        yield occurrence
+
+    def finish(self, last_line: str) -> Iterator[Occurrence]:
+        """Yield what remains at the end of the log."""
+        for host in self._hosts.values():
+            for waiting in host.waiting.values():
+                yield from waiting
+            if host.formed and _log_continues(host.formed.line, last_line):
+                title = "Synchronization did not complete after the last membership change."
+                yield host.formed._replace(explanation=ExplainedMessage(message_for("ring unsynchronised"), title))
+
+    def _host(self, name: str) -> _Host:
+        if name not in self._hosts:
+            name = name if len(self._hosts) < _MAX_HOSTS else ""
+            self._hosts.setdefault(name, _Host())
+        return self._hosts[name]
+
+
+def _update(host: _Host, key: str, occurrence: Occurrence) -> None:
+    match key:
+        case "starting-up":
+            host.is_starting = host.is_configuring = True
+            host.formed = None
+        case "link-configuring" | "link-configured" | "reload-requested":
+            host.is_configuring = True
+        case "link-down":
+            host.is_configuring = False
+        case "quorum-kept":
+            host.is_starting = False
+        case "membership":
+            host.formed = occurrence
+            host.lost = ""
+        case "synchronised":
+            host.formed = None
+            host.lost = ""
+        case "leave-unheard":
+            lost = _LOST_NODES.search(occurrence.line)
+            host.lost = ", ".join(lost[1].split()) if lost else ""
+
+
+def _as_routine(occurrence: Occurrence) -> Occurrence:
+    message: Message = occurrence.explanation.message
+    means = f"{message.means} Here it is part of a normal start, and ended by itself."
+    routine = replace(message, severity="info", means=means, causes=(), next_steps=())
+    return occurrence._replace(explanation=replace(occurrence.explanation, message=routine))
+
+
+def _seconds_between(earlier: str, later: str) -> float | None:
+    first = parse_line(earlier)
+    second = parse_line(later)
+    if first is None or second is None:
+        return None
+    return abs(second.stamp.wall(2000) - first.stamp.wall(2000))
+
+
+def _log_continues(line: str, last_line: str) -> bool:
+    """True if the log goes on after a line for long enough that synchronization should have completed."""
+    seconds = _seconds_between(line, last_line)
+    return line != last_line if seconds is None else seconds >= 1

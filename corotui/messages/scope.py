@@ -1,0 +1,49 @@
+"""Look up a line of a system log, in which other programs and units use the same words as the cluster stack."""
+
+from __future__ import annotations
+
+import re
+
+from corotui.messages.dictionary import ExplainedMessage, Message
+from corotui.messages.explain import explain_line, message_for
+
+UNRELATED_UNIT = "unit unrelated"
+
+_PROGRAMS_BY_FILE = {
+    "pacemaker": r"pacemaker.*|crmd?|crm_\w+|pengine|stonith.*|lrmd|cib|attrd|pcsd?",
+    "sbd": r"sbd",
+    "dlm": r"dlm_\w+",
+    "proxmox": r"pmxcfs|pve.*|watchdog-mux|qm|pct|vzdump",
+    "kernel": r"kernel",
+    "systemd": r"systemd|systemctl|\(.*\)",
+    "status": r"(?!)",
+}
+"""The syslog tags that log the messages of each dictionary file. The other files are about corosync."""
+_COROSYNC_CLIENTS = re.compile("|".join(_PROGRAMS_BY_FILE[file] for file in ("pacemaker", "sbd", "dlm", "proxmox")))
+_FROM_COROSYNC = re.compile(
+    r"(?i:corosync|qdevice|qnetd)|\[(?:TOTEM|KNET|MAIN|QUORUM|VOTEQ|SERV|CFG|CPG|CMAP|QB|WD) *\]"
+)
+_COROSYNC_UNIT = re.compile(r"(?i)\bcorosync")
+_STACK_UNIT = re.compile(r"(?<![\w-])(?:pacemaker|sbd|dlm|pve-cluster|pve-ha-[lc]rm|watchdog-mux)\.service")
+_UNIT = re.compile(r"[\w@-]\.(?:service|mount|socket|timer|target|scope|slice|path|device|swap)\b")
+
+
+def explain_logged(program: str, text: str) -> ExplainedMessage | None:
+    """Return the dictionary entry for a message, or None. `program` is its syslog tag, or "" if the line has none."""
+    found = explain_line(text, lambda message: _can_log(program, message, text))
+    if found is None or found.message.file != "systemd" or _COROSYNC_UNIT.search(text):
+        return found
+    if not program and not _UNIT.search(text):
+        return found  # a part of `systemctl status`, most likely of corosync
+    is_stack_failure = (
+        found.message.severity == "error" and _STACK_UNIT.search(text) and "condition" not in text.lower()
+    )
+    return ExplainedMessage(message_for("unit of-stack-failed" if is_stack_failure else UNRELATED_UNIT), text.strip())
+
+
+def _can_log(program: str, message: Message, text: str) -> bool:
+    if not program:
+        return True
+    if message.file in _PROGRAMS_BY_FILE:
+        return re.fullmatch(_PROGRAMS_BY_FILE[message.file], program) is not None
+    return bool(_FROM_COROSYNC.search(f"{program} {text}") or _COROSYNC_CLIENTS.fullmatch(program))
