@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from corotui.cluster.finding import (
+    NODE_UNREACHABLE,
     OUTPUT_UNUSABLE,
     PACKET_LOSS,
     SETTLING,
@@ -20,7 +21,7 @@ from corotui.cluster.finding import (
 )
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
-from corotui.doctor.causes import daemon, files, general_checks, network, packets, quorum
+from corotui.doctor.causes import daemon, files, general_checks, network, packets, proxmox, quorum
 from corotui.doctor.context import DiagnosisContext, addresses_of, affected_nodes
 from corotui.doctor.evidence import NodeEvidence
 from corotui.doctor.traffic import has_recent_errors
@@ -74,6 +75,8 @@ def _start_failure(*reasons: str) -> NodeCheck:
 
 
 _CAUSES: tuple[KnownCause, ...] = (
+    # A node that Proxmox VE has removed must stay off, so nothing else is reported or offered for it.
+    KnownCause(proxmox.removed_nodes, explains=(_EVERYTHING,)),
     # Faults that prevent corosync from starting.
     KnownCause(_per_node(daemon.service_unusable, lambda node: node.is_down)),
     KnownCause(_per_node(_start_failure(start_reasons.NAME), lambda node: node.reachable)),
@@ -94,6 +97,8 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(
         network.duplicate_address, explains=(LINK_DOWN, "silent-drop"), explains_everywhere=(SETTLING, PACKET_LOSS)
     ),
+    # Root's SSH keys are in /etc/pve, so pmxcfs can explain an unreachable node.
+    KnownCause(proxmox.daemon_faults, explains=(NODE_UNREACHABLE,)),
     # The corosync daemon.
     KnownCause(_per_node(daemon.unreachable, lambda node: not node.reachable)),
     KnownCause(_per_node(daemon.not_installed, lambda node: node.is_down), explains=(_EVERYTHING,)),
@@ -173,7 +178,10 @@ _CAUSES: tuple[KnownCause, ...] = (
     KnownCause(_per_node(quorum.scheduling_pause, lambda node: node.reachable)),
     # Pacemaker.
     KnownCause(quorum.pacemaker_problems),
+    # Proxmox VE.
+    KnownCause(proxmox.other_faults),
     # Problems that do not affect the cluster yet.
+    KnownCause(proxmox.unsafe_settings),
     KnownCause(_per_node(general_checks.missing_evidence, lambda node: node.reachable)),
     KnownCause(partial(general_checks.other_findings, severity=Severity.WARNING)),
     KnownCause(packets.path_mtu_small, explains=("retransmits",)),

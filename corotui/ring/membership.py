@@ -18,7 +18,7 @@ from corotui.conf.version import version_or_none
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.links import link_findings
 from corotui.ring.model import ErrorReason, NodeView, Ring, responding_views
-from corotui.ring.pmxcfs import pmxcfs_findings
+from corotui.ring.pmxcfs import force_quorum_remedies, pmxcfs_findings
 
 SPLIT_BRAIN = "split-brain"
 """Finding code for several partitions of one cluster that have quorum simultaneously."""
@@ -365,6 +365,7 @@ def _without_quorum(
     views: Sequence[NodeView], parts: tuple[Partition, ...], expected: Sequence[str], unheard: Sequence[str]
 ) -> Finding:
     evidence = tuple(_partition_evidence(part) for part in parts)
+    forced = force_quorum_remedies(views, parts[0].reporters[0])
     if unheard:
         return Finding(
             Severity.ERROR,
@@ -384,6 +385,7 @@ def _without_quorum(
                         "nodes."
                     ),
                 ),
+                *forced,
             ),
         )
     needed = next(
@@ -391,7 +393,7 @@ def _without_quorum(
     )
     seen = f"{len(parts[0].members)} of {len(expected)} nodes{needed}"
     what = f"The cluster has no quorum ({seen}). No node is providing services."
-    return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence)
+    return Finding(Severity.ERROR, MAJORITY_LOST, what, evidence=evidence, remedies=forced)
 
 
 def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ring: ExpectedRing) -> list[Finding]:

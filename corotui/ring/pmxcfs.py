@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from corotui.cluster.finding import Evidence, Finding, Severity, by_severity
+from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, by_severity
 from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_count
 from corotui.facts.pmxcfs import SYNC_LIMIT, Pmxcfs, PmxcfsState
@@ -23,6 +23,7 @@ STANDALONE: Final = "pmxcfs-standalone"
 SYNCING: Final = "pmxcfs-syncing"
 UNREADABLE: Final = "pmxcfs-unreadable"
 _PREVENTS_RESTART = frozenset({STOPPED, FROZEN, BLOCKED, OUT_OF_SYNC, LOCAL_MODE})
+CODES: Final = _PREVENTS_RESTART | {READ_ONLY, CONF_DIFFERS, LOGIN_FAILED, STANDALONE, SYNCING, UNREADABLE}
 
 _MEMBERS = "/etc/pve/.members"
 _KEYS_IN_PVE = "Root's authorized_keys file is stored in /etc/pve, so SSH logins with a key depend on pmxcfs."
@@ -54,6 +55,17 @@ def restart_obstacles(views: Sequence[NodeView]) -> tuple[Finding, ...]:
     differing corosync.conf is not an obstacle, because a restart may be the fix.
     """
     return tuple(finding for finding in pmxcfs_findings(views) if finding.code in _PREVENTS_RESTART)
+
+
+def force_quorum_remedies(views: Sequence[NodeView], survivor: str) -> tuple[Remedy, ...]:
+    """Return Proxmox VE's way to make /etc/pve writable without a majority; empty for other clusters."""
+    if survivor not in _states(views):
+        return ()
+    manual = (
+        f"Only if all missing nodes are powered off and stay off, run `pvecm expected 1` on {survivor}. If they are "
+        "still running, both sides could start the same guest."
+    )
+    return (Remedy("make /etc/pve writable without the missing nodes", survivor, manual=manual),)
 
 
 def pmxcfs_summary(views: Sequence[NodeView]) -> str:

@@ -357,6 +357,8 @@ class Connector:
                 f"Install your key with `ssh-copy-id {self.target.destination}`, or correct `user` and `key` in "
                 "cluster.toml. The sshd log on that host may have details."
             )
+        if self.target.user == "root" and not login.refused_because:
+            step += " On Proxmox VE, root's keys are in /etc/pve: check `systemctl status pve-cluster` on the console."
         if ignored := self.target.without_effect:
             step += f" corotui ignores these settings in your ssh configuration: {', '.join(ignored)}."
         return AuthenticationError(what, node=self.node, stage="authenticate", next_step=step)
