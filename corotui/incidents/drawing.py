@@ -118,7 +118,11 @@ def _downtime(downtime: Downtime, axis: _Axis, top: int) -> Iterator[str]:
     state = "not promoted" if downtime.kind is DowntimeKind.PROMOTED_ROLE else "down"
     if is_quorum:
         state = f"lost on {excerpt(format_list(downtime.nodes, most=2), 30)}"
-    length = "(no recovery in the logs)" if downtime.end is None else f"for at least {text.format_seconds(downtime.at_least)}"
+    length = (
+        "(no recovery in the logs)"
+        if downtime.end is None
+        else f"for at least {text.format_seconds(downtime.at_least)}"
+    )
     yield _label_beside(left + 6, top + 16, f"{state} {length}", "")
 
 

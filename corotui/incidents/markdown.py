@@ -12,7 +12,9 @@ from corotui.incidents.model import Incident, IncidentReport
 from corotui.incidents.presentation import ROLE_LABELS, period_text, quoted_lines
 
 # An underscore inside a word is not markup. Ticket systems turn "://", "www." and "@" into links.
-_MARKUP = re.compile(r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)]")
+_MARKUP = re.compile(
+    r"[\\`*\[\]<>&|~$#@]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[-+=]|(?:(?<=^\d)|(?<=^\d\d))[.)]"
+)
 
 
 def render_markdown(report: IncidentReport, incidents: Sequence[Incident]) -> str:

@@ -8,6 +8,7 @@ from enum import StrEnum
 from corotui.stack.model import Layer
 from corotui.stack.resets import Reset
 from corotui.stack.risks import Risk
+from corotui.stack.simulation import Action
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +70,8 @@ class QuorumImpact:
     """The length of one quorum outage, or None if there is no outage or its length is unknown."""
     interruptions: int = 1
     """How often quorum is interrupted: once per node in a rolling restart."""
+    awaited: tuple[str, ...] = ()
+    """The stopped nodes without which quorum does not return, because wait_for_all is in effect."""
 
     @property
     def is_lost(self) -> bool:
@@ -135,9 +138,17 @@ class Impact:
     risks: tuple[Risk, ...] = ()
     """The conditions that the change introduces, under which a later event resets nodes or stops services."""
     resources: tuple[ResourceImpact, ...] = ()
+    actions: tuple[Action, ...] = ()
+    """What Pacemaker will do, in order, according to its own simulation. Nodes have their Pacemaker names."""
+    is_simulated: bool = False
+    """True if `actions` is complete. False if Pacemaker is not affected, or if it could not be simulated."""
+    has_exact_nodes: bool = True
+    """False if Pacemaker may start or promote resources on other nodes than `actions` names."""
     duration: Duration | None = None
     """The total time for all corosync restarts, or None if no member restarts or there is no estimate."""
     rollback: Rollback = Rollback.NONE
+    rollback_restarts_all: bool = False
+    """True if a rollback may have to restart corosync on all nodes simultaneously."""
 
 
 NO_IMPACT = Impact()

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count, format_duration, format_list
 from corotui.rollout.impact import Impact, QuorumEffect, QuorumImpact, ResourceEffect, ResourceImpact, Rollback
 from corotui.stack.reset_text import describe_layers, describe_resets, group_resets
+from corotui.stack.simulation import Action, ActionKind
 
 _MAX_NAMES = 8
+_MAX_PHRASES = 16
 _FULL_RESTART = "about 30 s"
 """Downtime of resources when Pacemaker restarts on all nodes. It was measured as 26 and 33 s on three nodes, of which
 Pacemaker spends 20 s waiting for a coordinator (dc-deadtime)."""
@@ -35,7 +37,7 @@ _ROLLBACK = {
 def describe_quorum(quorum: QuorumImpact) -> str:
     """Return the effect on quorum as a phrase, such as "kept (2 of 3 votes, 2 required)"."""
     text = _QUORUM[quorum.effect]
-    if quorum.effect is QuorumEffect.INTERRUPTED:
+    if quorum.is_lost:
         text = f"lost {describe_loss(quorum)}"
     votes = quorum.votes
     if votes is None:
@@ -45,6 +47,8 @@ def describe_quorum(quorum: QuorumImpact) -> str:
 
 def describe_loss(quorum: QuorumImpact) -> str:
     """Return how long quorum is lost, such as "for about 3 to 7 s"."""
+    if quorum.awaited:
+        return f"until corosync runs on {format_list(quorum.awaited, most=_MAX_NAMES)} again, because of wait_for_all"
     if quorum.effect is QuorumEffect.LOST:
         return "until more nodes are started"
     length = "temporarily" if quorum.outage is None else f"for about {quorum.outage}"
@@ -66,6 +70,50 @@ def describe_resources(impact: ResourceImpact) -> str:
     return sentence
 
 
+def describe_actions(actions: Sequence[Action]) -> str:
+    """Return Pacemaker's actions as a phrase, such as "demote db on node1 and move vip from node1 to node2"."""
+    nodes: dict[tuple[ActionKind, str, str, str], list[str]] = {}
+    for action in actions:
+        source = action.node if action.target else ""
+        nodes.setdefault((action.kind, action.resource, source, action.target), []).append(action.node)
+    resources: dict[tuple[ActionKind, str], list[str]] = {}
+    for (kind, resource, source, target), names in nodes.items():
+        listed = format_list(sorted(set(names)), most=_MAX_NAMES)
+        if target:
+            place = f"from {source} to {target}"
+        elif kind is ActionKind.FENCE:
+            place = listed
+        else:
+            place = f"on {listed}"
+        resources.setdefault((kind, place), []).append(resource)
+    phrases = [
+        " ".join(filter(None, (kind.value, format_list(names, most=_MAX_NAMES), place)))
+        for (kind, place), names in resources.items()
+    ]
+    if len(phrases) > _MAX_PHRASES:
+        phrases[_MAX_PHRASES - 1 :] = [f"take {len(phrases) - _MAX_PHRASES + 1} more actions (see --json)"]
+    return "; ".join(phrases)
+
+
+def _resource_rows(impact: Impact) -> Iterator[str]:
+    """Yield the sentences about Pacemaker's resources. A simulation replaces the general statements."""
+    kept = [entry for entry in impact.resources if entry.effect is ResourceEffect.UNMANAGED]
+    if names := tuple(dict.fromkeys(name for entry in kept for name in entry.resources)):
+        yield describe_resources(ResourceImpact("", names, ResourceEffect.UNMANAGED))
+    affected = [entry for entry in impact.resources if entry not in kept]
+    if not impact.actions:
+        yield from (f"{entry.node}: {describe_resources(entry)}" for entry in affected)
+        return
+    sentences = [f"Pacemaker will {describe_actions(impact.actions)}."]
+    if not impact.has_exact_nodes:
+        sentences.append("It may choose other nodes, and start resources that depend on node attributes.")
+    if impact.restarted and any(entry.effect is ResourceEffect.STOPPED for entry in affected):
+        sentences.append(f"Restarting Pacemaker takes {_FULL_RESTART}.")
+    elif downtime := max((entry.downtime for entry in affected), default=0.0):
+        sentences.append(f"The last stop and start took {format_duration(downtime)}.")
+    yield " ".join(sentences)
+
+
 def describe_rollback(rollback: Rollback) -> str:
     """Return what corotui reverts if a step fails, as a phrase."""
     return _ROLLBACK[rollback]
@@ -76,8 +124,8 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
     yield "Quorum", describe_quorum(impact.quorum)
     if nodes := "; ".join(_node_phrases(impact)):
         yield "Nodes", nodes
-    for resources in impact.resources:
-        yield "Resources", f"{resources.node}: {describe_resources(resources)}"
+    for sentence in _resource_rows(impact):
+        yield "Resources", sentence
     for group in group_resets(impact.resets):
         yield "Fencing", describe_resets(group)
     if impact.layers and not impact.resets:
@@ -86,7 +134,10 @@ def impact_rows(impact: Impact) -> Iterator[tuple[str, str]]:
         yield "Risk", risk.message if risk.severity is Severity.ERROR else f"{risk.message} {risk.advice}"
     if impact.duration is not None:
         yield "Duration", f"about {impact.duration} to restart corosync"
-    yield "Rollback", describe_rollback(impact.rollback)
+    restart = (
+        "; it may restart all nodes simultaneously, which interrupts quorum" if impact.rollback_restarts_all else ""
+    )
+    yield "Rollback", f"{describe_rollback(impact.rollback)}{restart}"
     for group in group_resets(impact.rollback_resets):
         yield "Rollback", f"A rollback is not harmless. {describe_resets(group)}"
 

@@ -13,12 +13,14 @@ from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.version import Version, version_or_none
 from corotui.ring.expected import ExpectedRing, ring_from_conf
 from corotui.rollout.approval import Fingerprint, gate_json, refusals_of
+from corotui.rollout.expectation import Difference, Expectation
 from corotui.rollout.impact import NO_IMPACT, Impact
 from corotui.rollout.impact_text import describe_quorum, describe_rollback, impact_lines
 from corotui.rollout.members import NO_MEMBER_CHANGES, MemberChanges
 from corotui.rollout.new_nodes import NO_ADDITIONS, Additions, ManualStep
 from corotui.rollout.overrides import Refusal
 from corotui.ssh.file_scripts import FileOwner
+from corotui.stack.simulation import Action
 
 if TYPE_CHECKING:
     from corotui.ring.model import Ring
@@ -179,6 +181,12 @@ class NodePlan:
     """True if Pacemaker is stopped before corosync and started after it."""
     dlm: bool = False
     """True if dlm.service is started after corosync and before Pacemaker."""
+    pacemaker_name: str = ""
+    """The node's name in Pacemaker, or "" if Pacemaker was not running when the plan was made."""
+    uses_dlm: bool = False
+    """True if the node has to be checked for DLM lockspaces before corosync stops."""
+    start_delay: int = 0
+    """The seconds for which SBD delays each start of the cluster services."""
     packages: PackageSwap | None = None
     """The packages to replace while corosync is stopped, or None."""
 
@@ -368,6 +376,8 @@ class Plan:
     the file on each node."""
     kept_resources: tuple[str, ...] = ()
     """Resources that keep running in Pacemaker's maintenance mode while corosync restarts."""
+    expectation: Expectation | None = None
+    """The predicted state of Pacemaker's resources after the change, or None if there is nothing to verify."""
     link_move: LinkMove | None = None
     """The links that are removed and added again to change their settings, or None. This takes two rollouts, and the
     field is also set in the first rollout, which only removes the links."""
@@ -570,6 +580,15 @@ class Outcome:
     """A sentence with the command that reverts the completed change, or "" if there is none."""
     manual_steps: tuple[ManualStep, ...] = ()
     """The parts of the set-up of new nodes that the operator still has to do."""
+    differences: tuple[Difference, ...] = ()
+    """How Pacemaker's resources differ from the plan after a change that was otherwise successful."""
+    prevented_actions: tuple[Action, ...] = ()
+    """The unplanned actions that Pacemaker would take, and because of which maintenance mode is still on."""
+
+    @property
+    def is_applied(self) -> bool:
+        """True if the change itself is complete, even if Pacemaker's resources differ from the plan."""
+        return self.status is RolloutStatus.DONE or bool(self.differences)
 
     @property
     def healthy(self) -> bool:
@@ -588,5 +607,7 @@ class Outcome:
             "price": self.overrun,
             "way_back": self.revert,
             "manual_steps": encode(self.manual_steps),
+            "differences": encode(self.differences),
+            "prevented_actions": encode(self.prevented_actions),
             "ring": self.ring.to_json() if self.ring else None,
         }

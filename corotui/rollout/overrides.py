@@ -9,7 +9,7 @@ from enum import StrEnum
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
 from corotui.rollout.impact import Impact, QuorumEffect, ResourceEffect
-from corotui.rollout.impact_text import describe_loss, describe_resources
+from corotui.rollout.impact_text import describe_actions, describe_loss, describe_resources
 from corotui.stack.reset_text import describe_resets, group_resets, safe_procedure
 from corotui.stack.resets import ResetReason
 
@@ -146,16 +146,27 @@ def impact_refusals(impact: Impact) -> Iterator[Refusal]:
             next_step="Make sure that the removed nodes are powered off, then use --allow-quorum-loss to proceed.",
             override=Override.QUORUM,
         )
-    for resources in impact.resources:
-        if resources.effect is not ResourceEffect.UNMANAGED:
-            yield Refusal(
-                "pacemaker",
-                describe_resources(resources),
-                node=resources.node,
-                next_step="Move the resources first (`pcs node standby` or `crm node standby`), or use "
-                "--allow-pacemaker to proceed.",
-                override=Override.PACEMAKER,
-            )
+    yield from _resource_refusals(impact)
+
+
+def _resource_refusals(impact: Impact) -> Iterator[Refusal]:
+    affected = [resources for resources in impact.resources if resources.effect is not ResourceEffect.UNMANAGED]
+    proceed = "Use --allow-pacemaker to proceed."
+    move_first = (
+        "Move the resources first (`pcs node standby` or `crm node standby`), or use --allow-pacemaker to proceed."
+    )
+    if actions := [action for action in impact.actions if action.interrupts and action.resource]:
+        yield Refusal(
+            "pacemaker",
+            f"Pacemaker would {describe_actions(actions)}.",
+            node=affected[0].node if len(affected) == 1 else None,
+            next_step=move_first if affected and affected[0].effect is ResourceEffect.MOVED else proceed,
+            override=Override.PACEMAKER,
+        )
+        return
+    for resources in affected:
+        what = describe_resources(resources)
+        yield Refusal("pacemaker", what, node=resources.node, next_step=move_first, override=Override.PACEMAKER)
 
 
 def _reset_refusals(impact: Impact) -> Iterator[Refusal]:

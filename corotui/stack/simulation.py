@@ -21,10 +21,11 @@ from corotui.stack.simulation_input import CibCopy, Scenario, parse_copy, parse_
 __all__ = ["Action", "ActionKind", "CibCopy", "Scenario", "Simulation", "fetch_cib", "simulate"]
 
 _OUTPUT_LIMIT = 15 << 20
+_STORED_CIB = "/var/lib/pacemaker/cib/cib.xml"
 
 _FETCH = RemoteScript(
     """\
-if [ -n "$(daemon_pids pacemakerd)" ]; then limit 15 cibadmin -Q; else cat /var/lib/pacemaker/cib/cib.xml; fi
+if [ -n "$(daemon_pids pacemakerd)" ]; then limit 15 cibadmin -Q; else [ "$2" != live ] && cat "$2"; fi
 """,
     limit=_OUTPUT_LIMIT,
     name="fetch-cib",
@@ -77,13 +78,24 @@ class Simulation:
         """The nodes that Pacemaker fences."""
         return tuple(action.node for action in self.actions if action.kind is ActionKind.FENCE)
 
+    @property
+    def outages(self) -> tuple[str, ...]:
+        """The resources that end up without a running instance, or without a promoted instance."""
+        after = {resource.name: resource for resource in self.after.services}
+        return tuple(
+            earlier.name
+            for earlier in self.before.services
+            if (later := after.get(earlier.name)) is not None
+            and ((earlier.nodes and not later.nodes) or (earlier.promoted and not later.promoted))
+        )
 
-async def fetch_cib(shell: Shell) -> CibCopy:
-    """Return the live CIB, or the node's stored CIB if Pacemaker is stopped there.
+
+async def fetch_cib(shell: Shell, *, live_only: bool = False) -> CibCopy:
+    """Return the live CIB, or the node's stored CIB if Pacemaker is stopped there and `live_only` is not set.
 
     Raises WorkError if the CIB cannot be read, and the errors of `Shell.run`.
     """
-    result = await _FETCH.run(shell, purpose=Purpose.SECRET)
+    result = await _FETCH.run(shell, "live" if live_only else _STORED_CIB, purpose=Purpose.SECRET)
     cib = parse_copy(result.stdout) if result.ok else None
     if cib is None:
         raise WorkError(

@@ -21,18 +21,18 @@ PROBE = "probe"
 
 
 class ActionKind(StrEnum):
-    """What Pacemaker does. The values appear in JSON and in the journal."""
+    """What Pacemaker does, in the usual order. The values appear in JSON and in the journal."""
 
     FENCE = "fence"
     DEMOTE = "demote"
     STOP = "stop"
+    RESTART = "restart"
+    START = "start"
+    PROMOTE = "promote"
     MOVE = "move"
     """The resource stops on one node and starts on another."""
     MIGRATE = "migrate"
     """The resource moves to another node while it keeps running."""
-    RESTART = "restart"
-    START = "start"
-    PROMOTE = "promote"
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,8 @@ def derive_actions(before: Pacemaker, after: Pacemaker, operations: Sequence[Ope
     later = {resource.name: resource for resource in after.services}
     for name in earlier | later:
         actions += _resource_actions(earlier.get(name, Resource(name)), later.get(name, Resource(name)), operations)
-    return tuple(actions)
+    kinds = list(ActionKind)
+    return tuple(sorted(actions, key=lambda action: kinds.index(action.kind)))
 
 
 def _nodes(operations: Iterable[Operation], task: str, resource: str) -> list[str]:

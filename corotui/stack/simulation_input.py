@@ -23,6 +23,30 @@ _SUCCESS_CODES = ("0", "7", "8")  # running, not running and promoted
 
 
 @dataclass(frozen=True, slots=True)
+class NodeAttribute:
+    """A transient node attribute. Pacemaker erases it when it stops on the node."""
+
+    node: str
+    name: str
+    value: str = ""
+
+    @property
+    def is_from_agent(self) -> bool:
+        """False for the attributes that Pacemaker or an operator sets, which do not return after a restart."""
+        return not self.name.startswith(_NODE_SPECIFIC)
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedOperation:
+    """A start, stop, promotion or demotion in a node's resource history."""
+
+    resource: str
+    node: str
+    task: str
+    call_id: str
+
+
+@dataclass(frozen=True, slots=True)
 class Scenario:
     """A supposed change. Nodes have their Pacemaker names. The default scenario changes nothing."""
 
@@ -46,8 +70,8 @@ class Scenario:
     """Resources whose failures are cleared."""
     loses_tickets: bool = False
     """Whether all tickets are lost, as they are when Pacemaker stops on all nodes."""
-    loses_attributes: tuple[tuple[str, str], ...] = ()
-    """The transient attributes that are lost, as (node, attribute) pairs."""
+    loses_attributes: tuple[NodeAttribute, ...] = ()
+    gains_attributes: tuple[NodeAttribute, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +91,40 @@ class CibCopy:
         return {node.get("id", ""): node.get("uname", "") for node in nodes}
 
     @property
-    def transient_attributes(self) -> dict[str, dict[str, str]]:
-        """The transient attributes of each online node, by node name."""
-        return {state.get("uname", ""): _attributes(state) for state in _online_states(self.root())}
+    def attributes(self) -> tuple[NodeAttribute, ...]:
+        """The transient attributes of the online nodes."""
+        return tuple(
+            NodeAttribute(state.get("uname", ""), name, value)
+            for state in _online_states(self.root())
+            for name, value in _attributes(state).items()
+        )
+
+    @property
+    def decisive_attributes(self) -> tuple[NodeAttribute, ...]:
+        """The transient attributes that decide where resources run: promotion scores, and those that rules use."""
+        elements = self.root().iterfind("configuration//*")
+        used = {element.get(key) for element in elements for key in ("attribute", "score-attribute", "node-attribute")}
+        return tuple(
+            attribute
+            for attribute in self.attributes
+            if attribute.name in used or attribute.name.startswith(PROMOTION_SCORE)
+        )
+
+    @property
+    def has_pending_operations(self) -> bool:
+        """True if a resource agent is running an operation. Pacemaker records this by default since 2.0."""
+        return self.root().find("status//lrm_rsc_op[@op-status='-1']") is not None
+
+    @property
+    def operations(self) -> frozenset[RecordedOperation]:
+        """The last operation that changed the state of each resource on each node."""
+        return frozenset(
+            RecordedOperation(history.get("id", "").partition(":")[0], state.get("uname", ""), task, call_id)
+            for state in self.root().iterfind("status/node_state")
+            for history in state.iter("lrm_resource")
+            for task, call_id in ((entry.get("operation", ""), entry.get("call-id", "")) for entry in history)
+            if task in ("start", "stop", "promote", "demote")
+        )
 
 
 def parse_xml(data: bytes, tag: str) -> ET.Element | None:
@@ -118,8 +173,10 @@ def with_scenario(cib: CibCopy, scenario: Scenario) -> CibCopy:
         _clean_up(root, resource)
     if scenario.loses_tickets:
         _remove(status, lambda element: element.tag == "tickets")
-    for name, attribute in scenario.loses_attributes:
-        _remove_pairs(_node_state(root, name), attribute)
+    for lost in scenario.loses_attributes:
+        _remove_pairs(_node_state(root, lost.node), lost.name)
+    for gained in scenario.gains_attributes:
+        _set_attribute(_node_state(root, gained.node), gained.name, gained.value)
     ids = [node.get("id", "") for node in root.iterfind("configuration/nodes/node")]
     if ids and root.get("dc-uuid") not in ids:
         root.set("dc-uuid", ids[0])  # a stored CIB may have no DC, and crm_mon's output is then treated as unknown

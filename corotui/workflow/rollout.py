@@ -202,7 +202,7 @@ class Rollout(Operations):
             edit = self.state.member_edit
             title = plan.request.title or f"Rollout to {format_count(len(plan.nodes), 'node')}"
             outcome = await self.track(edit.title if edit else title, self._roll_out(approved, shells, stop), plan)
-            if outcome.status is RolloutStatus.DONE:
+            if outcome.is_applied:
                 await self.members.record(plan, is_done=True)
             if refresh:
                 await self.refresh_after(outcome)

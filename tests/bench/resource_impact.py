@@ -1,10 +1,11 @@
-"""Measure the downtime of Pacemaker resources during changes, and compare it with what the plans predict.
+"""Compare the planned and the observed impact of changes on replicated PostgreSQL under Pacemaker.
 
-    python -m tests.bench.resource_impact [--killed] [OPERATION...]
+    python -m tests.bench.resource_impact [--runs N] [--killed] [OPERATION...]
 
-Starts three practice nodes with Pacemaker, runs each operation, and prints one JSON document per operation. The
-location of each resource is sampled five times per second. With --killed, each operation is interrupted with SIGKILL
-and finished with `recover`.
+Starts three practice nodes with a promotable PostgreSQL clone, a virtual IP and a ping rule. A client on the host
+writes three rows per second. Prints one JSON document per operation and run. The observed operations come from
+Pacemaker's log on the nodes. With --killed, each operation is interrupted with SIGKILL and finished with `recover`.
+Exits with 1 if a plan and its observation disagree.
 """
 
 from __future__ import annotations
@@ -12,144 +13,151 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import signal
+import sys
 import time
-from collections.abc import Callable
-from itertools import groupby, pairwise
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from threading import Event, Thread
 from typing import Any
+from xml.etree import ElementTree as ET
 
 from corotui import practice as practice_clusters
-from corotui.practice import PracticeCluster, Shape, instances, processes
-from tests.support.nodes.cli_runner import corotui, interrupt, printed_plan, step
+from corotui.practice import PracticeCluster, Shape
+from tests.support.nodes.cli_runner import corotui, interrupt, on_all, printed_plan, step
 from tests.support.nodes.pacemaker import running_resources
 from tests.support.nodes.package_repository import offer_packages
+from tests.support.nodes.postgres import WritingClient, copy_database, set_up_postgres, virtual_address, write_row
+from tests.support.nodes.practice_factory import lighten
 from tests.support.nodes.ring_setup import inside
 
-RESOURCES = ("db", "vip")
-_PERIOD = 0.2
-NEWER = "3.1.9-9"
-
-
-class ResourceWatch:
-    """Samples the state files that the Dummy agent creates on the node where its resource runs."""
-
-    def __init__(self, cluster: PracticeCluster) -> None:
-        record = instances.load(cluster.name)
-        assert record is not None
-        pids = {node.name: processes.init_pid(record.resources_of(node.name).cgroups) for node in cluster.nodes}
-        self._roots = {name: Path(f"/proc/{pid}/root/run") for name, pid in pids.items()}
-        self._samples: list[tuple[float, dict[str, tuple[str, ...]]]] = []
-        self._ended = Event()
-        self._thread = Thread(target=self._watch)
-
-    def __enter__(self) -> ResourceWatch:
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._ended.set()
-        self._thread.join()
-
-    def _watch(self) -> None:
-        while not self._ended.wait(_PERIOD):
-            places = {
-                name: tuple(node for node, run in self._roots.items() if (run / f"Dummy-{name}.state").exists())
-                for name in RESOURCES
-            }
-            self._samples.append((time.monotonic(), places))
-
-    def to_json(self) -> dict[str, object]:
-        """Return the downtime of each resource, and the nodes that it ran on in order."""
-        return {name: {"down_s": self._downtime(name), "nodes": self._locations(name)} for name in RESOURCES}
-
-    def _downtime(self, name: str) -> float:
-        gaps = (end - start for (start, places), (end, _) in pairwise(self._samples) if not places[name])
-        return round(sum(gaps), 1)
-
-    def _locations(self, name: str) -> list[str]:
-        locations = ("+".join(places[name]) or "stopped" for _, places in self._samples)
-        return [location for location, _ in groupby(locations)]
-
+OPERATIONS = ("rolling restart", "restart of all", "key rotation", "upgrade", "node removed", "node added")
+_RESULT = re.compile(r"Result of (start|stop|promote|demote) operation for (pgsql|address|ping) on (\w+)")
+_FENCED = re.compile(r"Peer (\w+) was terminated")
 
 EventPredicate = Callable[[dict[str, Any]], bool]
 
 
-def operations(cluster: PracticeCluster, db: Path, leaving: str) -> dict[str, tuple[tuple[str, ...], EventPredicate]]:
-    """Return the command line of each operation and the event at which to kill it. `leaving` is the node to remove."""
-    node = cluster.node(leaving)
+def command_line(operation: str, db: Path, leaving: str, host: str) -> tuple[tuple[str, ...], EventPredicate]:
+    """Return the arguments of an operation, and the event at which to kill it."""
     place = str(db)
+    starting = step("start", "running", "node1")
+    started = step("start", "done", "node1")
     return {
-        "restart": (("restart", place), step("start", "done", "node1")),
-        "full restart": (
-            ("restart", place, "--together", "--allow-quorum-loss"),
-            step("start", "running", "node1"),
-        ),
-        "key rotation": (("key", "rotate", place, "--allow-quorum-loss"), step("start", "running", "node1")),
-        "node removed": (
-            ("member", "remove", place, leaving, "--allow-pacemaker"),
-            step("leave", "running", leaving),
-        ),
-        "node added": (("member", "add", place, f"{leaving}={node.host}"), step("start", "running", leaving)),
-        "upgrade": (("upgrade", "--to", NEWER, place), step("start", "done", "node1")),
-        "restart with moved resources": (("restart", place, "--move-resources"), step("start", "done", "node1")),
+        "rolling restart": (("restart", place), started),
+        "restart of all": (("restart", place, "--together", "--allow-quorum-loss"), starting),
+        "key rotation": (("key", "rotate", place, "--allow-quorum-loss"), starting),
+        "upgrade": (("upgrade", place), started),
+        "node removed": (("member", "remove", place, leaving, "--allow-pacemaker"), step("leave", "running", leaving)),
+        "node added": (("member", "add", place, f"{leaving}={host}"), step("start", "running", leaving)),
+    }[operation]
+
+
+def planned_operations(actions: list[dict[str, str]]) -> Iterator[str]:
+    """Yield the resource agent operations that a plan's actions stand for."""
+    for action in actions:
+        kind = action["kind"]
+        if kind in ("move", "restart"):
+            yield f"stop {action['resource']} {action['node']}"
+            yield f"start {action['resource']} {action['target'] or action['node']}"
+        else:
+            yield " ".join(filter(None, (kind, action["resource"], action["node"])))
+
+
+def observed_operations(cluster: PracticeCluster, since: float) -> set[str]:
+    """Return the operations and fence actions that Pacemaker has logged on any node."""
+    log = "\n".join(on_all(cluster, f"journalctl -q -o cat -t pacemaker-controld --since @{since:.0f}").values())
+    return {" ".join(found) for found in _RESULT.findall(log)} | {f"fence {node}" for node in _FENCED.findall(log)}
+
+
+def wait_for_replication(cluster: PracticeCluster, members: list[str]) -> str:
+    """Wait until the primary accepts writes and all other members replicate, one synchronously. Return the primary."""
+    deadline = time.monotonic() + 600
+    while True:
+        status = ET.fromstring(inside(cluster, members[0], "crm_mon --output-as=xml"))
+        states = [element.get("value", "") for element in status.iterfind(".//attribute[@name='pgsql-data-status']")]
+        scores = {element.get("value") for element in status.iterfind(".//attribute[@name='master-pgsql']")}
+        primary = status.find(".//resource[@role='Promoted']/node")
+        streaming = [state for state in states if state.startswith("STREAMING")]
+        is_replicating = len(streaming) == len(members) - 1 and "STREAMING|SYNC" in states and "100" in scores
+        if primary is not None and is_replicating and write_row(virtual_address(cluster)):
+            return primary.attrib["name"]
+        assert time.monotonic() < deadline, ET.tostring(status).decode()
+        time.sleep(5)
+
+
+def measure(cluster: PracticeCluster, words: tuple[str, ...], kill_at: EventPredicate | None) -> dict[str, Any]:
+    """Run one operation while the client writes, and return what was planned and observed."""
+    began = time.time()
+    with WritingClient(virtual_address(cluster)) as client:
+        if kill_at is None:
+            planned = done = corotui(*words, "--yes", "--json", timeout=1200)
+        else:
+            planned = corotui(*words, "--dry-run", "--json", timeout=300)
+            interrupt(cluster.directory, kill_at, signal.SIGKILL, words)
+            time.sleep(5)
+            done = corotui("recover", cluster.directory, timeout=1200)
+        seconds = round(time.time() - began)
+        time.sleep(15)  # a late reaction of Pacemaker counts too
+    operations = set(planned_operations(printed_plan(planned)["impact"]["actions"]))
+    observed = observed_operations(cluster, began)
+    writes = client.to_json()
+    may_fail = any(operation.startswith(("stop", "demote")) for operation in operations)
+    document = {
+        "exit": done.returncode,
+        "seconds": seconds,
+        "planned": sorted(operations),
+        "observed": sorted(observed),
+        **writes,
+        "agrees": done.returncode == 0 and operations == observed and (may_fail or not writes["failed"]),
     }
+    return document | {"output": (done.stdout + done.stderr)[-1500:]} if done.returncode else document
 
 
-def measure(name: str, names: list[str], *, killed: bool) -> None:
-    """Run the operations on one monitored cluster, and print a JSON document for each."""
-    cluster = practice_clusters.up(name, Shape(pacemaker=True))
-    all_nodes = [node.name for node in cluster.nodes]
-    db = cluster.directory
-    corotui("apply", db, "--yes")
-    running = list(all_nodes)
-    leaving = ""
-    for operation in names or operations(cluster, db, all_nodes[0]):
-        places = running_resources(cluster, running[0], running)
-        leaving = places["db"] if len(running) == len(all_nodes) else leaving
-        words, when = operations(cluster, db, leaving)[operation]
-        if operation == "upgrade":
-            offer_packages(cluster, NEWER)
-        plan = printed_plan(corotui(*words, "--dry-run", "--json", timeout=300))
-        document: dict[str, object] = {"operation": operation, "killed": killed}
-        document["predicted"] = plan["impact"]["resources"]
-        with ResourceWatch(cluster) as watch:
-            time.sleep(1)
-            began = time.monotonic()
-            if killed:
-                interrupt(db, when, signal.SIGKILL, words)
-                time.sleep(5)
-                done = corotui("recover", db, timeout=900)
-            else:
-                done = corotui(*words, "--yes", timeout=900)
-            document["seconds"] = round(time.monotonic() - began, 1)
-            if operation == "node removed":
-                running = [node for node in all_nodes if node != leaving]
-            if operation == "node added":
-                running = list(all_nodes)
-            time.sleep(3)
-            running_resources(cluster, running[0], running)
-        mode = inside(cluster, running[0], "crm_attribute -n maintenance-mode -G -q -d false")
-        document |= {"exit": done.returncode, "maintenance_after": mode, **watch.to_json()}
-        if done.returncode:
-            document["output"] = (done.stdout + done.stderr)[-1500:]
-        print(json.dumps(document), flush=True)
+def run_all(cluster: PracticeCluster, operations: list[str], runs: int, *, killed: bool) -> bool:
+    """Run the operations in turn, and print a JSON document for each. Return True if all agree with their plans."""
+    names = [node.name for node in cluster.nodes]
+    members = names
+    leaving = names[-1]
+    all_agree = True
+    for run in range(1, runs + 1):
+        for operation in operations:
+            primary = wait_for_replication(cluster, members)
+            if operation == "upgrade":
+                offer_packages(cluster, f"3.1.9-{time.time():.0f}")
+            elif operation == "node removed":
+                leaving = primary if run % 2 else next(name for name in reversed(names) if name != primary)
+                members = [name for name in names if name != leaving]
+            elif operation == "node added":
+                copy_database(cluster, leaving, virtual_address(cluster))
+                members = names
+            words, kill_at = command_line(operation, cluster.directory, leaving, cluster.node(leaving).host)
+            result = measure(cluster, words, kill_at if killed else None)
+            all_agree &= result["agrees"]
+            print(json.dumps({"operation": operation, "run": run, "primary": primary, **result}), flush=True)
+    return all_agree
 
 
-def main() -> None:
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("operations", nargs="*", metavar="OPERATION", help="default: all")
+    parser.add_argument("operations", nargs="*", metavar="OPERATION", help=f"default: {', '.join(OPERATIONS)}")
+    parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--killed", action="store_true")
-    parser.add_argument("--instance", default="")
+    parser.add_argument("--instance", default="", help="use this practice cluster, and leave it running")
     args = parser.parse_args()
     name = args.instance or f"rp{os.getpid()}"
     try:
-        measure(name, args.operations, killed=args.killed)
+        cluster = practice_clusters.up(name, Shape(pacemaker=True))
+        if not inside(cluster, "node1", "command -v psql || true"):
+            corotui("apply", cluster.directory, "--yes")
+            running_resources(cluster, "node1", [node.name for node in cluster.nodes])
+            set_up_postgres(cluster)
+            lighten(cluster)
+        return int(not run_all(cluster, args.operations or list(OPERATIONS), args.runs, killed=args.killed))
     finally:
         if not args.instance:
             practice_clusters.down(name)
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -109,10 +109,10 @@ async def test_start_pacemaker_accepts_online_standby_or_maintenance(
     monkeypatch.setattr(service, "START_LIMIT", 1.0)
     machines["node1"].install("crm_mon", f"echo '{status_line}'\n")
     if has_rejoined:
-        await start_pacemaker(ServiceManager.SYSTEMD, machines["node1"])
+        await start_pacemaker(NodePlan("node1"), machines["node1"])
     else:
         with pytest.raises(WorkError, match="rejoin"):
-            await start_pacemaker(ServiceManager.SYSTEMD, machines["node1"])
+            await start_pacemaker(NodePlan("node1"), machines["node1"])
 
 
 async def test_corosync_is_not_stopped_if_pacemaker_fails_to_stop() -> None:

@@ -20,10 +20,12 @@ from corotui.ring import query as ring_query
 from corotui.ring.expected import ExpectedRing
 from corotui.ring.membership import describe_membership_problem, forecast_stop
 from corotui.ring.model import NodeView, Ring
+from corotui.rollout.execute.phases import change_in_phases, finish_start, release_corosync, start_pacemakers
 from corotui.rollout.execute.run import NodeOperation, RolloutRun
+from corotui.rollout.execute.settling import refuse_unplanned_stop
 from corotui.rollout.history.journal import LEAVE, RING, SET_UP, START, TEST, UNDO, JournalEntry
 from corotui.rollout.members import REMOVED_SUFFIX, LeavingNode
-from corotui.rollout.model import STOPS, NodePlan, Plan, ServiceAction
+from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction
 from corotui.rollout.node import service, snapshot
 from corotui.rollout.plan.inputs import has_outdated_pings, unapplied_settings
 from corotui.ssh import file_scripts
@@ -84,12 +86,17 @@ async def remove_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
     If this fails on any node, the remaining nodes must not be reconfigured without that node.
     """
 
+    def stop_plan(node: LeavingNode) -> NodePlan:
+        return _node_plan(run, node, ServiceAction.STOP, enable=True, is_rollback=True)
+
     async def remove_node(node: LeavingNode, shell: Shell) -> str:
-        await service.change(_node_plan(node, ServiceAction.STOP, enable=True, is_rollback=True), shell)
+        await service.change_corosync(stop_plan(node), shell)
         await _move_files(run, RETIRE_FILES, "0000", node, shell)
         return "stopped and disabled corosync, and renamed its files"
 
-    results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, remove_node, limit=service.LIMIT)
+    results = await release_corosync(run, LEAVE, list(map(stop_plan, run.plan.members.leaving)))
+    if not results.failed:
+        results = await run.run_part_on_nodes(LEAVE, run.plan.members.leaving, remove_node, limit=service.LIMIT)
     if run.plan.members.leaving:
         run.report_step(LEAVE, ProgressState.FAILED if results.failed else ProgressState.DONE)
     return results
@@ -101,12 +108,10 @@ async def restore_leaving_nodes(run: RolloutRun) -> NodeResults[str]:
     async def restore_node(node: LeavingNode, shell: Shell) -> str:
         await _move_files(run, RESTORE_FILES, f"{node.key_mode:04o}", node, shell)
         action = ServiceAction.START if node.was_running else ServiceAction.NONE
-        return await service.change(_node_plan(node, action, enable=node.was_enabled), shell)
+        return await service.change(_node_plan(run, node, action, enable=node.was_enabled), shell)
 
-    touched = {entry.node for entry in run.journal.entries(run.run_id) if entry.step == LEAVE}
-    return await run.run_on_nodes_quietly(
-        [node for node in run.plan.members.leaving if node.name in touched], restore_node
-    )
+    is_touched = run.journal.step_began(run.run_id, LEAVE)
+    return await run.run_on_nodes_quietly(run.plan.members.leaving if is_touched else (), restore_node)
 
 
 async def _move_files(run: RolloutRun, script: RemoteScript, key_mode: str, node: LeavingNode, shell: Shell) -> None:
@@ -114,7 +119,9 @@ async def _move_files(run: RolloutRun, script: RemoteScript, key_mode: str, node
     file_scripts.expect_done(await script.run(shell, *arguments))
 
 
-def _node_plan(node: LeavingNode, action: ServiceAction, *, enable: bool, is_rollback: bool = False) -> NodePlan:
+def _node_plan(
+    run: RolloutRun, node: LeavingNode, action: ServiceAction, *, enable: bool, is_rollback: bool = False
+) -> NodePlan:
     """Return a NodePlan for a node that is being removed, so that `service.change` can stop or start it."""
     return NodePlan(
         node.name,
@@ -123,6 +130,9 @@ def _node_plan(node: LeavingNode, action: ServiceAction, *, enable: bool, is_rol
         is_rollback=is_rollback,
         service_manager=node.service_manager,
         pacemaker=node.pacemaker,
+        was_running=node.was_running,
+        uses_dlm=any(member.uses_dlm for member in run.plan.nodes),
+        start_delay=max(member.start_delay for member in run.plan.nodes),
     )
 
 
@@ -317,18 +327,32 @@ async def _change_daemons(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRes
     together = [node for node in left if node not in rolling]
     results = await _change_together(run, together)
     if results.failed or not rolling:
-        return results
-    if started := [node.name for node in together if node.service_action is not ServiceAction.NONE]:
+        return await finish_start(run, START, [node for node in others if node not in rolling], results)
+    if started := [node for node in together if node.service_action in STARTS]:
         with suppress(WorkError):  # a node with the new settings may join only after the others have restarted
-            await wait_until_rejoined(run, await query_cluster(run), started)
-    async for node, before in _one_at_a_time(run, rolling):
+            await wait_until_rejoined(run, await query_cluster(run), [node.name for node in started])
+            await start_pacemakers(run, START, started)
+    results = await _restart_one_at_a_time(run, rolling)
+    return results if results.failed or run.stop.requested else await finish_start(run, START, others, results)
+
+
+async def _restart_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
+    """Restart corosync on each node in turn, until a failure, a refused stop or a stop request."""
+    results = NodeResults[str]()
+    async for node, before in _one_at_a_time(run, nodes):
+        refusal = refuse_stop(run.plan, before, [node.name])
+        if refusal is None and node is not nodes[0]:
+            refusal = await refuse_unplanned_stop(run, node)
         if run.stop.requested:
             break
-        if refusal := refuse_stop(run.plan, before, [node.name]):
+        if refusal:
             # This node gets no journal entry: it is unchanged, so a rollback has nothing to restore on it.
             return NodeResults({node.name: refusal})
-        limit = service.LIMIT + run.plan.ring_limit
-        results = await run.run_part_on_nodes(START, [node], partial(_restart_and_rejoin, run, before), limit=limit)
+        results = await release_corosync(run, START, [node])
+        if not results.failed:
+            limit = service.LIMIT + run.plan.ring_limit + node.start_delay
+            restart = partial(_restart_and_rejoin, run, before)
+            results = await run.run_part_on_nodes(START, [node], restart, limit=limit)
         if results.failed:
             break
     return results
@@ -343,7 +367,7 @@ async def _change_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeRe
     stopping = [node.name for node in nodes if node.was_in_ring and node.service_action in STOPS]
     if stopping and run.plan.guards_quorum and (refusal := refuse_stop(run.plan, await query_cluster(run), stopping)):
         return NodeResults(dict.fromkeys(stopping, refusal))
-    return await run.run_part_on_nodes(START, nodes, service.change, limit=service.LIMIT)
+    return await change_in_phases(run, START, nodes)
 
 
 async def _one_at_a_time(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIterator[tuple[NodePlan, Ring]]:
@@ -362,11 +386,13 @@ async def _one_at_a_time(run: RolloutRun, nodes: Iterable[NodePlan]) -> AsyncIte
 async def _restart_and_rejoin(run: RolloutRun, before: Ring, node: NodePlan, shell: Shell) -> str:
     """Restart corosync on one member, and wait until the member rejoins. `before` is the previous cluster state.
 
-    Raises WorkError if the node does not rejoin. An upgraded node is first rolled back to its previous packages. That
-    rollback is skipped if quorum depends on the node, which means that it has rejoined and another node has failed.
+    Pacemaker must already be stopped on the node. Raises WorkError if the node does not rejoin. An upgraded node is
+    first rolled back to its previous packages. That rollback is skipped if quorum depends on the node, which means that
+    it has rejoined and another node has failed.
     """
     try:
-        done = await service.change(node, shell)
+        done = await service.change_corosync(node, shell)
+        (await start_pacemakers(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
         await wait_until_rejoined(run, before, [node.name])
     except CorotuiError as error:
         if node.packages is None or node.is_rollback:
@@ -488,20 +514,29 @@ async def restore_daemons(run: RolloutRun, without: Collection[str]) -> NodeResu
     touched = nodes_to_restore(run.journal.entries(run.run_id)) - frozenset(without)
     nodes = [node for node in plan.nodes if node.name in touched]
     if plan.service_change is not None:
-        return await _restore_one_at_a_time(run, nodes[::-1])
-    in_ring = [node for node in nodes if node.service_action is ServiceAction.RELOAD or node in plan.rolling_nodes]
+        in_ring = [node for node in nodes[::-1] if plan.rollback_plan(node).service_action is ServiceAction.RESTART]
+    else:
+        in_ring = [node for node in nodes if node.service_action is ServiceAction.RELOAD or node in plan.rolling_nodes]
     results = dict((await _restore_together(run, [node for node in nodes if node not in in_ring])).by_node)
     if in_ring:
         current = await query_cluster(run)
         members = [view.name for view in current.nodes if view.is_responding and view.name in current.members]
-        if not plan.rolling_nodes:
+        if plan.service_change is not None:
+            back = await _restore_one_at_a_time(run, in_ring)
+        elif not plan.rolling_nodes:
             back = await _reload_earlier(run, in_ring, members)
         elif await _keeps_later_version(run, members):
             back = await _restore_together(run, in_ring)
         else:
             back = await _restore_one_at_a_time(run, in_ring)
         results |= back.by_node
-    return NodeResults(results)
+    if not run.journal.step_began(run.run_id, START):
+        return NodeResults(results)
+    # An interrupted attempt may have stopped Pacemaker on nodes whose corosync it did not change.
+    stopped = [node for node in plan.nodes if node.was_in_ring and node.service_action in STOPS]
+    restored = NodeResults(results)
+    started = await start_pacemakers(run, UNDO, stopped, failed=[*without, *restored.errors])
+    return NodeResults({**results, **started.errors, **restored.errors})
 
 
 def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
@@ -516,9 +551,8 @@ def nodes_to_restore(entries: Iterable[JournalEntry]) -> frozenset[str]:
 
 
 async def _restore_together(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
-    return await run.run_part_on_nodes(
-        UNDO, list(map(run.plan.rollback_plan, nodes)), service.change, limit=service.LIMIT
-    )
+    plans = list(map(run.plan.rollback_plan, nodes))
+    return await finish_start(run, UNDO, plans, await change_in_phases(run, UNDO, plans))
 
 
 async def _restore_one_at_a_time(run: RolloutRun, nodes: Sequence[NodePlan]) -> NodeResults[str]:
@@ -537,10 +571,9 @@ async def _restore_and_rejoin(
     `joined` is the cluster state to wait for, and defaults to `current`. Raises an error if the node has to stop while
     quorum depends on it, or if it does not rejoin.
     """
-    if node.service_action is not ServiceAction.RESTART:
-        return await service.change(node, shell)
     if current.quorate and run.plan.keeps_quorum and (refusal := refuse_stop(run.plan, current, [node.name])):
         raise WorkError(refusal.what, node=node.name, changed="")
+    (await release_corosync(run, UNDO if run.is_rolling_back else START, [node])).raise_first()
     return await _restart_and_rejoin(run, joined or current, node, shell)
 
 
@@ -553,13 +586,16 @@ async def _reload_earlier(run: RolloutRun, nodes: Sequence[NodePlan], members: S
 
     async def confirm(node: NodePlan, shell: Shell) -> str:
         state = await snapshot.take_snapshot(shell, key_path=run.plan.key_path)
-        if not state.running or node.name not in members:
+        if not state.running:
             return await service.change(node, shell)
         await wait_until_applied(run, node, shell, state.conf or b"")
         await service.set_boot(node, shell)
         return "restored the previous configuration"
 
-    return await _reload(run, UNDO, members, list(map(run.plan.rollback_plan, nodes)), confirm)
+    inside = [run.plan.rollback_plan(node) for node in nodes if node.name in members]
+    reloaded = await _reload(run, UNDO, members, inside, confirm)
+    restarted = await _restore_together(run, [node for node in nodes if node.name not in members])
+    return NodeResults({**reloaded.by_node, **restarted.by_node})
 
 
 async def _keeps_later_version(run: RolloutRun, members: Sequence[str]) -> bool:

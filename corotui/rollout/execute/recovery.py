@@ -53,6 +53,7 @@ from corotui.rollout.model import (
 )
 from corotui.rollout.node.snapshot import NodeSnapshot, take_snapshot, take_snapshots
 from corotui.rollout.plan.members import describe_pending_changes, with_member_changes
+from corotui.rollout.plan.prediction import Predictor
 from corotui.rollout.plan.recovery import (
     RecoveryAction,
     RecoveryPlan,
@@ -60,6 +61,7 @@ from corotui.rollout.plan.recovery import (
     inherited_overrides,
     rollback_impact,
 )
+from corotui.rollout.plan.resets import stack_of
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_nodes, run_to_safe_point
 from corotui.ssh.lock import lock_nodes
 
@@ -80,7 +82,8 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
         previous = _previous_conf(plan, generations)
     observed: dict[str, object] = {**directory_digests(directory)}
     inherited = inherited_overrides(plan, record.plan.get("overrides"), action)
-    if action is RecoveryAction.CLEAN_UP:
+    ends_maintenance = is_in_maintenance(entries)
+    if action is RecoveryAction.CLEAN_UP and not ends_maintenance:
         return RecoveryPlan(action, record.id, record.title, undo, inherited=inherited, observed=observed)
 
     nodes = shells.for_nodes((*plan.names, *plan.members.leaving_names))
@@ -88,12 +91,28 @@ async def plan_recovery(shells: Shells, directory: Directory, *, undo: bool = Fa
     ring = await ring_query.query_ring(shells.for_nodes(plan.names), plan.expected_ring)
     for name, snapshot in snapshots.items():
         observed[f"the state of {name}"] = (snapshot.sums, snapshot.running)
-    is_unmanaged = is_in_maintenance(entries)
+    status = stack_of(snapshots).status
+    is_unmanaged = ends_maintenance and (status is None or status.maintenance)
     if action is RecoveryAction.FINISH:
-        impact = finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
+        work = finishing_impact(plan, finished_nodes(entries, START), ring, snapshots, is_unmanaged=is_unmanaged)
     else:
-        impact = rollback_impact(plan, nodes_to_restore(entries), previous, ring, snapshots, is_unmanaged=is_unmanaged)
-    return RecoveryPlan(action, record.id, record.title, undo, impact, inherited, observed)
+        work = rollback_impact(plan, nodes_to_restore(entries), previous, ring, snapshots, is_unmanaged=is_unmanaged)
+    predictor = Predictor(work.impact, work.context, plan.node_names)
+    prediction = await (predictor.predict_held_maintenance(nodes) if is_unmanaged else predictor.predict(nodes))
+    expectation = prediction.expectation
+    if is_unmanaged and plan.expectation is not None:
+        expectation = replace(expectation or plan.expectation, attributes=plan.expectation.attributes)
+    return RecoveryPlan(
+        action,
+        record.id,
+        record.title,
+        undo,
+        predictor.impact_with(prediction),
+        inherited,
+        observed,
+        expectation=expectation,
+        ends_maintenance=ends_maintenance,
+    )
 
 
 def _previous_conf(plan: Plan, generations: GenerationStore) -> bytes | None:
@@ -143,6 +162,9 @@ async def recover(
         async with lock_nodes(shells, held.holder, held.show_step) as lock:
             await verify(approved, partial(plan_recovery, shells, directory, undo=recovery.undo))
             plan = plan_from_json(record.plan, read_rolled_out(record, generations))
+            # The outage is left out, because the log also covers the time since the interruption.
+            impact = replace(recovery.impact, quorum=replace(recovery.impact.quorum, outage=None))
+            plan = replace(plan, impact=impact, expectation=recovery.expectation)
             if recovery.impact.quorum.is_lost:
                 plan = replace(plan, keeps_quorum=False, may_lose_quorum=True)
             run = RolloutRun(
@@ -163,7 +185,7 @@ async def recover(
             if run.commit_began:
                 await _raise_if_modified(run, is_rollback=is_rollback)
             journal.resume(record.id)
-            work = with_resources(run, _run_recovery(run, record.title, is_rollback=is_rollback))
+            work = with_resources(run, partial(_run_recovery, run, record.title, is_rollback=is_rollback))
             outcome = await run_to_safe_point(work, stop.request)
             state = journal.run_state(record.id)
             if state is RunState.UNDONE:

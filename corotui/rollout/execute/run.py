@@ -21,6 +21,7 @@ from corotui.rollout.history.journal import (
     START,
     STEPS,
     TEST,
+    UNDO,
     Journal,
     JournalEntry,
     RunRecord,
@@ -167,6 +168,11 @@ class RolloutRun(JournaledRun):
     def is_detached(self) -> bool:
         """True if this run has put Pacemaker in maintenance mode and has not ended the mode yet."""
         return is_in_maintenance(self.journal.entries(self.run_id))
+
+    @property
+    def is_rolling_back(self) -> bool:
+        """True once the rollback of this run has begun."""
+        return self.journal.step_began(self.run_id, UNDO)
 
     def end(self, state: RunState) -> None:
         """Record the end of the run in the journal, and delete its generation if the run was rolled back.

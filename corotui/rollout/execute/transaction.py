@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from math import ceil
 
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
@@ -42,13 +43,14 @@ from corotui.rollout.execute.files import (
     unapplied_reloads,
     unstage,
 )
+from corotui.rollout.execute.maintenance import start_maintenance
 from corotui.rollout.execute.new_nodes import (
     discard_backups,
     install_missing_packages,
     restore_new_nodes,
     set_up_new_nodes,
 )
-from corotui.rollout.execute.resources import remove_from_pacemaker, start_maintenance, with_resources
+from corotui.rollout.execute.resources import remove_from_pacemaker, with_resources
 from corotui.rollout.execute.run import (
     Diagnose,
     RolloutRun,
@@ -472,7 +474,7 @@ async def apply(
                 run.run_id = journal.begin(part_title, run.to_json())
                 registry.add_pending_changes(part.members.absent, run.run_id, number)
                 try:
-                    return await with_resources(run, run_transaction(run))
+                    return await with_resources(run, partial(run_transaction, run))
                 finally:
                     if journal.run_state(run.run_id) is RunState.UNDONE:
                         registry.cancel_pending_changes(run.run_id)
@@ -496,7 +498,7 @@ def raise_if_not_installed(plan: Plan) -> None:
 
 def _with_revert(outcome: Outcome, plan: Plan) -> Outcome:
     """Return the outcome with the command that reverts the change, if the change replaced a configuration."""
-    if outcome.status is not RolloutStatus.DONE or plan.current_conf is None or plan.current_conf == plan.conf:
+    if not outcome.is_applied or plan.current_conf is None or plan.current_conf == plan.conf:
         return outcome
     return replace(outcome, revert=revert_sentence(plan.conf, plan.current_conf))
 

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.errors import RefusedError
+from corotui.rollout.expectation import Expectation
 from corotui.rollout.members import MemberChanges, changes_from_json
 from corotui.rollout.model import ConfAction, KeyAction, NodePlan, Plan, ServiceAction, ServiceChange, StartOrder
 from corotui.rollout.new_nodes import Additions
@@ -46,6 +47,7 @@ _NOT_STORED = (
 _PARSERS: Mapping[str, Callable[[Any], object]] = {
     "additions": lambda additions: decode(Additions, additions),
     "conf_action": ConfAction,
+    "expectation": lambda expectation: expectation and decode(Expectation, expectation),
     "key_action": KeyAction,
     "kept_resources": tuple,
     "links_back": tuple,
@@ -72,7 +74,7 @@ def _encode(value: Any) -> Any:  # Any: JSON
             return {_KEYS.get(name, name): _encode(getattr(value, name)) for name in stored}
         case MemberChanges() | PackageSwap():
             return value.to_json()
-        case Additions():
+        case Additions() | Expectation():
             return encode(value)
         case ServiceChange():
             return asdict(value)

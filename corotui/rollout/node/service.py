@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from functools import partial
 
 from corotui.cluster.commands import ServiceManager
-from corotui.cluster.phrasing import excerpt
+from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR
 from corotui.errors import CorotuiError, WorkError
 from corotui.facts import daemons
 from corotui.ring import tools
 from corotui.ring.pacemaker_xml import parse_status
-from corotui.rollout.model import STARTS, NodePlan, ServiceAction
+from corotui.rollout.model import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import RECENT_LOG, WHILE_RUNNING, OutputSection, RemoteScript, text_of
 from corotui.ssh.shell import Shell
@@ -78,6 +78,25 @@ exit 2
 """Script that starts Pacemaker and waits up to the given seconds for the node to rejoin. Exits with 2 on timeout."""
 
 
+_RUNS_PACEMAKER = RemoteScript('[ -n "$(daemon_pids pacemakerd)" ]\n', name="runs-pacemaker", reuse_shell=True)
+
+# The kernel removes a lockspace shortly after its last user has left.
+_LOCKSPACES = RemoteScript(
+    """\
+tries=0
+while left=$(ls /sys/kernel/dlm 2>/dev/null) && [ -n "$left" ]; do
+  [ $tries -lt "$2" ] || { echo "$left"; exit 1; }
+  tries=$((tries + 1))
+  sleep 1
+done
+""",
+    name="lockspaces",
+)
+"""Script that waits up to the given seconds until no DLM lockspace is left. On timeout, it lists them and fails."""
+LOCKSPACE_LIMIT = 10
+"""How long DLM may take to remove its lockspaces after Pacemaker has stopped, in seconds."""
+
+
 @dataclass(frozen=True, slots=True)
 class PacemakerState:
     """The state of Pacemaker on one node."""
@@ -117,12 +136,31 @@ async def stop_pacemaker(shell: Shell) -> None:
         raise WorkError("Pacemaker did not stop", node=shell.node, changed="corosync on the node was not changed.")
 
 
-async def start_pacemaker(manager: ServiceManager, shell: Shell) -> None:
+async def runs_pacemaker(_: NodePlan, shell: Shell) -> bool:
+    """True if Pacemaker is running on the node."""
+    return (await _RUNS_PACEMAKER.run(shell)).ok
+
+
+async def require_no_lockspaces(_: NodePlan, shell: Shell) -> None:
+    """Raise WorkError if a DLM lockspace remains. Stopping corosync would abandon it, which gets the node fenced."""
+    result = await _LOCKSPACES.run(shell, str(LOCKSPACE_LIMIT))
+    if not result.ok:
+        names = format_list([excerpt(name, 64) for name in lines_of(result.text) if name], most=6)
+        raise WorkError(
+            f"Refused to stop corosync, because DLM lockspaces are still in use ({names}) and the node would be fenced",
+            node=shell.node,
+            changed="corosync on the node was not changed.",
+            next_step="Unmount the cluster file systems and stop lvmlockd on the node. `dlm_tool ls` lists lockspaces.",
+        )
+
+
+async def start_pacemaker(node: NodePlan, shell: Shell) -> None:
     """Start Pacemaker and wait until the node has rejoined, possibly in standby. Raises WorkError on failure."""
-    result = await _START_PACEMAKER.run(shell, str(int(START_LIMIT)))
+    timeout = _START_PACEMAKER.timeout + node.start_delay  # systemd starts Pacemaker only after sbd's delay
+    result = await _START_PACEMAKER.run(shell, str(int(START_LIMIT)), timeout=timeout)
     if not result.ok:
         if result.exit_code == 1:
-            what = f"Pacemaker did not start (`{manager.command('start', 'pacemaker')}`)"
+            what = f"Pacemaker did not start (`{node.service_manager.command('start', 'pacemaker')}`)"
         else:
             what = f"The node did not rejoin Pacemaker within {START_LIMIT:g} s"
         raise WorkError(what, node=shell.node, changed="corosync is running on the node.")
@@ -168,9 +206,24 @@ _QUORATE = re.compile(r"^([0-9]+\.[0-9]+) .*This node is within the primary comp
 
 
 async def change(node: NodePlan, shell: Shell) -> str:
-    """Stop, start or restart corosync as planned. Pacemaker is stopped before corosync and started after it.
+    """Stop, start or restart corosync on a single node. Pacemaker is stopped before corosync and started after it.
 
-    Packages are replaced while both are stopped. Returns a description of the result. Raises WorkError if corosync does
+    To change several nodes together, use `execute/phases.py`. Returns and raises as `change_corosync` does.
+    """
+    if node.service_action in STOPS and node.pacemaker:
+        await stop_pacemaker(shell)
+    if node.service_action in STOPS and node.uses_dlm:
+        await require_no_lockspaces(node, shell)
+    result = await change_corosync(node, shell)
+    if node.service_action in STARTS and node.pacemaker:
+        await start_pacemaker(node, shell)
+    return result
+
+
+async def change_corosync(node: NodePlan, shell: Shell) -> str:
+    """Stop, start or restart corosync as planned, on a node whose Pacemaker is stopped.
+
+    Packages are replaced while it is stopped. Returns a description of the result. Raises WorkError if corosync does
     not start or stop, and the errors of `Shell.run`.
     """
     action = node.service_action
@@ -180,8 +233,6 @@ async def change(node: NodePlan, shell: Shell) -> str:
         action = ServiceAction.START
     elif action is ServiceAction.STOP:
         await _stop(node, shell)
-    elif action is ServiceAction.RESTART and node.pacemaker:
-        await stop_pacemaker(shell)
     if node.packages is not None:
         if node.is_rollback:
             await node.packages.roll_back(shell)
@@ -192,7 +243,7 @@ async def change(node: NodePlan, shell: Shell) -> str:
         return "stopped corosync" if action is ServiceAction.STOP else ""
     await _reset_failed(node, shell)
     line = manager.command("start" if action is ServiceAction.START else "restart")
-    result = await shell.run(line, privileged=True, timeout=LIMIT)
+    result = await shell.run(line, privileged=True, timeout=LIMIT + node.start_delay)
     if not result.ok:
         # systemctl only prints a pointer to the log, which `recent_log` reads instead.
         raise WorkError(f"corosync did not start (`{line}` returned {result.exit_code})", node=shell.node, changed="")
@@ -200,14 +251,10 @@ async def change(node: NodePlan, shell: Shell) -> str:
         await shell.run(START_DEVICE, privileged=True, timeout=60)
     if node.dlm:
         (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
-    if node.pacemaker:
-        await start_pacemaker(manager, shell)
     return "started corosync"
 
 
 async def _stop(node: NodePlan, shell: Shell) -> None:
-    if node.pacemaker:
-        await stop_pacemaker(shell)
     line = node.service_manager.command("stop")
     if not (await _STOP.run(shell, line)).ok:
         raise WorkError(f"corosync is still running after `{line}`", node=node.name, changed="")

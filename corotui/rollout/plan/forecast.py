@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from math import ceil
 
+from corotui.conf.document import config_version, parse
 from corotui.conf.effects import ConfEffects
 from corotui.ring.membership import StopForecast, forecast_stop
 from corotui.ring.model import Ring
@@ -23,7 +24,7 @@ from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, 
 from corotui.rollout.node.service import PacemakerState
 from corotui.rollout.plan.inputs import PlanInputs
 from corotui.rollout.plan.resets import plan_context, with_resets
-from corotui.rollout.plan.votes import is_quorate_now, is_quorate_with, votes_in_file
+from corotui.rollout.plan.votes import awaited_nodes, is_quorate_now, is_quorate_with, votes_in_file
 
 _RESTART_SECONDS = 1.0
 """Seconds that a restarted corosync needs on a small machine before it starts to look for its peers."""
@@ -65,25 +66,25 @@ def with_impact(plan: Plan, inputs: PlanInputs, quorum: QuorumImpact, rollback: 
         resources=resource_impacts(inputs.pacemaker, touched, plan.order, is_unmanaged=bool(plan.kept_resources)),
         duration=restart_time(inputs.target_effects).times(restarts) if restarts else None,
         rollback=rollback,
+        rollback_restarts_all=rollback is Rollback.AUTOMATIC and _rollback_restarts_all(plan, inputs),
     )
     impact = with_resets(impact, plan_context(plan, inputs))
     keeps_quorum = stops_member and quorum.effect in (QuorumEffect.KEPT, QuorumEffect.NOT_COUNTED)
     return replace(plan, impact=impact, keeps_quorum=keeps_quorum, may_lose_quorum=quorum.is_lost)
 
 
-def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan]) -> tuple[str, ...]:
-    """Return the resources that keep running in maintenance mode while these nodes restart.
+def _rollback_restarts_all(plan: Plan, inputs: PlanInputs) -> bool:
+    """True if a rollback may have to restart all members together.
 
-    Maintenance mode is not used if the operator wants resources moved, if a node stays stopped, or if Pacemaker cannot
-    leave its resources unmanaged.
+    A rolling restart cannot be repeated with a lower config_version than the running daemons have, because a node
+    that starts with it exits (exec/cmap.c, cmap_sync_activate, 3.1.7).
     """
-    stopping = [node for node in nodes if node.pacemaker and node.service_action in STOPS]
-    if inputs.options.move_resources or any(node.service_action is ServiceAction.STOP for node in stopping):
-        return ()
-    states = [inputs.pacemaker[node.name] for node in stopping]
-    if not all(state.can_detach for state in states):
-        return ()
-    return tuple(dict.fromkeys(name for state in states for name in state.resources))
+    members = [node for node in plan.nodes if node.was_in_ring]
+    if len(members) < 2 or not all(node.rejoins for node in members):
+        return False
+    if plan.order is StartOrder.TOGETHER:
+        return True
+    return (config_version(parse(plan.conf)) or 0) > (config_version(parse(inputs.current_conf or b"")) or 0)
 
 
 def resource_impacts(
@@ -159,7 +160,6 @@ def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: 
     groups = stop_groups(restarted, order)
     all_stop = any(len(group) == len(members) for group in groups)
     is_quorate = is_quorate_now(inputs)
-    is_quorate_after = is_quorate_with(inputs, [*members, *started], forms_again=all_stop or not is_quorate)
     # A rolling restart starts the stopped nodes first, so their votes count.
     votes = votes_in_file(inputs, [*members, *started] if order is StartOrder.ROLLING else members)
     outage = restart_time(inputs.target_effects)
@@ -170,11 +170,13 @@ def quorum_during_rollout(inputs: PlanInputs, nodes: Sequence[NodePlan], order: 
 
     during = [votes.after(group) for group in groups] or [votes]
     lowest = min(during, key=lambda left: left.present)
+    forms_again = all_stop or not is_quorate or not lowest.has_quorum
+    is_quorate_after = is_quorate_with(inputs, [*members, *started], forms_again=forms_again)
     if not is_quorate:
         return QuorumImpact(QuorumEffect.REGAINED if is_quorate_after else QuorumEffect.ABSENT, votes.count)
     if lowest.has_quorum and not all_stop:
         return QuorumImpact(QuorumEffect.KEPT, lowest.count)
     if not is_quorate_after:
-        return QuorumImpact(QuorumEffect.LOST, lowest.count)
+        return QuorumImpact(QuorumEffect.LOST, lowest.count, awaited=awaited_nodes(inputs, [*members, *started]))
     interruptions = max(sum(not left.has_quorum for left in during), 1)
     return QuorumImpact(QuorumEffect.INTERRUPTED, lowest.count, outage, interruptions)

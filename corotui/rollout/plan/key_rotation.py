@@ -23,10 +23,12 @@ from corotui.rollout.plan.inputs import (
     choose_service_actions,
 )
 from corotui.rollout.plan.planner import build_plan
+from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.report import (
     plan_steps,
     step_sentences,
 )
+from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import refuse_stopped, take_situation
 from corotui.ssh.fanout import Shells
 
@@ -54,6 +56,7 @@ async def plan_key_rotation(
     inputs = replace(situation.inputs, renews_key=True)
     plan = build_plan(inputs, choose_service_actions(inputs), writes_key=True)
     plan = with_impact(plan, inputs, quorum_during_rollout(inputs, plan.nodes, plan.order), Rollback.AUTOMATIC)
+    plan = await with_prediction(plan, shells, plan_context(plan, inputs))
     return replace(
         plan,
         title=f"Key rotation on {len(inputs.names)} nodes",

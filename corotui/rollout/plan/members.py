@@ -22,7 +22,7 @@ from corotui.rollout.members import (
     MemberState,
     PendingChange,
 )
-from corotui.rollout.model import Outcome, Plan, PlanStep, RolloutStatus, StartOrder
+from corotui.rollout.model import Outcome, Plan, PlanStep, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import Refusal
 from corotui.rollout.plan.forecast import resource_impacts
@@ -68,7 +68,7 @@ class MemberPlanner:
             resources=(*leaving_resources, *plan.impact.resources),
         )
         if changes.leaving or changes.dead:
-            impact = with_resets(impact, self._context(plan))
+            impact = with_resets(impact, self.context(plan))
         report = plan.report
         if changes.leaving:
             first = PlanStep(
@@ -106,7 +106,7 @@ class MemberPlanner:
             ),
         )
 
-    def _context(self, plan: Plan) -> ChangeContext:
+    def context(self, plan: Plan) -> ChangeContext:
         """Return the context for predicting resets, including the nodes that are removed."""
         context = plan_context(plan, self.inputs)
         running = [node.name for node in self.changes.leaving if node.was_running]
@@ -403,7 +403,7 @@ def describe_pending_changes(pending: Sequence[PendingChange]) -> str:
 
 def with_member_changes(outcome: Outcome, plan: Plan) -> Outcome:
     """Return the outcome of a successful rollout, extended with removed and skipped nodes and the manual steps."""
-    if outcome.status is not RolloutStatus.DONE:
+    if not outcome.is_applied:
         return outcome
     members = plan.members
     parts = [outcome.what]

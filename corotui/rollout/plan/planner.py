@@ -29,7 +29,6 @@ from corotui.rollout.model import (
 from corotui.rollout.node.snapshot import take_snapshot, take_snapshots
 from corotui.rollout.plan.config_version import conf_without_links, with_raised_version
 from corotui.rollout.plan.forecast import (
-    kept_resources,
     quorum_during_rollout,
     with_impact,
 )
@@ -41,8 +40,10 @@ from corotui.rollout.plan.inputs import (
 )
 from corotui.rollout.plan.key_refusals import find_key_refusals
 from corotui.rollout.plan.link_refusals import find_link_refusals, removed_links
+from corotui.rollout.plan.maintenance import kept_resources, maintenance_obstacle
 from corotui.rollout.plan.members import MemberPlanner
 from corotui.rollout.plan.new_nodes import query_additions
+from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.proxmox_refusals import choose_publisher
 from corotui.rollout.plan.refusals import ELSEWHERE, find_absent_addresses, find_refusals
 from corotui.rollout.plan.report import (
@@ -55,6 +56,7 @@ from corotui.rollout.plan.report import (
     revert_sentence,
     step_sentences,
 )
+from corotui.rollout.plan.resets import stack_of
 from corotui.source.releases import release_for
 from corotui.ssh.fanout import Shells, on_nodes
 
@@ -93,7 +95,11 @@ async def plan_rollout(
         plan = make_plan(replace(inputs, ring=ring))
         if removed:
             plan = replace(plan, failed_checks=(*plan.failed_checks, *find_link_refusals(inputs, ring, removed)))
-    plan = MemberPlanner(replace(inputs, conf=plan.conf), members, former).complete(plan)
+    member_planner = MemberPlanner(replace(inputs, conf=plan.conf), members, former)
+    plan = member_planner.complete(plan)
+    plan = await with_prediction(
+        plan, Shells({**former_shells.by_node, **shells.by_node}), member_planner.context(plan)
+    )
     return replace(plan, options=options)
 
 
@@ -127,8 +133,8 @@ def make_plan(given: PlanInputs) -> Plan:
         summary=tuple(sentences),
         changes=tuple(change.to_json() for change in actions.changes),
         report=PlanReport(find_drift(inputs), describe_needs(actions), steps, revert),
-        warnings=tuple(_warnings(inputs, plan.nodes)),
         failed_checks=(*find_refusals(inputs, plan), *find_key_refusals(inputs), *inputs.additions.refusals),
+        warnings=(*plan.warnings, *_warnings(inputs, plan.nodes)),
     )
 
 
@@ -157,7 +163,8 @@ def build_plan(
         conf_sha256=inputs.conf_sha256,
         nodes=nodes,
         additions=inputs.additions,
-        kept_resources=kept_resources(inputs, nodes),
+        kept_resources=kept_resources(inputs, nodes, actions.order),
+        warnings=tuple(filter(None, [maintenance_obstacle(inputs, nodes, actions.order)])),
         order=actions.order,
         key_source=inputs.key_source[0] if writes_key else "",
         key_path=target.key_path,
@@ -207,6 +214,9 @@ def _plan_node(
         replaces_unmanaged=is_unmanaged(inputs, name),
         pacemaker=snapshot.pacemaker.running or (joins and wants_pacemaker),
         dlm=setup.starts_dlm,
+        pacemaker_name=snapshot.stack.pacemaker_name,
+        uses_dlm=stack_of(inputs.snapshots).uses_dlm,
+        start_delay=max((sbd.start_delay for sbd in stack_of(inputs.snapshots).sbd.values()), default=0),
     )
 
 

@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from typing import NamedTuple
 
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.ring.model import Ring
 from corotui.rollout.approval import Fingerprint, gate_json
-from corotui.rollout.impact import NO_IMPACT, Impact, Rollback
+from corotui.rollout.expectation import Expectation
+from corotui.rollout.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.rollout.model import STARTS, STOPS, NodePlan, Plan, ServiceAction, StartOrder
 from corotui.rollout.node.snapshot import NodeSnapshot
 from corotui.rollout.overrides import NO_OVERRIDES, Override, Overrides, Refusal
 from corotui.rollout.plan.forecast import quorum_during_stops, resource_impacts, stop_groups
-from corotui.rollout.plan.resets import ChangeContext, pacemaker_starts, with_resets
+from corotui.rollout.plan.resets import ChangeContext, with_resets
 
 
 class RecoveryAction(StrEnum):
@@ -33,6 +35,7 @@ _SUMMARY = {
     RecoveryAction.FINISH: "Its commit had begun. Run the remaining steps.",
     RecoveryAction.ROLL_BACK: "Roll back files and services on all nodes.",
 }
+_END_MAINTENANCE = "End Pacemaker's maintenance mode, unless that would cause an action that this plan does not list."
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +55,10 @@ class RecoveryPlan:
     observed: Fingerprint = field(default_factory=dict)
     """The state of the cluster directory and of the nodes when the plan was made."""
     failed_checks: tuple[Refusal, ...] = ()
+    expectation: Expectation | None = None
+    """The predicted state of Pacemaker's resources after the recovery, or None if it is unknown."""
+    ends_maintenance: bool = False
+    """True if the change has left Pacemaker in maintenance mode."""
 
     @property
     def fingerprint(self) -> Fingerprint:
@@ -63,20 +70,29 @@ class RecoveryPlan:
         """Sentences that describe the recovery plan to the operator."""
         if self.action is RecoveryAction.NONE:
             return ()
-        return (f"{self.title} was interrupted. {_SUMMARY[self.action]}",)
+        sentence = f"{self.title} was interrupted. {_SUMMARY[self.action]}"
+        return (sentence, _END_MAINTENANCE) if self.ends_maintenance else (sentence,)
 
     def to_json(self) -> dict[str, object]:
         return {"action": self.action.value, "words": list(self.summary), **gate_json(self)}
 
 
+class RemainingWork(NamedTuple):
+    """The impact of what a recovery still has to do, before Pacemaker's simulation is added."""
+
+    impact: Impact
+    context: ChangeContext
+
+
 def finishing_impact(
     plan: Plan, finished: Collection[str], ring: Ring, snapshots: Mapping[str, NodeSnapshot], *, is_unmanaged: bool
-) -> Impact:
+) -> RemainingWork:
     """Return the impact of the steps of `plan` that have not run yet. `finished` names the completed nodes."""
     pending = [node for node in plan.nodes if node.name not in finished]
     change = plan.service_change
     return _impact(
         pending,
+        [node for node in plan.nodes if node.service_action in STARTS],
         plan.order,
         plan.conf,
         ring,
@@ -96,7 +112,7 @@ def rollback_impact(
     snapshots: Mapping[str, NodeSnapshot],
     *,
     is_unmanaged: bool,
-) -> Impact:
+) -> RemainingWork:
     """Return the impact of rolling back corosync on the nodes in `touched`, to `previous_conf` if that is known."""
     # A reload is reverted by another reload, which stops nothing.
     nodes = [
@@ -107,6 +123,7 @@ def rollback_impact(
     is_rolling = bool(plan.rolling_nodes) or plan.service_change is not None
     return _impact(
         nodes,
+        [node for node in plan.nodes if node.was_in_ring and node.service_action in STOPS],
         StartOrder.ROLLING if is_rolling else StartOrder.TOGETHER,
         previous_conf,
         ring,
@@ -136,6 +153,8 @@ def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: Reco
         checks.add(Override.QUORUM)
     if recorded is None and not plan.kept_resources:
         checks.add(Override.PACEMAKER)
+    if plan.kept_resources:
+        checks.discard(Override.PACEMAKER)  # it must not accept the actions for which maintenance mode was left on
     checks.discard(Override.RESET)  # the recovery may reset other nodes than the change would have
     restarts_member = any(node.rejoins for node in plan.nodes)
     if action is RecoveryAction.ROLL_BACK and not restarts_member:
@@ -146,6 +165,7 @@ def inherited_overrides(plan: Plan, recorded: Sequence[str] | None, action: Reco
 
 def _impact(
     nodes: Sequence[NodePlan],
+    running_after: Sequence[NodePlan],
     order: StartOrder,
     conf: bytes | None,
     ring: Ring,
@@ -155,7 +175,8 @@ def _impact(
     is_quorate_after: bool,
     is_unmanaged: bool,
     rollback: Rollback,
-) -> Impact:
+) -> RemainingWork:
+    """`nodes` still have to be changed. On `running_after`, Pacemaker is started if it is stopped."""
     members = [node for node in nodes if node.name in ring.members and node.service_action in STOPS]
     restarted = tuple(node.name for node in members if node.service_action is ServiceAction.RESTART)
     stopped = tuple(node.name for node in members if node.service_action is ServiceAction.STOP)
@@ -167,8 +188,16 @@ def _impact(
         groups = [(*stopped, *restarted)]
         joining = 0
     states = {name: snapshot.pacemaker for name, snapshot in snapshots.items()}
+    quorum = quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining)
+    absent = tuple(
+        view.name for view in ring.nodes if view.name not in (*ring.members, *started) or view.name in stopped
+    )
+    if quorum.effect is QuorumEffect.INTERRUPTED and absent and any("WaitForAll" in view.flags for view in ring.nodes):
+        quorum = QuorumImpact(QuorumEffect.LOST, quorum.votes, awaited=absent)
+    stopped_pacemakers = [node for node in running_after if node.name in states and not states[node.name].running]
+    restarting = [node for node in nodes if node.name in (*restarted, *started)]
     impact = Impact(
-        quorum=quorum_during_stops(ring, groups, is_quorate_after=is_quorate_after, joining=joining),
+        quorum=quorum,
         started=started,
         restarted=restarted,
         stopped=stopped,
@@ -182,8 +211,10 @@ def _impact(
         next((node.release for node in nodes if node.release), DEFAULT_RELEASE),
         conf=conf,
         order=order,
-        pacemaker_starts=pacemaker_starts(nodes),
+        pacemaker_starts=tuple(
+            dict.fromkeys(node.name for node in (*restarting, *stopped_pacemakers) if node.pacemaker)
+        ),
         uses_maintenance=is_unmanaged,
     )
     # Risks were accepted with the change, and must not keep it from being finished or rolled back.
-    return replace(with_resets(impact, context), risks=())
+    return RemainingWork(replace(with_resets(impact, context), risks=()), context)

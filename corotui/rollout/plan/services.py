@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from corotui.cluster.model import Cluster
+from corotui.cluster.phrasing import format_list
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.document import config_version, parse
 from corotui.conf.host import parse_address
@@ -41,14 +42,16 @@ from corotui.rollout.plan.inputs import (
     running_links,
 )
 from corotui.rollout.plan.planner import build_plan
+from corotui.rollout.plan.prediction import with_prediction
 from corotui.rollout.plan.proxmox_refusals import is_proxmox, rejoin_advice
 from corotui.rollout.plan.refusals import refuse_unready
 from corotui.rollout.plan.report import (
     plan_steps,
     step_sentences,
 )
+from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.situation import Situation, take_situation
-from corotui.rollout.plan.votes import is_quorate_with
+from corotui.rollout.plan.votes import awaited_nodes, is_quorate_with
 from corotui.ssh.fanout import Shells
 
 
@@ -69,7 +72,8 @@ async def plan_service_change(
         raise UsageError(f"cluster.toml has no node {unknown[0]}. Its nodes are {', '.join(names)}.", changed="")
     chosen = tuple(dict.fromkeys(request.nodes)) or names
     situation = await take_situation(shells, cluster, conf, facts, chosen, options)
-    return make_service_plan(situation, chosen, request)
+    plan = make_service_plan(situation, chosen, request)
+    return await with_prediction(plan, shells, plan_context(plan, situation.inputs))
 
 
 def make_service_plan(situation: Situation, chosen: Sequence[str], request: ServiceRequest) -> Plan:
@@ -88,12 +92,14 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
 
     running_after = (running - set(stopping)) | set(starting)
     present = tuple(name for name in inputs.names if name in running_after)
-    all_stop = any(running <= set(group) for group in groups)
-    quorate = is_quorate_with(inputs, present, forms_again=all_stop or not situation.current.quorate)
+    keeps_quorum = all(forecast_stop(situation.current, group).keeps_quorum for group in groups)
+    quorate = is_quorate_with(inputs, present, forms_again=not (keeps_quorum and situation.current.quorate))
     outage = restart_time(inputs.target_effects)
     quorum = quorum_during_stops(situation.current, groups, is_quorate_after=quorate, outage=outage)
     if action is ServiceAction.STOP and quorum.is_lost:
         quorum = QuorumImpact(QuorumEffect.LOST, quorum.votes)
+    if quorum.effect is QuorumEffect.LOST:
+        quorum = replace(quorum, awaited=awaited_nodes(inputs, present))
 
     idle = [name for name in inputs.snapshots if name not in affected]
     actions = dict.fromkeys(affected, action) | dict.fromkeys(idle, ServiceAction.NONE)
@@ -104,17 +110,30 @@ def make_service_plan(situation: Situation, chosen: Sequence[str], request: Serv
     return replace(
         plan,
         summary=(*step_sentences(plan_steps(plan)), *_notes(action, affected, order)),
-        warnings=tuple(
-            f"{name}: corosync will start with a {CONF_PATH} that differs from the file on the other nodes."
-            for name in starting
-            if inputs.conf_action(name) is ConfAction.WRITE
-        ),
+        warnings=(*plan.warnings, *_warnings(inputs, change, starting)),
         failed_checks=(
             *_refuse_other_version(inputs, starting),
             *_refuse_incompatible_settings(inputs, starting, order),
             *_refuse_crypto_mismatch(inputs, starting),
         ),
     )
+
+
+def _warnings(inputs: PlanInputs, change: ServiceChange, starting: Sequence[str]) -> Iterator[str]:
+    for name in starting:
+        if inputs.conf_action(name) is ConfAction.WRITE:
+            yield f"{name}: corosync will start with a {CONF_PATH} that differs from the file on the other nodes."
+    awaited = format_list(awaited_nodes(inputs, change.present))
+    if not awaited or not change.nodes:
+        return
+    if change.verb == "start" and not change.quorate:
+        yield f"Because of wait_for_all, the cluster will not have quorum until corosync also runs on {awaited}."
+    is_last = not is_quorate_with(inputs, change.present[1:], forms_again=False)
+    if change.verb == "stop" and change.quorate and is_last:
+        yield (
+            f"Do not restart or reboot {format_list(change.present)} until corosync runs on {awaited} again. Because "
+            "of wait_for_all, quorum would not return before that."
+        )
 
 
 def _affected_nodes(action: ServiceAction, chosen: Sequence[str], running: Collection[str]) -> list[str]:

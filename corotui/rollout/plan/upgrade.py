@@ -20,6 +20,8 @@ from corotui.rollout.model import (
     UpgradeRequest,
 )
 from corotui.rollout.overrides import Refusal
+from corotui.rollout.plan.prediction import with_prediction
+from corotui.rollout.plan.resets import plan_context
 from corotui.rollout.plan.services import make_service_plan
 from corotui.rollout.plan.situation import Situation, refuse_stopped, take_situation
 from corotui.source.build_plan import upstream_version
@@ -58,10 +60,12 @@ async def plan_upgrade(
         builds = find_builds(cluster, facts, store, upstream_version(request.to))
         installed = await on_each(names, lambda name: query_replaced(shells.shell(name), builds[name]))
         installed.raise_all()
-        return make_build_upgrade_plan(situation, installed.ok, builds, store)
-    results = await on_each(names, lambda name: query_versions(facts[name], shells.shell(name)))
-    results.raise_all()
-    return make_upgrade_plan(situation, results.ok, request.to)
+        plan = make_build_upgrade_plan(situation, installed.ok, builds, store)
+    else:
+        results = await on_each(names, lambda name: query_versions(facts[name], shells.shell(name)))
+        results.raise_all()
+        plan = make_upgrade_plan(situation, results.ok, request.to)
+    return await with_prediction(plan, shells, plan_context(plan, situation.inputs))
 
 
 def make_upgrade_plan(situation: Situation, versions: Mapping[str, PackageVersions], to: str = "") -> Plan:

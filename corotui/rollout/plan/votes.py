@@ -92,7 +92,8 @@ def is_quorate_now(inputs: PlanInputs) -> bool:
 def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again: bool) -> bool:
     """True if these nodes have quorum under the new corosync.conf.
 
-    `forms_again` is True if no quorate member stays up, in which case wait_for_all applies (votequorum(5)).
+    `forms_again` is True if quorum is missing at some point. wait_for_all then applies again, even to a node that
+    keeps running (exec/votequorum.c, are_we_quorate).
     """
     votes = votes_in_file(inputs, present)
     if votes is None or not present:
@@ -100,3 +101,10 @@ def is_quorate_with(inputs: PlanInputs, present: Collection[str], *, forms_again
     effects = inputs.target_effects
     waits = forms_again and effects.wait_for_all and len(present) < effects.nodes
     return votes.has_quorum and not waits
+
+
+def awaited_nodes(inputs: PlanInputs, present: Collection[str]) -> tuple[str, ...]:
+    """Return the other nodes that wait_for_all requires before these nodes can regain quorum."""
+    if not present or not inputs.target_effects.wait_for_all:
+        return ()
+    return tuple(node.label for node in conf_nodes(parse(inputs.conf)) if node.label not in present)

@@ -1,0 +1,163 @@
+"""Sets Pacemaker's maintenance mode during corosync restarts, so that resources keep running unmanaged.
+
+Without maintenance mode, a restart moves each resource and interrupts it for about 2.3 s, or 33 s if all nodes restart
+together (three nodes, Pacemaker 2.1.5). A restart erases the node's resource history and transient attributes. The mode
+therefore ends only when every node has rejoined and a simulation shows that nothing unplanned would happen. Until then,
+the journal keeps the run open for `recover`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from corotui.cluster.commands import command
+from corotui.cluster.events import ProgressState
+from corotui.cluster.limits import joined
+from corotui.cluster.phrasing import format_list
+from corotui.errors import CorotuiError, WorkError
+from corotui.ring.pacemaker import MAINTENANCE_OFF, MAINTENANCE_ON, Pacemaker, PacemakerStatus
+from corotui.ring.pacemaker_query import fetch_pacemaker
+from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.execute.settling import AttributeWait, Observation, observations, pacemaker_nodes
+from corotui.rollout.expectation import Expectation, unannounced_actions
+from corotui.rollout.history.journal import RESOURCES
+from corotui.rollout.impact_text import describe_actions
+from corotui.ssh.fanout import NodeResults, attempts, on_each
+from corotui.stack.simulation import Action, Scenario
+
+BACK_LIMIT = 150.0
+"""The timeout for all nodes to rejoin Pacemaker, in seconds. Three nodes that restart together need 34 s."""
+_SETTLE_LIMIT = 30.0
+_PAUSE = 1.0
+_MAX_COMMANDS = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Hold:
+    """The reason why maintenance mode stays on."""
+
+    reason: str
+    """A clause that follows "because"."""
+    next_step: str
+    actions: tuple[Action, ...] = ()
+    """The actions that Pacemaker would take, but that the plan did not announce."""
+
+    @property
+    def sentence(self) -> str:
+        """The state of the cluster and its reason."""
+        return f"Pacemaker is still in maintenance mode, because {self.reason}. Resources are unmanaged until it ends."
+
+
+async def start_maintenance(run: RolloutRun) -> NodeResults[str]:
+    """Set maintenance mode if the plan requires it. Return an error if Pacemaker is busy or does not respond."""
+    if not run.plan.kept_resources or run.is_detached:
+        return NodeResults()
+    state = await _poll_until(run, lambda now: now.can_detach)
+    if state is None or not state.can_detach:
+        problem = "is not responding" if state is None else f"is not in a stable state ({state.summary})"
+        what = f"Cannot set maintenance mode, because Pacemaker {problem}"
+        return NodeResults({run.plan.names[0]: WorkError(what, changed="")})
+    shell = run.shells.shell(state.asked)
+    run.report_step(RESOURCES, ProgressState.RUNNING, detail="unmanaged (maintenance mode)")
+    (await shell.run(MAINTENANCE_ON, privileged=True, timeout=60)).expect()
+    await _poll_until(run, lambda now: not any(resource.managed for resource in now.services))
+    return NodeResults()
+
+
+async def end_maintenance(run: RolloutRun) -> Hold | None:
+    """End the maintenance mode that this run has set, as soon as that is safe. Return the reason if it stays on."""
+    if not run.is_detached:
+        return None
+    hold = await _wait_for_nodes(run) or await _wait_until_safe(run)
+    if hold is not None:
+        run.report_step(RESOURCES, ProgressState.FAILED, detail=hold.reason)
+        return hold
+    (await run.shells.shell(pacemaker_nodes(run)[0]).run(MAINTENANCE_OFF, privileged=True, timeout=60)).expect()
+    run.report_step(RESOURCES, ProgressState.DONE, detail="managed again")
+    if run.ends_as is not None:
+        run.end(run.ends_as)
+    return None
+
+
+async def _wait_for_nodes(run: RolloutRun) -> Hold | None:
+    """Wait until all nodes have rejoined Pacemaker. The end of maintenance mode would get a missing node fenced."""
+    start_delay = max(node.start_delay for node in run.plan.nodes)
+    async for _ in attempts(BACK_LIMIT + start_delay, _PAUSE):
+        if not (missing := await _missing_nodes(run)):
+            return None
+    next_step = "Run `corotui recover` to end maintenance mode after all nodes have rejoined."
+    return Hold(f"{joined(missing)} did not rejoin", next_step)
+
+
+async def _missing_nodes(run: RolloutRun) -> list[str]:
+    """Return the nodes that have not rejoined Pacemaker.
+
+    Every node is queried, because the others report a lost node as online until they detect the failure.
+    """
+    names = pacemaker_nodes(run)
+    answers = (await on_each(names, lambda name: fetch_pacemaker(run.shells.shell(name)))).ok
+    known = {name: state for name, state in answers.items() if state and state.quorate}
+    offline = [node.name for state in known.values() for node in state.members if not node.online]
+    return list(dict.fromkeys([*(name for name in names if name not in known), *offline]))
+
+
+async def _wait_until_safe(run: RolloutRun) -> Hold | None:
+    """Wait until the probes are complete and the end of maintenance mode would cause only planned actions."""
+    state = await _poll_until(run, lambda now: now.standing is PacemakerStatus.KNOWN)
+    if state is not None and state.standing is PacemakerStatus.KNOWN and not state.maintenance:
+        return None  # the operator has ended the mode, or the run was interrupted before it was set
+    run.report_step(RESOURCES, ProgressState.RUNNING, detail="waiting for probes and node attributes")
+    expectation = run.plan.expectation or Expectation()
+    attributes = AttributeWait()
+    observation = None
+    unplanned: tuple[Action, ...] = ()
+    async for observation in observations(run, Scenario(ends_maintenance=True)):
+        if observation is None or not attributes.is_over(observation):
+            continue
+        unplanned = unannounced_actions(observation.simulation, run.plan.impact, expectation)
+        if not unplanned:
+            return None
+        if not observation.missing and not any(action.interrupts for action in unplanned):
+            break  # a resource is down, and waiting would only prolong its downtime
+    return describe_hold(observation, unplanned)
+
+
+def describe_hold(observation: Observation | None, unplanned: tuple[Action, ...]) -> Hold:
+    """Return why maintenance mode cannot end, given the last observation. Pure."""
+    if observation is None:
+        next_step = f"Check the resources with `crm_mon -1`. Then run `{MAINTENANCE_OFF}` and `corotui recover`."
+        return Hold("`crm_simulate` could not predict what ending it would do", next_step)
+    if observation.is_busy or not unplanned:
+        nodes = format_list(observation.simulation.probed) or "all nodes"
+        return Hold(f"the resources have not been probed on {nodes} yet", "Run `corotui recover` to wait again.")
+    reason = f"ending it would {describe_actions(unplanned)}, which the plan did not announce"
+    repair = "Find the cause with `crm_mon -1 -A -r` and fix it"
+    if missing := observation.missing:
+        names = [f"{attribute.name} on {attribute.node}" for attribute in missing]
+        reason += f". These node attributes have not returned since the restart: {format_list(names, most=8)}"
+        commands = [
+            f"`{command('crm_attribute', '-l', 'reboot', '-N', lost.node, '-n', lost.name, '-v', lost.value)}`"
+            for lost in missing[:_MAX_COMMANDS]
+        ]
+        repair = f"If their previous values are still correct, restore them with {format_list(commands)}"
+    next_step = (
+        f"{repair}. Then run `corotui recover`, which shows what Pacemaker will do and ends maintenance mode. To "
+        "accept these actions instead, run `corotui recover --allow-pacemaker`."
+    )
+    return Hold(reason, next_step, unplanned)
+
+
+async def _poll_until(run: RolloutRun, is_done: Callable[[Pacemaker], bool]) -> Pacemaker | None:
+    """Poll Pacemaker until `is_done` or a timeout. Return the last state, or None if no node responded."""
+    last = None
+    async for _ in attempts(_SETTLE_LIMIT, _PAUSE):
+        for name in pacemaker_nodes(run):
+            with suppress(CorotuiError):
+                last = await fetch_pacemaker(run.shells.shell(name)) or last
+                if last is not None and last.standing is PacemakerStatus.KNOWN:
+                    break
+        if last is not None and is_done(last):
+            break
+    return last

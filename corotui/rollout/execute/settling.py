@@ -1,0 +1,114 @@
+"""Queries Pacemaker during a rollout, and waits until it has finished its probes and actions."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from dataclasses import dataclass
+
+from corotui.errors import CorotuiError, RefusedError
+from corotui.rollout.execute.run import RolloutRun
+from corotui.rollout.expectation import Expectation, unannounced_interruptions
+from corotui.rollout.impact_text import describe_actions
+from corotui.rollout.model import NodePlan, ServiceAction
+from corotui.rollout.node import service
+from corotui.ssh.fanout import attempts
+from corotui.stack.simulation import CibCopy, Scenario, Simulation, fetch_cib, simulate
+from corotui.stack.simulation_input import NodeAttribute
+
+IDLE_LIMIT = 90.0
+"""How long to wait for Pacemaker while no resource agent is running, in seconds. An agent may need several monitor
+intervals to choose an instance for promotion."""
+ATTRIBUTE_LIMIT = 30.0
+"""How long to wait for a transient attribute whose absence causes no action, in seconds. It covers the dampening."""
+PAUSE = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """Pacemaker's current state, and what it would do next."""
+
+    cib: CibCopy
+    simulation: Simulation
+    missing: tuple[NodeAttribute, ...]
+    """The transient attributes that have not returned since the restart."""
+
+    @property
+    def is_busy(self) -> bool:
+        """True while probes or other operations are scheduled or running."""
+        return bool(self.simulation.probed) or self.cib.has_pending_operations
+
+
+def pacemaker_nodes(run: RolloutRun) -> list[str]:
+    """Return the nodes on which Pacemaker runs when the rollout or its rollback is complete."""
+    nodes = run.plan.nodes
+    if run.is_rolling_back:
+        nodes = tuple(map(run.plan.rollback_plan, nodes))
+    return [node.name for node in nodes if node.pacemaker and node.service_action is not ServiceAction.STOP]
+
+
+async def observe(run: RolloutRun, scenario: Scenario) -> Observation | None:
+    """Simulate a scenario on the live state of the first node that responds. Return None if no node does."""
+    expectation = run.plan.expectation or Expectation()
+    for name in pacemaker_nodes(run):
+        with suppress(CorotuiError):
+            shell = run.shells.shell(name)
+            cib = await fetch_cib(shell, live_only=True)
+            return Observation(cib, await simulate(shell, cib, scenario), expectation.missing_attributes(cib))
+    return None
+
+
+async def observations(run: RolloutRun, scenario: Scenario) -> AsyncIterator[Observation | None]:
+    """Yield observations until Pacemaker has been idle for IDLE_LIMIT seconds."""
+    deadline = time.monotonic() + IDLE_LIMIT
+    async for _ in attempts(service.STOP_LIMIT, PAUSE):
+        observation = await observe(run, scenario)
+        yield observation
+        if observation is not None and observation.cib.has_pending_operations:
+            deadline = time.monotonic() + IDLE_LIMIT
+        if time.monotonic() >= deadline:
+            return
+
+
+class AttributeWait:
+    """Limits the wait for transient attributes, some of which return only with the next recurring monitor."""
+
+    def __init__(self) -> None:
+        self._deadline: float | None = None
+
+    def is_over(self, observation: Observation) -> bool:
+        """True if Pacemaker is idle, and the attributes have returned or were given ATTRIBUTE_LIMIT seconds."""
+        if observation.is_busy:
+            return False
+        if self._deadline is None:
+            self._deadline = time.monotonic() + ATTRIBUTE_LIMIT
+        return not observation.missing or time.monotonic() >= self._deadline
+
+
+async def refuse_unplanned_stop(run: RolloutRun, node: NodePlan) -> RefusedError | None:
+    """Return an error if stopping Pacemaker on the next node of a rolling restart would cause unplanned downtime.
+
+    The node that restarted before may not be able to take over resources yet, so this waits until the stop is safe.
+    """
+    expectation = run.plan.expectation
+    if expectation is None or run.is_detached or not node.pacemaker_name:
+        return None
+    attributes = AttributeWait()
+    unplanned = None
+    async for now in observations(run, Scenario()):
+        if run.stop.requested:
+            return None
+        if now is None or not attributes.is_over(now) or now.simulation.actions:
+            continue
+        if stop := await observe(run, Scenario(stopping=(node.pacemaker_name,))):
+            unplanned = unannounced_interruptions(stop.simulation, run.plan.impact, expectation)
+            if not unplanned:
+                return None
+    reason = f"would {describe_actions(unplanned)}" if unplanned else "is still busy or is not responding"
+    return RefusedError(
+        f"Refused to stop Pacemaker, because it {reason}. The plan did not announce that",
+        node=node.name,
+        changed="The node is still running.",
+        next_step="Run `corotui doctor` to check the resources.",
+    )

@@ -1,0 +1,147 @@
+"""The state in which a plan expects to leave Pacemaker's resources, and its comparison with the actual state. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+
+from corotui.cluster.phrasing import format_list
+from corotui.ring.pacemaker import Pacemaker, Resource
+from corotui.rollout.impact import Impact
+from corotui.stack.simulation import Action, ActionKind, CibCopy, Simulation
+from corotui.stack.simulation_input import NodeAttribute, RecordedOperation
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """The nodes on which a resource runs, and on which it is promoted."""
+
+    resource: str
+    nodes: tuple[str, ...] = ()
+    promoted: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Expectation:
+    """What Pacemaker's simulation predicts for the end of a change. Nodes have their Pacemaker names."""
+
+    placements: tuple[Placement, ...] = ()
+    is_exact: bool = True
+    """False if the nodes depend on timing or on resource agents. It is then only known what runs and is promoted."""
+    outages: tuple[str, ...] = ()
+    """The resources that have no running or no promoted instance at some point of the change."""
+    attributes: tuple[NodeAttribute, ...] = ()
+    """The transient attributes that a restart erases and that decide where resources run."""
+
+    def missing_attributes(self, cib: CibCopy) -> tuple[NodeAttribute, ...]:
+        """Return the attributes that the resource agents have not set again yet."""
+        present = {(attribute.node, attribute.name) for attribute in cib.attributes}
+        return tuple(attribute for attribute in self.attributes if (attribute.node, attribute.name) not in present)
+
+
+def placements_of(status: Pacemaker) -> tuple[Placement, ...]:
+    """Return the placement of each managed resource."""
+    return tuple(
+        Placement(resource.name, tuple(sorted(resource.nodes)), tuple(sorted(resource.promoted)))
+        for resource in status.services
+        if resource.managed
+    )
+
+
+def unannounced_actions(simulation: Simulation, impact: Impact, expectation: Expectation) -> tuple[Action, ...]:
+    """Return the simulated actions that the approved impact does not include.
+
+    An additional instance is harmless, such as a resource that starts because the restart erased its failures.
+    """
+    running = {resource.name: len(resource.nodes) for resource in simulation.before.services}
+    expected = {placement.resource: len(placement.nodes) for placement in expectation.placements}
+
+    def is_announced(action: Action) -> bool:
+        if action.kind is ActionKind.START and running.get(action.resource, 0) >= expected.get(action.resource, 0):
+            return True
+        return action in impact.actions
+
+    return tuple(action for action in simulation.actions if not is_announced(action))
+
+
+def unannounced_interruptions(simulation: Simulation, impact: Impact, expectation: Expectation) -> tuple[Action, ...]:
+    """Return the simulated actions that cause more downtime than the approved impact, on whichever node."""
+    interrupted = {action.resource for action in impact.actions if action.interrupts and action.resource}
+    outages = set(simulation.outages) - set(expectation.outages)
+    return tuple(
+        action
+        for action in simulation.actions
+        if action.interrupts
+        and (action.resource in outages or (action.resource not in interrupted and action not in impact.actions))
+    )
+
+
+class DifferenceKind(StrEnum):
+    """How the result of a change differs from its plan. The values appear in JSON."""
+
+    FENCED = "fenced"
+    PLACEMENT = "placement"
+    PROMOTION = "promotion"
+    INTERRUPTED = "interrupted"
+    """The resource is where it should be, but Pacemaker restarted or demoted it meanwhile."""
+    UNVERIFIED = "unverified"
+    """Pacemaker did not respond, or did not finish its actions in time."""
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """One difference between the plan and the result of a change."""
+
+    kind: DifferenceKind
+    resource: str = ""
+    actual: tuple[str, ...] = ()
+    """The nodes that were fenced, or on which the resource runs, is promoted or was interrupted."""
+    planned: tuple[str, ...] = ()
+
+    @property
+    def sentence(self) -> str:
+        """The difference as a sentence for the operator."""
+        actual = format_list(self.actual) or "no node"
+        planned = format_list(self.planned) or "no node"
+        match self.kind:
+            case DifferenceKind.FENCED:
+                return f"Pacemaker fenced {actual}."
+            case DifferenceKind.PLACEMENT:
+                return f"{self.resource} is running on {actual} (planned: {planned})."
+            case DifferenceKind.PROMOTION:
+                return f"{self.resource} is promoted on {actual} (planned: {planned})."
+            case DifferenceKind.INTERRUPTED:
+                return f"{self.resource} was interrupted on {actual}."
+            case DifferenceKind.UNVERIFIED:
+                return "The resources could not be verified, because Pacemaker is still busy or is not responding."
+
+
+def placement_differences(expectation: Expectation, status: Pacemaker) -> Iterator[Difference]:
+    """Yield the resources that do not run, or are not promoted, where the plan expects them."""
+    resources = {resource.name: resource for resource in status.services}
+
+    def differs(actual: Collection[str], planned: Collection[str]) -> bool:
+        return set(actual) != set(planned) if expectation.is_exact else bool(planned) and not actual
+
+    for placement in expectation.placements:
+        resource = resources.get(placement.resource, Resource(placement.resource))
+        nodes = tuple(sorted(resource.nodes))
+        is_additional = set(nodes) > set(placement.nodes) and (resource.is_clone or not placement.nodes)
+        if differs(resource.promoted, placement.promoted) and placement.promoted:
+            yield Difference(DifferenceKind.PROMOTION, resource.name, resource.promoted, placement.promoted)
+        if differs(nodes, placement.nodes) and not is_additional:
+            yield Difference(DifferenceKind.PLACEMENT, resource.name, nodes, placement.nodes)
+
+
+def interruptions(
+    expectation: Expectation, impact: Impact, new_operations: Iterable[RecordedOperation]
+) -> Iterator[Difference]:
+    """Yield the resources that the plan left alone, but on which Pacemaker ran an operation."""
+    announced = {(action.resource, node) for action in impact.actions for node in (action.node, action.target)}
+    changed = {(operation.resource, operation.node) for operation in new_operations} - announced
+    moving = {action.resource for action in impact.actions}
+    for placement in expectation.placements:
+        nodes = tuple(node for node in placement.nodes if (placement.resource, node) in changed)
+        if nodes and (expectation.is_exact or placement.resource not in moving):
+            yield Difference(DifferenceKind.INTERRUPTED, placement.resource, nodes)

@@ -1,0 +1,55 @@
+"""Decides whether resources can keep running in Pacemaker's maintenance mode while corosync restarts. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from corotui.cluster.phrasing import format_list
+from corotui.rollout.model import STOPS, NodePlan, ServiceAction, StartOrder
+from corotui.rollout.plan.inputs import PlanInputs
+from corotui.rollout.plan.resets import stack_of
+from corotui.stack.model import Stack
+
+
+def granted_tickets(stack: Stack) -> tuple[str, ...]:
+    """Return the tickets that this site holds. They exist only in the memory of the running Pacemaker daemons."""
+    names = [rule.ticket for rule in stack.cib.tickets if rule.is_granted] if stack.cib else []
+    names += [ticket.name for ticket in stack.status.tickets if ticket.granted] if stack.status else []
+    return tuple(dict.fromkeys(names))
+
+
+def maintenance_obstacle(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> str:
+    """Return a sentence that says why the resources rule out maintenance mode for these restarts, or ""."""
+    stopping = {node.name for node in nodes if node.pacemaker and node.service_action is ServiceAction.RESTART}
+    stack = stack_of(inputs.snapshots)
+    # These agents keep the state of system replication in transient attributes, and may restart the database when they
+    # find them missing. SAPHanaSR_maintenance_examples(7) has a procedure of its own.
+    hana = [resource.name for name in stopping for resource in stack.of(name).resources if "SAPHana" in resource.agent]
+    if hana:
+        return (
+            f"corotui does not use maintenance mode, because {format_list(sorted(set(hana)))} may restart SAP HANA "
+            "when the mode ends. To avoid a takeover, follow your vendor's maintenance procedure first."
+        )
+    running = {name for name, state in inputs.pacemaker.items() if state.running}
+    restarts_all = bool(running) and running <= stopping and (order is StartOrder.TOGETHER or len(running) == 1)
+    if restarts_all and (tickets := granted_tickets(stack)):
+        return (
+            f"Restarting Pacemaker on all nodes erases the ticket {format_list(tickets)}, so corotui does not use "
+            "maintenance mode. The dependent resources stay stopped until booth or an operator grants the ticket again."
+        )
+    return ""
+
+
+def kept_resources(inputs: PlanInputs, nodes: Sequence[NodePlan], order: StartOrder) -> tuple[str, ...]:
+    """Return the resources that keep running in maintenance mode while these nodes restart.
+
+    Maintenance mode is not used if the operator wants resources moved, if a node stays stopped, or if Pacemaker cannot
+    leave its resources unmanaged.
+    """
+    stopping = [node for node in nodes if node.pacemaker and node.service_action in STOPS]
+    if inputs.options.move_resources or any(node.service_action is ServiceAction.STOP for node in stopping):
+        return ()
+    states = [inputs.pacemaker[node.name] for node in stopping]
+    if not all(state.can_detach for state in states) or maintenance_obstacle(inputs, nodes, order):
+        return ()
+    return tuple(dict.fromkeys(name for state in states for name in state.resources))

@@ -1,0 +1,255 @@
+"""Adds Pacemaker's own prediction to a plan, by simulating the stages of the change on a node.
+
+A change that does not stop or start Pacemaker and does not affect its quorum needs no query.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from corotui.cluster.phrasing import format_list
+from corotui.errors import WorkError
+from corotui.rollout.expectation import Expectation, placements_of
+from corotui.rollout.impact import Impact, QuorumEffect
+from corotui.rollout.impact_text import describe_actions
+from corotui.rollout.model import Plan
+from corotui.rollout.plan.maintenance import granted_tickets
+from corotui.rollout.plan.resets import ChangeContext, stack_of
+from corotui.rollout.plan.stages import Stage, stages_of
+from corotui.ssh.fanout import Shells
+from corotui.ssh.shell import Shell
+from corotui.stack.resets import Reset, ResetReason
+from corotui.stack.simulation import Action, ActionKind, CibCopy, Scenario, Simulation, fetch_cib, simulate
+from corotui.stack.simulation_input import PROMOTION_SCORE, NodeAttribute
+
+
+@dataclass(frozen=True, slots=True)
+class Prediction:
+    """What Pacemaker will do during a change."""
+
+    actions: tuple[Action, ...] = ()
+    expectation: Expectation | None = None
+    """The state to verify afterwards, or None if it cannot be predicted."""
+    warnings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)  # no slots: cached properties
+class Predictor:
+    """Simulates one change."""
+
+    impact: Impact
+    context: ChangeContext
+    node_names: Mapping[int, str]
+    """corotui's node names by node ID."""
+
+    @cached_property
+    def stages(self) -> list[Stage]:
+        """The stages of the change. Empty if the change does not concern Pacemaker."""
+        context = self.context
+        is_quorate_after = context.is_quorate_after
+        if is_quorate_after is None:
+            is_quorate_after = self.impact.quorum.effect not in (QuorumEffect.LOST, QuorumEffect.ABSENT)
+        starts = context.pacemaker_starts
+        return stages_of(self.impact, context.order, self._running, starts, is_quorate_after=is_quorate_after)
+
+    @cached_property
+    def _running(self) -> list[str]:
+        return [name for name, snapshot in self.context.snapshots.items() if snapshot.pacemaker.running]
+
+    @cached_property
+    def source(self) -> str | None:
+        """The node whose CIB Pacemaker uses or will use, or None if no node has a CIB with resources."""
+
+        def rank(name: str) -> tuple[bool, bool, tuple[int, ...]]:
+            stack = self.context.snapshots[name].stack
+            return (
+                stack.runs_pacemaker,
+                bool(stack.status and stack.status.quorate),
+                stack.cib.version if stack.cib else (),
+            )
+
+        candidates = self._running or self.context.pacemaker_starts
+        stacks = {name: self.context.snapshots[name].stack for name in candidates if name in self.context.snapshots}
+        configured = [
+            name
+            for name, stack in stacks.items()
+            if (stack.cib and (stack.cib.agents or stack.cib.devices)) or (stack.status and stack.status.resources)
+        ]
+        return max(configured, key=rank, default=None)
+
+    @cached_property
+    def _pacemaker_names(self) -> dict[str, str]:
+        """Pacemaker's name for each node that it knows. The names differ if the nodelist has only addresses."""
+        stack = stack_of(self.context.snapshots)
+        known = stack.cib.node_names if stack.cib else {}
+        names = {name: known[node_id] for node_id, name in self.node_names.items() if node_id in known}
+        return names | {name: node.pacemaker_name for name, node in stack.nodes.items() if node.pacemaker_name}
+
+    def _named(self, nodes: Sequence[str]) -> tuple[str, ...]:
+        return tuple(self._pacemaker_names.get(name, name) for name in nodes)
+
+    async def predict(self, shells: Shells) -> Prediction:
+        """Return the prediction. If the simulation fails, the prediction has only a warning."""
+        if not self.stages or self.source is None:
+            return Prediction()
+        shell = shells.shell(self.source)
+        status = self.context.snapshots[self.source].stack.status
+        try:
+            cib = await fetch_cib(shell)
+            if self.context.uses_maintenance:
+                return await self._end_of_maintenance(shell, cib)
+            if status is not None and status.maintenance:
+                return Prediction(warnings=await self._warn_of_lost_state(shell, cib, (), _CHECK_FIRST))
+            return await self._managed_stages(shell, cib)
+        except WorkError as error:
+            return Prediction(warnings=(f"{error.what.rstrip('.')}. Resources may move or stop without notice.",))
+
+    async def predict_held_maintenance(self, shells: Shells) -> Prediction:
+        """Predict the end of the maintenance mode that an unfinished change has left on.
+
+        Nothing is predicted while daemons still have to be changed or resources to be probed, because Pacemaker's
+        state is incomplete. Maintenance mode then ends only if that causes no action.
+        """
+        status = stack_of(self.context.snapshots).status
+        if self.stages or self.source is None or status is None or not status.is_healthy:
+            return Prediction()
+        shell = shells.shell(self.source)
+        with suppress(WorkError):
+            cib = await fetch_cib(shell, live_only=True)
+            simulation = await simulate(shell, cib, Scenario(ends_maintenance=True))
+            if not simulation.probed and not cib.has_pending_operations:
+                return Prediction(simulation.actions, Expectation(placements_of(simulation.after)))
+        return Prediction()
+
+    def _erased(self, attributes: Sequence[NodeAttribute]) -> tuple[NodeAttribute, ...]:
+        """Return the attributes of the nodes on which Pacemaker restarts."""
+        restarted = self._named([name for name in self.context.pacemaker_starts if name in self._running])
+        return tuple(attribute for attribute in attributes if attribute.node in restarted)
+
+    async def _end_of_maintenance(self, shell: Shell, cib: CibCopy) -> Prediction:
+        """Predict the end of maintenance mode, assuming that resource agents set their attributes again."""
+        scenario = Scenario(
+            starting=self._named([name for name in self.context.pacemaker_starts if name not in self._running]),
+            ends_maintenance=True,
+            loses_attributes=tuple(lost for lost in self._erased(cib.attributes) if not lost.is_from_agent),
+        )
+        simulation = await simulate(shell, cib, scenario)
+        awaited = tuple(lost for lost in self._erased(cib.decisive_attributes) if lost.is_from_agent)
+        expectation = Expectation(placements_of(simulation.after), outages=simulation.outages, attributes=awaited)
+        warnings = await self._warn_of_lost_state(shell, cib, simulation.actions, _WILL_WAIT)
+        return Prediction(simulation.actions, expectation, warnings)
+
+    async def _warn_of_lost_state(
+        self, shell: Shell, cib: CibCopy, announced: Sequence[Action], advice: str
+    ) -> tuple[str, ...]:
+        """Return a warning if resources depend on attributes or tickets that a restart in maintenance mode erases."""
+        attributes = self._erased(cib.decisive_attributes)
+        restarts_all = any(stage.is_cold_start for stage in self.stages)
+        tickets = granted_tickets(stack_of(self.context.snapshots)) if restarts_all else ()
+        if not attributes and not tickets:
+            return ()
+        scenario = Scenario(ends_maintenance=True, loses_attributes=attributes, loses_tickets=bool(tickets))
+        actions = (await simulate(shell, cib, scenario)).actions
+        harmful = [action for action in actions if action.interrupts and action not in announced]
+        if not harmful:
+            return ()
+        lost = [*dict.fromkeys(attribute.name for attribute in attributes), *(f"ticket {name}" for name in tickets)]
+        warning = (
+            f"The restart erases {format_list(lost, most=6)} from Pacemaker's state. If maintenance mode ended too "
+            f"early, Pacemaker would {describe_actions(harmful)}. {advice}"
+        )
+        return (warning,)
+
+    async def _managed_stages(self, shell: Shell, original: CibCopy) -> Prediction:
+        """Simulate each stage on the result of the previous one."""
+        attributes = [attribute for attribute in self._erased(original.attributes) if attribute.is_from_agent]
+        simulations: list[Simulation] = []
+        cib = original
+        for stage in self.stages:
+            starting = self._named(stage.starting)
+            # A former primary does not get its high promotion score back if another node has taken over.
+            returning = [
+                attribute
+                for attribute in attributes
+                if attribute.node in starting
+                and (stage.is_cold_start or not attribute.name.startswith(PROMOTION_SCORE))
+            ]
+            scenario = Scenario(
+                stopping=self._named(stage.stopping),
+                starting=starting,
+                unseen=self._unseen(cib) if stage.is_cold_start else (),
+                quorum=stage.quorum,
+                loses_tickets=stage.is_cold_start,
+                gains_attributes=tuple(returning),
+            )
+            simulations.append(await simulate(shell, cib, scenario))
+            cib = simulations[-1].cib
+        awaited = [lost for lost in self._erased(original.decisive_attributes) if lost.is_from_agent]
+        return evaluate_stages(self.stages, simulations, awaited)
+
+    def _unseen(self, cib: CibCopy) -> tuple[str, ...]:
+        """Return the nodes in Pacemaker's configuration that will not be corosync members."""
+        impact = self.impact
+        members = [name for name in self.context.members if name not in (*impact.stopped, *impact.removed)]
+        present = self._named([*members, *impact.started])
+        return tuple(name for node_id, name in cib.node_names.items() if node_id.isdecimal() and name not in present)
+
+    def impact_with(self, prediction: Prediction) -> Impact:
+        """Return the impact with Pacemaker's actions. Fenced nodes are added to its resets."""
+        actions = prediction.actions
+        own_names = {pacemaker: own for own, pacemaker in self._pacemaker_names.items()}
+        known = {reset.node for reset in self.impact.resets}
+        fenced = (own_names.get(action.node, action.node) for action in actions if action.kind is ActionKind.FENCE)
+        added = [Reset(name, ResetReason.SCHEDULED) for name in dict.fromkeys(fenced) if name not in known]
+        return replace(
+            self.impact,
+            actions=actions,
+            resets=(*self.impact.resets, *added),
+            is_simulated=prediction.expectation is not None,
+            has_exact_nodes=prediction.expectation is None or prediction.expectation.is_exact,
+        )
+
+
+_WILL_WAIT = "corotui will wait until it is safe, and will otherwise leave maintenance mode on."
+_CHECK_FIRST = "Check with `crm_mon --one-shot --show-node-attributes --tickets` before you end maintenance mode."
+
+
+def evaluate_stages(
+    stages: Sequence[Stage], simulations: Sequence[Simulation], attributes: Sequence[NodeAttribute]
+) -> Prediction:
+    """Return the prediction for a change during which Pacemaker manages its resources. Pure."""
+    before = simulations[0].before
+    # Pacemaker is already trying to fence these nodes, whether or not the change is made.
+    is_running = not stages[0].is_cold_start
+    unclean = {node.name for node in before.nodes if node.unclean and before.quorate and is_running}
+    unmanaged = {resource.name for resource in before.services if not resource.managed}
+    actions = tuple(
+        action
+        for simulation in simulations
+        for action in simulation.actions
+        if action.node not in unclean and action.resource not in unmanaged
+    )
+    # Resource agents change their promotion scores after a failover, which the simulation cannot know.
+    is_promoted_early = any(
+        action.kind is ActionKind.PROMOTE for simulation in simulations[:-2] for action in simulation.actions
+    )
+    is_fenced = any(action.kind is ActionKind.FENCE for action in actions)
+    expectation = Expectation(
+        placements_of(simulations[-1].after),
+        is_exact=not (is_promoted_early or is_fenced or any(stage.is_cold_start for stage in stages)),
+        outages=tuple(dict.fromkeys(name for simulation in simulations for name in simulation.outages)),
+        attributes=tuple(attributes),
+    )
+    return Prediction(actions, None if unclean else expectation)
+
+
+async def with_prediction(plan: Plan, shells: Shells, context: ChangeContext) -> Plan:
+    """Return the plan with what Pacemaker will do. Changes nothing. Raises the errors of a lost connection."""
+    predictor = Predictor(plan.impact, context, plan.node_names)
+    prediction = await predictor.predict(shells)
+    impact = predictor.impact_with(prediction)
+    warnings = (*plan.warnings, *prediction.warnings)
+    return replace(plan, impact=impact, expectation=prediction.expectation, warnings=warnings)
