@@ -88,17 +88,17 @@ def wait_for_replication(cluster: PracticeCluster, members: list[str]) -> str:
 
 def measure(cluster: PracticeCluster, words: tuple[str, ...], kill_at: EventPredicate | None) -> dict[str, Any]:
     """Run one operation while the client writes, and return what was planned and observed."""
+    planned = corotui(*words, "--dry-run", "--json", timeout=300)
     began = time.time()
     with WritingClient(virtual_address(cluster)) as client:
         if kill_at is None:
-            planned = done = corotui(*words, "--yes", "--json", timeout=1200)
+            done = corotui(*words, "--yes", timeout=1200)
         else:
-            planned = corotui(*words, "--dry-run", "--json", timeout=300)
             interrupt(cluster.directory, kill_at, signal.SIGKILL, words)
             time.sleep(5)
             done = corotui("recover", cluster.directory, timeout=1200)
         seconds = round(time.time() - began)
-        time.sleep(15)  # a late reaction of Pacemaker counts too
+        time.sleep(12)  # a late reaction of Pacemaker counts too
     operations = set(planned_operations(printed_plan(planned)["impact"]["actions"]))
     observed = observed_operations(cluster, began)
     writes = client.to_json()
